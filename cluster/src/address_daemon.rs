@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 /// Maximum connections listed per address. Connections beyond it get no tickle ACK.
 pub const MAX_LISTED_CONNECTIONS: usize = 250_000;
 
-/// Why a machine cannot hold an address, as an operator reads it.
+/// An operator-facing error from managing an address.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[error("{0}")]
 pub struct KeeperError(pub String);

@@ -42,7 +42,7 @@ pub enum BackupPart {
     Rows(PartitionId),
     /// A partition's retained events in the given range.
     Events(PartitionId, Range<SequenceNumber>),
-    /// A whole [`HubRecord`]. Until the cluster works at level 6 it is the same as [`BackupPart::Hub`].
+    /// A whole [`HubRecord`]. Below level 6 it is the same as [`BackupPart::Hub`].
     HubWithDocuments,
 }
 
@@ -81,7 +81,7 @@ impl Hub {
             }
             part => part,
         };
-        self.backup_anywhere(part, VERSION).await
+        self.backup_any_replica(part, VERSION).await
     }
 
     /// Like [`Hub::backup`] of [`BackupPart::Rows`], with the indexes, so that the log can be replayed on the rows.
@@ -93,19 +93,19 @@ impl Hub {
         partition: PartitionId,
     ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
         self.require_slots()?;
-        let pieces = self
-            .backup_anywhere(BackupPart::Rows(partition), BASE_VERSION)
+        let chunks = self
+            .backup_any_replica(BackupPart::Rows(partition), BASE_VERSION)
             .await;
-        pieces.map_err(|_| SlotError::NoLeader(partition))
+        chunks.map_err(|_| SlotError::NoLeader(partition))
     }
 
-    async fn backup_anywhere(
+    async fn backup_any_replica(
         &self,
         part: BackupPart,
         version: u8,
     ) -> Result<mpsc::Receiver<Bytes>, BackupUnavailable> {
-        if let Some(pieces) = self.backup_here(&part, version).await {
-            return Ok(pieces);
+        if let Some(chunks) = self.backup_local(&part, version).await {
+            return Ok(chunks);
         }
         let (group, others) = match &part {
             BackupPart::Hub | BackupPart::HubWithDocuments => {
@@ -125,8 +125,8 @@ impl Hub {
                 None => {}
                 Some(Level::FIRST) => reason = BackupUnavailable::OldRelease(node),
                 Some(_) => {
-                    if let Some(pieces) = self.backup_at(node, &part, version).await {
-                        return Ok(pieces);
+                    if let Some(chunks) = self.backup_remote(node, &part, version).await {
+                        return Ok(chunks);
                     }
                 }
             }
@@ -134,7 +134,7 @@ impl Hub {
         Err(reason)
     }
 
-    async fn backup_here(&self, part: &BackupPart, version: u8) -> Option<mpsc::Receiver<Bytes>> {
+    async fn backup_local(&self, part: &BackupPart, version: u8) -> Option<mpsc::Receiver<Bytes>> {
         let reader = async |id: PartitionId| {
             let replica = self
                 .caught_up_replicas(&[id], CATCH_UP_TIMEOUT)
@@ -165,12 +165,12 @@ impl Hub {
             }
             BackupPart::Events(id, range) => Source::Events(reader(*id).await?, range.clone()),
         };
-        let (send, pieces) = mpsc::channel(READ_AHEAD);
+        let (send, chunks) = mpsc::channel(READ_AHEAD);
         self.spawn(async move { source.send_all(send).await.unwrap_or_else(log_failure) });
-        Some(pieces)
+        Some(chunks)
     }
 
-    async fn backup_at(
+    async fn backup_remote(
         &self,
         node: NodeId,
         part: &BackupPart,
@@ -180,17 +180,17 @@ impl Hub {
             self.envelope(message_kinds::BACKUP, codec::encode(version, part).into());
         let stream = self.shared().network.open(node, Lane::Bulk, kind, header);
         let mut stream = stream.await.ok()?;
-        let mut piece = stream.recv().await.ok()??;
-        let (send, pieces) = mpsc::channel(READ_AHEAD);
+        let mut chunk = stream.recv().await.ok()??;
+        let (send, chunks) = mpsc::channel(READ_AHEAD);
         tokio::spawn(async move {
-            while send.send(piece).await.is_ok() {
+            while send.send(chunk).await.is_ok() {
                 let Ok(Some(next)) = stream.recv().await else {
                     return;
                 };
-                piece = next;
+                chunk = next;
             }
         });
-        Some(pieces)
+        Some(chunks)
     }
 
     /// Reads the hub's record. Returns `None` unless this node leads the meta group.
@@ -217,9 +217,9 @@ impl Hub {
 /// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
     let (version, part) = codec::decode::<BackupPart>(BASE_VERSION, &header).ok()?;
-    let mut pieces = hub.backup_here(&part, version).await?;
-    while let Some(piece) = pieces.recv().await {
-        stream.send(piece).await.ok()?;
+    let mut chunks = hub.backup_local(&part, version).await?;
+    while let Some(chunk) = chunks.recv().await {
+        stream.send(chunk).await.ok()?;
     }
     stream.finish().await.ok().map(drop)
 }
@@ -231,21 +231,21 @@ fn log_failure(error: impl std::fmt::Display) {
 // === impl Source ===
 
 impl Source {
-    async fn send_all(mut self, pieces: mpsc::Sender<Bytes>) -> io::Result<()> {
+    async fn send_all(mut self, chunks: mpsc::Sender<Bytes>) -> io::Result<()> {
         loop {
-            let piece;
-            (piece, self) = blocking::run_in_background(move || (self.next_piece(), self)).await?;
-            let piece = piece.map_err(io::Error::other)?.unwrap_or_default();
-            let is_end = piece.is_empty();
-            if pieces.send(piece).await.is_err() || is_end {
+            let chunk;
+            (chunk, self) = blocking::run_in_background(move || (self.next_chunk(), self)).await?;
+            let chunk = chunk.map_err(io::Error::other)?.unwrap_or_default();
+            let is_end = chunk.is_empty();
+            if chunks.send(chunk).await.is_err() || is_end {
                 return Ok(());
             }
         }
     }
 
-    fn next_piece(&mut self) -> Result<Option<Bytes>, PartitionError> {
+    fn next_chunk(&mut self) -> Result<Option<Bytes>, PartitionError> {
         match self {
-            Source::Hub(pieces) => Ok(pieces.next()),
+            Source::Hub(chunks) => Ok(chunks.next()),
             Source::Rows(export) => export.next_chunk(),
             Source::Events(reader, range) => {
                 let page = reader.backup_events(range.clone(), PAGE_BYTES)?;

@@ -25,7 +25,7 @@ static BACKGROUND: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
 });
 
 thread_local! {
-    /// Set if blocking work runs inline on this thread, to the simulated delay of each call.
+    /// The simulated delay of each call, if blocking work runs inline on this thread.
     static IN_PLACE: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
@@ -43,9 +43,9 @@ pub struct InPlace {
 pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, io::Error> {
-    if let Some(pace) = IN_PLACE.get() {
-        if !pace.is_zero() {
-            tokio::time::sleep(pace).await;
+    if let Some(delay) = IN_PLACE.get() {
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
         return Ok(work());
     }
@@ -66,15 +66,15 @@ pub(crate) async fn run_in_background<T: Send + 'static>(
     run(work).await
 }
 
-/// Simulates disk latency by delaying each later [`run`] by `pace`. Has no effect without an [`InPlace`] guard.
-pub fn set_pace(pace: Duration) {
+/// Simulates disk latency by delaying each later [`run`] by `delay`. Has no effect without an [`InPlace`] guard.
+pub fn set_pace(delay: Duration) {
     if IN_PLACE.get().is_some() {
-        IN_PLACE.set(Some(pace));
+        IN_PLACE.set(Some(delay));
     }
 }
 
 /// Runs blocking work on the current thread, after handing its other tasks to another worker.
-pub(crate) fn here<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     // A single-threaded runtime, such as the simulation's, has no other worker.
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -112,9 +112,9 @@ mod tests {
     #[tokio::test]
     async fn only_work_in_the_background_has_a_lower_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
-        let usual = niceness();
-        let lower = (usual + BACKGROUND_NICENESS).min(19);
+        let normal = niceness();
+        let lower = (normal + BACKGROUND_NICENESS).min(19);
         assert_eq!(run_in_background(niceness).await.unwrap(), lower);
-        assert_eq!((niceness(), run(niceness).await.unwrap()), (usual, usual));
+        assert_eq!((niceness(), run(niceness).await.unwrap()), (normal, normal));
     }
 }

@@ -6,7 +6,7 @@
 //!                                    └─────── cost of each step ◄────┘
 //! ```
 //!
-//! Work pays after each step, so no permit is held and a step that hangs blocks no other work.
+//! Work is charged after each step, so no permit is held and a step that hangs blocks no other work.
 
 mod controller;
 #[cfg(test)]
@@ -30,7 +30,7 @@ const MAX_STEP_COST: Duration = Duration::from_millis(25);
 const MAX_DELAY: Duration = Duration::from_millis(500);
 /// Batches shrink by this factor while the budget is limited, because devices wait while one is applied.
 const BATCH_DIVISOR: usize = 4;
-/// A transfer pays once it has moved this many bytes, so that small files and keystrokes are not delayed.
+/// A transfer is charged once it has moved this many bytes, so that small files and keystrokes are not delayed.
 const STEP_BYTES: usize = 256 << 10;
 /// The assumed cost of moving a byte. A transfer's elapsed time depends on its peer, and says little about its cost.
 const NANOS_PER_BYTE: u64 = 8;
@@ -55,7 +55,7 @@ pub enum LatencySource {
 #[derive(Debug)]
 pub struct TransferMeter {
     budget: BackgroundBudget,
-    unpaid_bytes: usize,
+    uncharged_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -119,7 +119,7 @@ impl BackgroundBudget {
     pub fn meter(&self) -> TransferMeter {
         TransferMeter {
             budget: self.clone(),
-            unpaid_bytes: 0,
+            uncharged_bytes: 0,
         }
     }
 
@@ -173,8 +173,8 @@ impl BackgroundBudget {
             return None;
         }
         let now = Instant::now();
-        let begun = now.checked_sub(cost).unwrap_or(now);
-        let from = state.due.map_or(begun, |due| due.max(begun));
+        let started = now.checked_sub(cost).unwrap_or(now);
+        let from = state.due.map_or(started, |due| due.max(started));
         let due = (from
             + cost * roost_model::experiment!("SERIAL", SERIAL_SHARE as u64) as u32 / share)
             .min(now + MAX_DELAY);
@@ -194,11 +194,11 @@ impl TransferMeter {
     }
 
     fn charge(&mut self, bytes: usize) -> Option<Instant> {
-        self.unpaid_bytes += bytes;
-        if self.unpaid_bytes < STEP_BYTES {
+        self.uncharged_bytes += bytes;
+        if self.uncharged_bytes < STEP_BYTES {
             return None;
         }
-        let bytes = std::mem::take(&mut self.unpaid_bytes);
+        let bytes = std::mem::take(&mut self.uncharged_bytes);
         self.budget.charge(transfer_cost(bytes))
     }
 }

@@ -4,12 +4,12 @@
 //!  start ─► open storage ─► links up ─► bootstrap or rejoin the meta group
 //!                                          │ meta state
 //!                        hosting ◄─────────┤ opens and closes partition replicas
-//!                        membership ◄──────┤ leaders fit voters to placement, leadership to plan
+//!                        membership ◄──────┤ leaders reconcile voters and leadership with the placement
 //!                        failover ◄── links│ campaigns when a leader's link breaks
 //!                        scrub ◄───────────┤ leaders compare the rows of their replicas
 //!                        moves ◄───────────┤ the meta leader ends each phase of a move
-//!                        healing ◄─────────┤ the meta leader replaces replicas of nodes that stay away
-//!                        addresses ◄───────┘ holders renew their rights; the meta leader replaces lost ones
+//!                        healing ◄─────────┤ the meta leader replaces replicas of nodes that stay down
+//!                        addresses ◄───────┘ holders renew their leases; the meta leader replaces lost ones
 //! ```
 //!
 //! With a [`ConsensusRuntime`], these tasks run on its threads, except those that call the layer above or read many
@@ -117,7 +117,7 @@ impl LaunchOptions {
 
 impl Cluster {
     /// Opens the node's storage and starts its replicas. Returns at once; [`Cluster::readiness`]
-    /// tells when it serves. `first_unit` is what the very first start of a cluster creates.
+    /// reports when the node is ready. `first_unit` is the hub to create if the cluster is new.
     pub async fn launch(
         config: ClusterSettings,
         storage: &StorageConfig,
@@ -138,7 +138,7 @@ impl Cluster {
         first_unit: NewUnit,
         options: LaunchOptions,
     ) -> Result<Cluster, StartError> {
-        check(&config)?;
+        validate_config(&config)?;
         let storage = Storage::open(storage, config.me())?;
         Cluster::launch_on_with(storage, config, transport, clock, first_unit, options).await
     }
@@ -164,7 +164,7 @@ impl Cluster {
         first_unit: NewUnit,
         options: LaunchOptions,
     ) -> Result<Cluster, StartError> {
-        check(&config)?;
+        validate_config(&config)?;
         let consensus = options.runtime.clone();
         let started = Shared::start(storage, config, transport, clock, first_unit, options);
         let Some(consensus) = consensus else {
@@ -175,7 +175,7 @@ impl Cluster {
         started.map_err(|error| StartError::Meta(error.into()))?
     }
 
-    /// This node.
+    /// Returns this node's id.
     pub fn me(&self) -> NodeId {
         self.shared.me
     }
@@ -215,7 +215,7 @@ impl Cluster {
         &self.shared.budget
     }
 
-    /// The links to the other nodes.
+    /// Returns the links to the other nodes.
     pub fn network(&self) -> &Network {
         &self.shared.network
     }
@@ -255,7 +255,7 @@ impl Cluster {
     }
 }
 
-fn check(config: &ClusterSettings) -> Result<(), StartError> {
+fn validate_config(config: &ClusterSettings) -> Result<(), StartError> {
     if config.node_id == 0 {
         return Err(StartError::Config(
             "cluster.node_id must be 1 or more".into(),
@@ -377,7 +377,7 @@ impl Shared {
         ));
         self.spawn(hosting::run(self.clone()));
         self.spawn(membership::run(self.clone()));
-        self.spawn(membership::watch_expulsion(self.clone()));
+        self.spawn(membership::watch_removal(self.clone()));
         self.spawn(maintenance::run(self.clone()));
         let cluster = Cluster {
             shared: self.clone(),

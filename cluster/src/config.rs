@@ -20,7 +20,7 @@ pub struct ClusterSettings {
     pub name: String,
     /// This node's number, 1 or more; never reused once the node was removed.
     pub node_id: u64,
-    /// Where peers connect to.
+    /// The address on which to accept connections from peers.
     pub listen: SocketAddr,
     /// The address that peers dial, `host:port`. Without it and without an entry in `peers`, the listen address.
     #[serde(default)]
@@ -128,7 +128,7 @@ impl ClusterSettings {
     /// The default for `clock_settle`.
     pub const CLOCK_SETTLE: Duration = Duration::from_secs(3600);
 
-    /// This node.
+    /// Returns this node's id.
     pub fn me(&self) -> NodeId {
         NodeId(self.node_id)
     }

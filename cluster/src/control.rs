@@ -1,5 +1,5 @@
 //! Everything that changes the cluster: forming it, placing replicas and leaders, failover, upgrades, and the
-//! reports from other nodes on which these decisions rest.
+//! reports from other nodes on which these decisions are based.
 
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;

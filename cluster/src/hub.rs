@@ -33,7 +33,7 @@ pub struct Hub {
 // === impl Cluster ===
 
 impl Cluster {
-    /// The hub with this number, unless it was deleted or this node does not know of it yet.
+    /// Returns the hub with this id, unless it was deleted or this node has not applied its creation yet.
     pub fn hub(&self, id: UnitId) -> Option<Hub> {
         Some(Hub {
             local: self.shared.unit(id)?,
@@ -41,7 +41,7 @@ impl Cluster {
         })
     }
 
-    /// The hub with which the cluster was formed, or will be.
+    /// Returns the cluster's initial hub, even before the cluster is formed.
     pub fn first_hub(&self) -> Hub {
         Hub {
             local: self.shared.first_unit.clone(),
@@ -49,7 +49,7 @@ impl Cluster {
         }
     }
 
-    /// All hubs, the oldest first; none before the cluster is formed.
+    /// Returns all hubs, oldest first; none before the cluster is formed.
     pub fn hubs(&self) -> Vec<Hub> {
         let meta = self.shared.meta_state();
         meta.units.keys().filter_map(|id| self.hub(*id)).collect()
@@ -69,7 +69,7 @@ impl Cluster {
         let kind = message.try_get_u8().map_err(malformed)?;
         let hub = self
             .hub(id)
-            .ok_or_else(|| refused(NOT_READY, "the node does not know the hub"))?;
+            .ok_or_else(|| refused(NOT_READY, "unknown hub"))?;
         Ok((hub, kind, message))
     }
 }
@@ -77,17 +77,17 @@ impl Cluster {
 // === impl Hub ===
 
 impl Hub {
-    /// The hub's number, which no other hub of this cluster has had or will have.
+    /// Returns the hub's id, which the cluster never reuses.
     pub fn id(&self) -> UnitId {
         self.local.id
     }
 
-    /// The cluster in which it lives.
+    /// Returns the hub's cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// Its current name; none before the cluster is formed and after the hub's deletion.
+    /// Returns the hub's name, or `None` before the cluster is formed and after the hub's deletion.
     pub fn name(&self) -> Option<HubName> {
         self.shared()
             .meta_state
@@ -96,7 +96,7 @@ impl Hub {
             .cloned()
     }
 
-    /// Its name for the label `hub` of metrics and log lines; empty when it has none.
+    /// Returns the `hub` label for metrics and logs, which is empty if the hub has no name.
     pub fn label(&self) -> String {
         self.shared().meta_state.borrow().hub_label(self.id())
     }
@@ -111,7 +111,7 @@ impl Hub {
         self.local.replicas()
     }
 
-    /// Changes whenever a replica is opened or closed.
+    /// Returns a watch that changes whenever a replica is opened or closed.
     pub fn hosting(&self) -> watch::Receiver<u64> {
         self.local.changes.subscribe()
     }
@@ -163,7 +163,7 @@ impl Hub {
     /// Like [`Hub::open`], on a connection that carries device streams only.
     ///
     /// # Errors
-    /// [`CallError`] when the peer cannot be reached, or its release knows no device streams.
+    /// [`CallError`] when the peer cannot be reached, or its release does not support device streams.
     pub async fn open_tunnel(&self, to: NodeId, header: Bytes) -> Result<Stream, CallError> {
         let (kind, header) = self.envelope(message_kinds::SERVICE_STREAM, header);
         self.shared().network.open_tunnel(to, kind, header).await

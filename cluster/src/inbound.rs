@@ -30,7 +30,7 @@ use crate::slot;
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
 pub(crate) struct Inbound {
     shared: Weak<Shared>,
-    /// None where the layer above shares this runtime.
+    /// `None` if the layer above shares this runtime.
     hubs: Option<HubQueue<HubMessage>>,
 }
 
@@ -73,7 +73,7 @@ impl Inbound {
         }
         // If the queue is full, a stream is dropped, which resets it.
         if let Some(Channel::Call(reply)) = hubs.push(message).map(|message| message.channel) {
-            let refusal = Refused::new(Refused::OVERLOADED, "too many calls wait");
+            let refusal = Refused::new(Refused::OVERLOADED, "too many pending calls");
             reply.send(Err(refusal));
         }
     }
@@ -89,26 +89,26 @@ impl Acceptor for Inbound {
             return reply.send(Err(refused(NOT_READY, "the node is stopping")));
         };
         shared.was_called.store(true, Ordering::Relaxed);
-        let answer = match kind {
-            message_kinds::RELEASED => hosting::answer_released(&shared, from, payload),
-            message_kinds::CONFIRM => confirm::answer_claims(&shared.server, from, payload),
-            message_kinds::LEAVING => membership::note_leaving(&shared, from, payload),
-            message_kinds::LOST_LINK => failover::answer_lost_link(&shared, payload),
+        let response = match kind {
+            message_kinds::RELEASED => hosting::handle_released(&shared, from, payload),
+            message_kinds::CONFIRM => confirm::handle_claims(&shared.server, from, payload),
+            message_kinds::LEAVING => membership::handle_leaving(&shared, from, payload),
+            message_kinds::LOST_LINK => failover::handle_lost_link(&shared, payload),
             message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
-                Ok(clock_sync::answer_clock(&shared.clock))
+                Ok(clock_sync::handle_clock(&shared.clock))
             }
-            message_kinds::SERVER_CERTIFICATES => Ok(server_certificates::answer_own(&shared)),
+            message_kinds::SERVER_CERTIFICATES => Ok(server_certificates::handle_request(&shared)),
             message_kinds::SERVICE_CALL | message_kinds::CHECKSUM | message_kinds::HUB_ENVELOPE => {
                 return self.pass_to_hub(from, kind, payload, Channel::Call(reply));
             }
             _ => {
                 tokio::spawn(async move {
-                    reply.send(answer_slow_call(&shared, from, kind, payload).await)
+                    reply.send(handle_slow_call(&shared, from, kind, payload).await)
                 });
                 return;
             }
         };
-        reply.send(answer.map_err(|error| refused(MALFORMED, error)));
+        reply.send(response.map_err(|error| refused(MALFORMED, error)));
     }
 
     fn on_stream(&self, from: NodeId, kind: u8, header: Bytes, stream: Stream) {
@@ -174,31 +174,42 @@ fn rate_of(shared: &Arc<Shared>) -> impl Fn(GroupId) -> Option<u64> + use<> {
 }
 
 /// Handles the calls that cannot be answered synchronously.
-async fn answer_slow_call(
+async fn handle_slow_call(
     shared: &Arc<Shared>,
     from: NodeId,
     kind: u8,
     payload: Bytes,
 ) -> Result<Bytes, Refused> {
     match kind {
-        message_kinds::PROBE => Ok(bootstrap::answer_probe(shared, from).await),
-        message_kinds::LED => Ok(removal::answer_led(shared).await),
-        message_kinds::COMMIT_INDEXES => barrier::answer_commit_indexes(shared, from, payload)
+        message_kinds::PROBE => Ok(bootstrap::handle_probe(shared, from).await),
+        message_kinds::LED => Ok(removal::handle_leader_reports(shared).await),
+        message_kinds::COMMIT_INDEXES => barrier::handle_commit_indexes(shared, from, payload)
             .await
             .map_err(|error| refused(MALFORMED, error)),
         message_kinds::META_PROPOSE => shared.propose_meta_here(payload).await,
-        message_kinds::AWAIT_REVISION => hub_admin::answer_await_revision(shared, payload).await,
-        message_kinds::USAGE => usage::answer_usage(shared, payload).await,
-        message_kinds::ADDRESSES => addresses::answer(shared, from, payload).await,
+        message_kinds::AWAIT_REVISION => hub_admin::handle_await_revision(shared, payload).await,
+        message_kinds::USAGE => usage::handle_usage(shared, payload).await,
+        message_kinds::ADDRESSES => addresses::handle_request(shared, from, payload).await,
         message_kinds::HISTORY => {
-            serve(payload, |call| divergence::answer(shared, from, call)).await
+            serve(payload, |call| {
+                divergence::handle_request(shared, from, call)
+            })
+            .await
         }
-        message_kinds::REPORT => serve(payload, |call| report::answer(shared, call)).await,
-        message_kinds::STORES => serve(payload, |call| store_reports::answer(shared, call)).await,
-        message_kinds::SLOT => serve(payload, |call| slot::leader::answer(shared, call)).await,
-        message_kinds::LED_SLOTS => serve(payload, |call| slot::status::answer(shared, call)).await,
-        message_kinds::SCRUB => serve(payload, |call| scrub::answer(shared, call)).await,
-        message_kinds::FORK => serve(payload, |call| hub_rescue::answer(shared, call)).await,
+        message_kinds::REPORT => serve(payload, |call| report::handle_request(shared, call)).await,
+        message_kinds::STORES => {
+            serve(payload, |call| store_reports::handle_request(shared, call)).await
+        }
+        message_kinds::SLOT => {
+            serve(payload, |call| slot::leader::handle_request(shared, call)).await
+        }
+        message_kinds::LED_SLOTS => {
+            serve(payload, |call| slot::status::handle_request(shared, call)).await
+        }
+        message_kinds::SCRUB => serve(payload, |call| scrub::handle_request(shared, call)).await,
+        message_kinds::FORK => {
+            serve(payload, |call| hub_rescue::handle_request(shared, call)).await
+        }
         _ => {
             let lost = |node| node != shared.me && !shared.network.is_up(node);
             shared.server.call(kind, payload, lost).await
@@ -209,14 +220,16 @@ async fn answer_slow_call(
 fn on_hub_call(cluster: &Cluster, from: NodeId, kind: u8, payload: Bytes, reply: Responder) {
     match cluster.open_envelope(kind, payload) {
         Ok((hub, message_kinds::SERVICE_CALL, payload)) => match hub.local.service() {
-            Some(service) => {
-                service.call(from, payload, Box::new(move |answer| reply.send(answer)))
-            }
+            Some(service) => service.call(
+                from,
+                payload,
+                Box::new(move |response| reply.send(response)),
+            ),
             None => reply.send(Err(refused(NOT_READY, "the node is starting"))),
         },
         Ok((hub, message_kinds::CHECKSUM, payload)) => {
             tokio::spawn(
-                async move { reply.send(comparing::answer_checksum(&hub, payload).await) },
+                async move { reply.send(comparing::handle_checksum(&hub, payload).await) },
             );
         }
         Ok(_) => reply.send(Err(refused(MALFORMED, "unknown kind of call"))),

@@ -1,6 +1,6 @@
 //! Measures how late the timers of a runtime fire.
 //!
-//! A node that is overloaded or paused has not read what its peers sent meanwhile, so their silence proves nothing.
+//! A node that is overloaded or paused has not read its peers' messages, so it must not conclude that they are down.
 //! Liveness timeouts exclude that time.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct Lateness(Arc<Mutex<Samples>>);
 
 #[derive(Debug, Default)]
 struct Samples {
-    /// When the running timer should fire; none while nothing measures.
+    /// When the running timer should fire; `None` while no measurement is running.
     due: Option<Instant>,
     total: Duration,
     /// The longest delays of the current period and of the one before.
@@ -31,7 +31,7 @@ struct Samples {
 }
 
 /// Stops the measurement when its task ends.
-struct Measuring<'a>(&'a Lateness);
+struct MeasurementGuard<'a>(&'a Lateness);
 
 // === impl Lateness ===
 
@@ -51,7 +51,7 @@ impl Lateness {
 
     /// Measures the runtime that polls it, until it is dropped.
     pub(crate) async fn measure(self) {
-        let _measuring = Measuring(&self);
+        let _guard = MeasurementGuard(&self);
         loop {
             let due = self.0.lock().restart(SAMPLE_INTERVAL);
             sleep_until(due).await;
@@ -59,7 +59,7 @@ impl Lateness {
     }
 }
 
-impl Drop for Measuring<'_> {
+impl Drop for MeasurementGuard<'_> {
     fn drop(&mut self) {
         let mut samples = self.0.0.lock();
         samples.restart(Duration::ZERO);
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_stall_counts_for_good_in_the_total_and_for_a_while_as_recent() {
+    async fn a_stall_stays_in_the_total_but_expires_from_the_recent_delay() {
         let lateness = Lateness::default();
         tokio::spawn(lateness.clone().measure());
         sleep(Duration::from_secs(5)).await;

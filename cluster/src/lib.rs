@@ -7,7 +7,7 @@
 //!
 //! Imports point one way, downwards in this table:
 //!
-//! | room | content |
+//! | module | content |
 //! |---|---|
 //! | `released` | the deprecated functions of 0.1 |
 //! | `cluster` | starts and stops the node's tasks |

@@ -18,9 +18,9 @@ use crate::address_daemon::{AddressKeeper, ClientConnection};
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum AddressState {
     /// The node is not the holder, but could be.
-    Able,
+    Eligible,
     /// The node cannot hold the address, for this reason.
-    Unable(String),
+    Ineligible(String),
     /// The node is the holder, and waits for its lease or for the former holder to release the address.
     Taking,
     /// The node has the address.
@@ -69,8 +69,8 @@ impl AddressState {
 impl fmt::Display for AddressState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            AddressState::Able | AddressState::Taking => f.write_str("being taken"),
-            AddressState::Unable(reason) => f.write_str(reason),
+            AddressState::Eligible | AddressState::Taking => f.write_str("being taken"),
+            AddressState::Ineligible(reason) => f.write_str(reason),
             AddressState::Held => f.write_str("held"),
             AddressState::Occupied(conflicting_host) => {
                 write!(f, "not taken: {conflicting_host} answers for it")

@@ -60,12 +60,12 @@ pub(crate) fn describe() {
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
-        "by how much a node's wall clock is ahead of the cluster's time; NaN when it was not heard"
+        "by how much a node's wall clock is ahead of the cluster's time; NaN without a recent reading"
     );
     describe_gauge!(
         "roost_clock_heard",
         Unit::Count,
-        "voters of the meta group whose clocks were just heard, this node included"
+        "voters of the meta group with a recent clock reading, this node included"
     );
     describe_counter!(
         "roost_clock_steps_total",
@@ -126,7 +126,7 @@ fn describe_healing() {
     describe_gauge!(
         "roost_nodes_evacuated",
         Unit::Count,
-        "nodes that stayed away for the healing delay and have not been back for as long"
+        "nodes that stayed down for the healing delay and have not been back for as long"
     );
     describe_gauge!(
         "roost_replicas_unhealed",
@@ -222,11 +222,11 @@ pub(crate) fn nodes_down(count: usize) {
     gauge!("roost_nodes_down").set(count as f64);
 }
 
-pub(crate) fn partitions(hub: &HubName, all: usize, led: usize, copies_behind: usize) {
+pub(crate) fn partitions(hub: &HubName, all: usize, led: usize, lagging_replicas: usize) {
     let hub = [("hub", hub.to_string())];
     gauge!("roost_partitions", &hub).set(all as f64);
     gauge!("roost_partitions_led", &hub).set(led as f64);
-    gauge!("roost_copies_behind", &hub).set(copies_behind as f64);
+    gauge!("roost_copies_behind", &hub).set(lagging_replicas as f64);
 }
 
 pub(crate) fn partitions_differing(hub: &HubName, count: usize) {
@@ -246,8 +246,12 @@ pub(crate) fn identities(hub: &HubName, led: u64, allowed: u64) {
 /// `states` has this node's state of each of the hub's addresses; none for those of other nodes.
 pub(crate) fn addresses(hub: &HubName, states: Vec<Option<AddressState>>) {
     let hub = [("hub", hub.to_string())];
-    let count = |is: fn(&AddressState) -> bool| {
-        states.iter().flatten().filter(|state| is(state)).count() as f64
+    let count = |predicate: fn(&AddressState) -> bool| {
+        states
+            .iter()
+            .flatten()
+            .filter(|state| predicate(state))
+            .count() as f64
     };
     gauge!("roost_addresses", &hub).set(states.len() as f64);
     gauge!("roost_addresses_held", &hub).set(count(AddressState::is_held));
@@ -285,7 +289,7 @@ pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
     (0..partition_count).for_each(|number| dated_ahead(hub, PartitionId(number), Duration::ZERO));
 }
 
-pub(crate) fn clocks_heard(voters: usize) {
+pub(crate) fn clock_readings(voters: usize) {
     gauge!("roost_clock_heard").set(voters as f64);
 }
 

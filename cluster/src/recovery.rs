@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  a backup ───────────────► Restore ─┐
-//!                                     ├─► Founding: one node that holds everything and is the only voter
+//!                                     ├─► ClusterBuilder: one node that holds everything and is the only voter
 //!  folders of survivors ───► Rescue ──┘
 //! ```
 //!

@@ -68,8 +68,8 @@ impl Cluster {
 
     /// [`Hub::misrouted`](crate::Hub::misrouted) of the first hub.
     #[deprecated(note = "name the hub: `Hub::misrouted`")]
-    pub fn misrouted(&self, partition: PartitionId, asked: NodeId, leader: Option<NodeId>) {
-        self.first_hub().misrouted(partition, asked, leader);
+    pub fn misrouted(&self, partition: PartitionId, tried: NodeId, leader: Option<NodeId>) {
+        self.first_hub().misrouted(partition, tried, leader);
     }
 
     /// [`Hub::reading_replica`](crate::Hub::reading_replica) of the first hub.
@@ -93,10 +93,10 @@ impl Cluster {
     pub async fn replicas_abreast(
         &self,
         partitions: &[PartitionId],
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<Vec<PartitionHandle>> {
         self.first_hub()
-            .caught_up_replicas(partitions, patience)
+            .caught_up_replicas(partitions, timeout)
             .await
     }
 

@@ -49,7 +49,7 @@ pub(crate) struct Shared {
     /// The setting `node.placement_reserve_bytes`.
     pub(crate) placement_reserve_bytes: Option<u64>,
     pub(crate) started: Instant,
-    /// None where this layer shares the serving runtime, as in the simulation.
+    /// `None` if this layer shares the serving runtime, as in the simulation.
     pub(crate) consensus: Option<ConsensusRuntime>,
     /// The runtime that serves clients and runs the actors.
     pub(crate) serving: Handle,
@@ -185,7 +185,7 @@ impl Shared {
             id,
             group.raft.clone(),
             group.log.clone(),
-            group.promised,
+            group.prior_log_end,
             group.guard.clone(),
         );
         Ok(group)
@@ -193,7 +193,7 @@ impl Shared {
 
     /// Publishes a fatal error through [`Cluster::failed`], which makes the node exit.
     pub(crate) fn fail(&self, reason: String) {
-        tracing::error!(%reason, "this node cannot go on");
+        tracing::error!(%reason, "fatal error; this node must exit");
         // Keep the first reason: later ones are its consequences.
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();

@@ -63,25 +63,25 @@ impl Hub {
     /// Creates a slot at the end of the logs, or takes it over with its positions. A lost slot begins again.
     ///
     /// # Errors
-    /// [`SlotError`], as when the slot is in use or the hub has too many.
+    /// [`SlotError`], for example if the slot is in use or the hub has too many.
     pub async fn acquire_slot(&self, name: &str, holder: &str) -> Result<SlotStatus, SlotError> {
         check_names(name, holder)?;
         let before = self.read_slots().await?;
         let timeline = common_timeline(&before).unwrap_or_else(rand::random);
         let restart = before
             .iter()
-            .any(|one| one.slots.live(name, timeline).is_err());
+            .any(|state| state.slots.live(name, timeline).is_err());
         let max_slots = self.backup_settings().max_slots;
         let mut changes = Vec::new();
-        for one in &before {
+        for state in &before {
             let change = SlotChange::Acquire {
                 holder: holder.to_owned(),
                 timeline,
-                previous: one.slots.timeline,
+                previous: state.slots.timeline,
                 restart,
                 max_slots,
             };
-            changes.push((one.partition, change));
+            changes.push((state.partition, change));
         }
         // The first partition decides between subscribers that race.
         let others = changes.split_off(changes.len().min(1));
@@ -100,7 +100,7 @@ impl Hub {
     /// Renews a slot, and records the last durable entry of each partition unless `positions` is empty.
     ///
     /// # Errors
-    /// [`SlotError`], as when the slot is lost or has another holder.
+    /// [`SlotError`], for example if the slot is lost or has another holder.
     pub async fn advance_slot(
         &self,
         name: &str,
@@ -120,7 +120,7 @@ impl Hub {
         }
         let now = self.cluster().clock().now();
         let mut changes = Vec::new();
-        for (number, one) in before.into_iter().enumerate() {
+        for (number, state) in before.into_iter().enumerate() {
             let change = SlotChange::Advance {
                 holder: holder.to_owned(),
                 timeline,
@@ -128,8 +128,10 @@ impl Hub {
                 replicated_at,
             };
             // A request that one partition refuses must not change the others.
-            one.slots.changed(name, change.clone(), one.applied, now)?;
-            changes.push((one.partition, change));
+            state
+                .slots
+                .changed(name, change.clone(), state.applied, now)?;
+            changes.push((state.partition, change));
         }
         self.find_slot(name, &self.change_slot(name, changes).await?)
     }
@@ -141,7 +143,11 @@ impl Hub {
     pub async fn delete_slot(&self, name: &str) -> Result<(), SlotError> {
         let before = self.read_slots().await?;
         self.find_slot(name, &before)?;
-        let changes = Vec::from_iter(before.iter().map(|one| (one.partition, SlotChange::Delete)));
+        let changes = Vec::from_iter(
+            before
+                .iter()
+                .map(|state| (state.partition, SlotChange::Delete)),
+        );
         self.change_slot(name, changes).await.map(drop)
     }
 
@@ -161,7 +167,7 @@ impl Hub {
             .map_or(0, |unit| unit.placement.len());
         let mut calls = Vec::new();
         for partition in (0..).map(PartitionId).take(count) {
-            calls.push(leader::ask(self, partition, None));
+            calls.push(leader::send(self, partition, None));
         }
         join_all(calls).await.into_iter().collect()
     }
@@ -173,7 +179,7 @@ impl Hub {
     ) -> Result<Vec<PartitionSlots>, SlotError> {
         let mut calls = Vec::new();
         for (partition, change) in changes {
-            calls.push(leader::ask(
+            calls.push(leader::send(
                 self,
                 partition,
                 Some((name.to_owned(), change)),
@@ -213,7 +219,7 @@ fn common_timeline(partitions: &[PartitionSlots]) -> Option<u128> {
     let first = partitions.first()?.slots.timeline?;
     partitions
         .iter()
-        .all(|one| one.slots.timeline == Some(first))
+        .all(|state| state.slots.timeline == Some(first))
         .then_some(first)
 }
 

@@ -55,7 +55,7 @@ pub trait Store: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum Check {
-    /// Reports what is already known, without waiting or using the disk.
+    /// Reports known defects, without waiting or using the disk.
     Known,
     /// Covers everything that the node has applied. Takes about a second at most.
     Current,
@@ -63,7 +63,7 @@ pub enum Check {
     Verify(UnitId, PartitionId),
 }
 
-/// What one replica lacks in a store.
+/// The items that one replica lacks in a store.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct Defect {
@@ -98,7 +98,7 @@ pub(crate) struct StoreHealth {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Space {
     #[default]
-    Ample,
+    Sufficient,
     NearlyFull,
     /// Below the reserve of a store that is neither used nor given a disk of its own, as on a small machine.
     FullButUnused,
@@ -127,7 +127,7 @@ pub(crate) struct MonitoredStore {
 }
 
 impl Defect {
-    /// Returns a report of nothing, for the store to fill in.
+    /// Returns an empty report, for the store to fill in.
     pub fn new(hub: UnitId, partition: PartitionId) -> Self {
         Self {
             hub,
@@ -157,7 +157,7 @@ impl Space {
         } else if free < NEARLY_FULL_BYTES.min(size * NEARLY_FULL_RATIO) {
             Self::NearlyFull
         } else {
-            Self::Ample
+            Self::Sufficient
         }
     }
 }

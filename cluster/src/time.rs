@@ -4,7 +4,7 @@
 //! is adjusted only when a majority of the voters' clocks is ahead or behind, and only up to the nearest of them.
 //!
 //! ```text
-//!  every node, once a second: what do your clocks say? ─► offsets of their wall clocks to this machine's uptime
+//!  every node, once a second: reads its peers' clocks ──► offsets of their wall clocks to this machine's uptime
 //!                                                             │ the rule (`clock_sync/agreement.rs`)
 //!  entries, retention, expiry, tokens ◄─ ClusterClock::now ◄──┘ one offset: the cluster's time
 //! ```
@@ -77,7 +77,7 @@ impl ClusterClock {
         }
     }
 
-    /// Waits until the node knows the time.
+    /// Waits until the cluster time is known.
     pub(crate) async fn known(&self) {
         let mut source = self.source.subscribe();
         // The sender lives as long as `self`.
@@ -118,8 +118,8 @@ impl ClusterClock {
         self.offset.store(offset, Ordering::Relaxed);
     }
 
-    pub(crate) fn settle_for(&self, rest: Duration) {
-        let at = millis(self.local.uptime()).saturating_add(millis(rest));
+    pub(crate) fn settle_for(&self, period: Duration) {
+        let at = millis(self.local.uptime()).saturating_add(millis(period));
         self.settled_at.store(at, Ordering::Relaxed);
     }
 

@@ -50,7 +50,7 @@ impl Zone {
 
     fn folded(&self) -> String {
         let kept = self.0.chars().filter(char::is_ascii_alphanumeric);
-        kept.map(|one| one.to_ascii_lowercase()).collect()
+        kept.map(|c| c.to_ascii_lowercase()).collect()
     }
 }
 
@@ -62,7 +62,7 @@ impl TryFrom<String> for Zone {
     type Error = InvalidZone;
 
     fn try_from(name: String) -> Result<Zone, InvalidZone> {
-        let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-._".contains(one);
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
         if (1..=MAX_LENGTH).contains(&name.len()) && name.chars().all(is_allowed) {
             Ok(Zone(name))
         } else {

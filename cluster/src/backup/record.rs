@@ -28,7 +28,7 @@ use roost_model::{
 use crate::meta::{self, Documents, HubCertificate, NewUnit};
 
 /// Maximum chunk size. Leaves room for the RPC frame headers.
-const PIECE_BYTES: usize = 15 << 20;
+const CHUNK_BYTES: usize = 15 << 20;
 /// Maximum size of a reassembled record.
 const MAX_RECORD_BYTES: usize = 512 << 20;
 const FIRST: u8 = 0;
@@ -121,11 +121,11 @@ impl HubRecord {
     fn encode_fields(&self) -> Bytes {
         let fields = (self.cluster, self.at, &self.unit);
         let later = (&self.documents, &self.home, &self.addresses);
-        let has_later = self.documents.iter().next().is_some()
+        let has_level_6_fields = self.documents.iter().next().is_some()
             || !self.home.is_empty()
             || !self.addresses.is_empty();
         match (&self.certificate, &self.routing) {
-            both if has_later => {
+            both if has_level_6_fields => {
                 codec::encode(meta::version_of(Level::DOCUMENTS), &(fields, both, later))
             }
             (None, None) => codec::encode(meta::version_of(Level(2)), &fields),
@@ -136,7 +136,7 @@ impl HubRecord {
     }
 
     /// # Errors
-    /// The bytes are damaged, or of a later release.
+    /// Fails if the bytes are corrupt or were written by a later release.
     pub fn from_bytes(bytes: &[u8]) -> Result<HubRecord, CodecError> {
         let outer: HubRecord = codec::decode_versioned(meta::VERSION, bytes)?;
         if let Some(document) = outer.documents.get(&nested_key())
@@ -147,15 +147,15 @@ impl HubRecord {
         Ok(outer)
     }
 
-    /// Encodes the record in pieces that fit a frame.
+    /// Encodes the record in chunks that fit a frame.
     pub fn to_pieces(&self) -> Vec<Bytes> {
         let bytes = self.to_bytes();
-        let last = match bytes.len().div_ceil(PIECE_BYTES) {
+        let last = match bytes.len().div_ceil(CHUNK_BYTES) {
             ..=1 => return vec![bytes],
             count => count - 1,
         };
         let fragments = bytes
-            .chunks(PIECE_BYTES)
+            .chunks(CHUNK_BYTES)
             .enumerate()
             .map(|(index, fragment)| {
                 let tag = match index {
@@ -178,10 +178,10 @@ impl HubRecord {
             replication,
             settings,
         } = &self.unit;
-        let is_shaped = (1..=MAX_PARTITIONS).contains(partitions)
+        let is_in_range = (1..=MAX_PARTITIONS).contains(partitions)
             && (1..=MAX_REPLICATION).contains(replication);
         require(
-            is_shaped,
+            is_in_range,
             "shape",
             "the number of partitions or replicas is out of range",
         )?;
@@ -223,10 +223,10 @@ impl HubRecord {
         }
         for name in &settings.consumer_groups {
             let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-            let is_name = (1..=MAX_CONSUMER_GROUP_CHARS).contains(&name.len())
+            let is_valid_name = (1..=MAX_CONSUMER_GROUP_CHARS).contains(&name.len())
                 && name.bytes().all(is_allowed);
             require(
-                is_name,
+                is_valid_name,
                 "consumer group",
                 "its name is too long or has characters other than A-Z, a-z, 0-9, `.-_`",
             )?;
@@ -256,8 +256,8 @@ fn invalid<E: ToString>(part: &str) -> impl FnOnce(E) -> InvalidHubRecord {
     }
 }
 
-fn require(holds: bool, part: &str, reason: &str) -> Result<(), InvalidHubRecord> {
-    holds.then_some(()).ok_or_else(|| invalid(part)(reason))
+fn require(condition: bool, part: &str, reason: &str) -> Result<(), InvalidHubRecord> {
+    condition.then_some(()).ok_or_else(|| invalid(part)(reason))
 }
 
 impl Decode<Version> for HubRecord {
@@ -282,10 +282,10 @@ impl HubRecordReader {
     /// after a broken connection.
     ///
     /// # Errors
-    /// The bytes are damaged, or of a later release.
-    pub fn push(&mut self, piece: &[u8]) -> Result<Option<HubRecord>, CodecError> {
-        let [0, tag, fragment @ ..] = piece else {
-            return HubRecord::from_bytes(piece).map(Some);
+    /// Fails if the bytes are corrupt or were written by a later release.
+    pub fn push(&mut self, chunk: &[u8]) -> Result<Option<HubRecord>, CodecError> {
+        let [0, tag, fragment @ ..] = chunk else {
+            return HubRecord::from_bytes(chunk).map(Some);
         };
         if *tag == FIRST {
             self.fragments.clear();
@@ -296,8 +296,10 @@ impl HubRecordReader {
             ));
         }
         self.fragments.extend_from_slice(fragment);
-        let whole = (*tag == LAST).then(|| std::mem::take(&mut self.fragments));
-        whole.map(|bytes| HubRecord::from_bytes(&bytes)).transpose()
+        let assembled = (*tag == LAST).then(|| std::mem::take(&mut self.fragments));
+        assembled
+            .map(|bytes| HubRecord::from_bytes(&bytes))
+            .transpose()
     }
 }
 
@@ -328,24 +330,24 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_any_length_travels_in_pieces_that_fit_a_frame() {
+    fn a_large_record_is_split_into_chunks_that_fit_a_frame() {
         let mut large = record();
         large
             .unit
             .settings
             .consumer_groups
-            .insert("g".repeat(2 * PIECE_BYTES));
+            .insert("g".repeat(2 * CHUNK_BYTES));
         large.home = nodes(&[4, 5, 6]);
-        let pieces = large.to_pieces();
+        let chunks = large.to_pieces();
         let mut reader = HubRecordReader::default();
         assert!(
-            pieces
+            chunks
                 .iter()
-                .all(|piece| piece.len() <= crate::net::rpc::MAX_PAYLOAD)
+                .all(|chunk| chunk.len() <= crate::net::rpc::MAX_PAYLOAD)
         );
         // The first attempt is truncated.
-        let sent = pieces[..2].iter().chain(&pieces);
-        let read = Vec::from_iter(sent.filter_map(|piece| reader.push(piece).unwrap()));
+        let sent = chunks[..2].iter().chain(&chunks);
+        let read = Vec::from_iter(sent.filter_map(|chunk| reader.push(chunk).unwrap()));
         assert!(read == [large]);
     }
 
@@ -375,8 +377,8 @@ mod tests {
             let version = meta::version_of(Level::DOCUMENTS);
             let outer: HubRecord = codec::decode_versioned(version, &bytes).unwrap();
             assert!(!outer.needs_nesting());
-            let refusal = outer.validate().unwrap_err().to_string();
-            assert!(refusal.contains("version 255"), "{refusal}");
+            let error = outer.validate().unwrap_err().to_string();
+            assert!(error.contains("version 255"), "{error}");
             assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
         }
     }
@@ -384,21 +386,19 @@ mod tests {
     #[test]
     fn validation_names_the_invalid_part() {
         assert_eq!(record().validate(), Ok(()));
-        let refusal = |change: fn(&mut NewUnit)| {
+        let error = |change: fn(&mut NewUnit)| {
             let mut record = record();
             change(&mut record.unit);
             record.validate().unwrap_err().to_string()
         };
         assert!(
-            refusal(|unit| unit.settings.configuration.limits.max_message_bytes = 999_999_999_999)
+            error(|unit| unit.settings.configuration.limits.max_message_bytes = 999_999_999_999)
                 .contains("max_message_bytes")
         );
-        assert!(refusal(|unit| unit.replication = 0).contains("shape"));
+        assert!(error(|unit| unit.replication = 0).contains("shape"));
+        assert!(error(|unit| unit.settings.policies.clear()).contains("none has all permissions"));
         assert!(
-            refusal(|unit| unit.settings.policies.clear()).contains("none has all permissions")
-        );
-        assert!(
-            refusal(|unit| unit.settings.consumer_groups.extend(["a/b".to_owned()]))
+            error(|unit| unit.settings.consumer_groups.extend(["a/b".to_owned()]))
                 .contains("consumer group")
         );
     }

@@ -36,9 +36,9 @@ fn congested(source: LatencySource) -> BackgroundBudget {
 }
 
 async fn time_of(work: impl Future) -> Duration {
-    let begun = Instant::now();
+    let started = Instant::now();
     work.await;
-    begun.elapsed()
+    started.elapsed()
 }
 
 async fn steps(budget: &BackgroundBudget, count: u32) {
@@ -137,8 +137,8 @@ async fn a_backlog_delays_steps_briefly_and_repairs_and_keystrokes_hardly_at_all
 async fn a_paced_stream_is_delayed_and_complete() {
     let chunk = Ok::<_, ()>(Bytes::from(vec![0_u8; STEP_BYTES / 4]));
     let chunks = futures::stream::iter(vec![chunk; 40]);
-    let begun = Instant::now();
+    let started = Instant::now();
     assert_eq!(congested(Edge).pace(chunks).count().await, 40);
-    let took = begun.elapsed();
-    assert!((200..=220).contains(&took.as_millis()), "{took:?}");
+    let elapsed = started.elapsed();
+    assert!((200..=220).contains(&elapsed.as_millis()), "{elapsed:?}");
 }

@@ -1,10 +1,10 @@
 //! Floating IPs: addresses that belong to a hub and move with it.
 //!
 //! ```text
-//!  meta state: address → (holder, epoch)  ◄── the meta leader replaces holders that are lost or unable
+//!  meta state: address → (holder, epoch)  ◄── the meta leader replaces holders that are unreachable or failing
 //!       │ each voter, as far as it has applied the log
 //!       ▼
-//!  holder ── twice a second: do you name me? ── a majority does: a lease for 3.5 s ─► daemon ─► kernel
+//!  holder ── twice a second: renewal request ── a majority grants a 3.5 s lease ─► daemon ─► kernel
 //! ```
 //!
 //! A lease is measured on the holder's uptime, from before the request is sent. It needs no log write, wall clock or
@@ -27,7 +27,7 @@ use std::time::Duration;
 pub use self::admin::AddressStatus;
 pub(crate) use self::connections::receive_connections;
 pub(crate) use self::holders::replace_lost_holders;
-pub(crate) use self::question::answer;
+pub(crate) use self::question::handle_request;
 
 /// Duration of a lease. The kernel counts whole seconds and is up to 0.3 s late, so this gives the address a lifetime
 /// of three seconds.

@@ -1,8 +1,8 @@
 //! Node startup: forms a new cluster or joins an existing one.
 //!
 //! Nodes may start in any order. The meta group is initialized once a majority of the static peers is reachable and
-//! none of them belongs to a cluster already; doing it twice with the same peers is harmless. A node whose data is gone
-//! while the cluster remembers it exits: a replica that lost acknowledged writes must rejoin under a new id.
+//! none of them belongs to a cluster already; doing it twice with the same peers is harmless. A member that has lost
+//! its data exits: a replica that lost acknowledged writes must rejoin under a new id.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,10 +30,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum attempts to raise a new cluster to the newest level.
 const LEVEL_ATTEMPTS: usize = 60;
 
-/// The answer to a peer that asks whether the cluster exists.
+/// The response to a probe for an existing cluster.
 #[derive(Debug, Clone, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-struct ProbeAnswer {
+struct ProbeResponse {
     /// This node's meta replica belongs to a cluster already.
     initialized: bool,
     /// The caller's last start that the cluster admitted.
@@ -57,23 +57,24 @@ async fn initialize(shared: &Shared) {
         .collect();
     let mut logged = false;
     while !shared.meta_initialized().await {
-        let answers = probe(shared, &static_peers).await;
-        if let Some((peer, answer)) = answers.iter().find(|(_, answer)| answer.initialized) {
-            if let Some(reason) = refusal(shared, answer) {
+        let responses = probe(shared, &static_peers).await;
+        if let Some((peer, response)) = responses.iter().find(|(_, response)| response.initialized)
+        {
+            if let Some(reason) = stale_data_error(shared, response) {
                 return shared.fail(reason);
             }
             if !std::mem::replace(&mut logged, true) {
-                let known = answer.caller.is_some();
+                let known = response.caller.is_some();
                 tracing::info!(%peer, known, "found the cluster; waiting to be admitted");
             }
         } else if static_peers.contains(&shared.me) {
-            let fresh: BTreeSet<NodeId> = answers
+            let uninitialized: BTreeSet<NodeId> = responses
                 .iter()
                 .map(|(peer, _)| *peer)
                 .chain([shared.me])
                 .collect();
-            let enough = fresh.len() * 2 > static_peers.len();
-            if enough && fresh.first() == Some(&shared.me) {
+            let has_majority = uninitialized.len() * 2 > static_peers.len();
+            if has_majority && uninitialized.first() == Some(&shared.me) {
                 initialize_meta(shared, &static_peers).await;
             }
         }
@@ -82,9 +83,9 @@ async fn initialize(shared: &Shared) {
 }
 
 /// Returns an error message if this node's data directory is older than the last start that the cluster admitted.
-fn refusal(shared: &Shared, answer: &ProbeAnswer) -> Option<String> {
+fn stale_data_error(shared: &Shared, response: &ProbeResponse) -> Option<String> {
     let me = shared.me;
-    let known = answer.caller?;
+    let known = response.caller?;
     (!shared.storage.start.continues(&known)).then(|| {
         format!(
             "the cluster knows node {me}, but its data directory is empty or older than what it \
@@ -93,7 +94,7 @@ fn refusal(shared: &Shared, answer: &ProbeAnswer) -> Option<String> {
     })
 }
 
-async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeAnswer)> {
+async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeResponse)> {
     let calls = peers
         .iter()
         .filter(|peer| **peer != shared.me)
@@ -102,21 +103,21 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeA
                 shared
                     .network
                     .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_TIMEOUT);
-            let answer = codec::decode_versioned::<ProbeAnswer>(VERSION, &call.await.ok()?);
-            Some((*peer, answer.ok()?))
+            let response = codec::decode_versioned::<ProbeResponse>(VERSION, &call.await.ok()?);
+            Some((*peer, response.ok()?))
         });
     join_all(calls).await.into_iter().flatten().collect()
 }
 
 /// Handles [`message_kinds::PROBE`].
-pub(crate) async fn answer_probe(shared: &Shared, caller: NodeId) -> Bytes {
+pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
     let known = shared.meta_state();
-    let answer = ProbeAnswer {
+    let response = ProbeResponse {
         initialized: shared.meta_initialized().await,
         caller: known.nodes.get(&caller).map(|record| record.start),
     };
     // Use the oldest version: the caller may run any release.
-    codec::encode(version_of(Level::FIRST), &answer).into()
+    codec::encode(version_of(Level::FIRST), &response).into()
 }
 
 async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {
@@ -152,7 +153,7 @@ async fn form(shared: &Arc<Shared>, unit: NewUnit) {
             };
             match shared.propose_meta(command).await {
                 Err(error) => tracing::warn!(%error, "cannot form the cluster yet"),
-                Ok(MetaOutcome::Done) => shared.spawn(begin_at_newest_level(shared.clone())),
+                Ok(MetaOutcome::Done) => shared.spawn(raise_to_newest_level(shared.clone())),
                 Ok(_) => {}
             }
         }
@@ -165,10 +166,10 @@ async fn form(shared: &Arc<Shared>, unit: NewUnit) {
 
 /// Raises a new cluster to the newest level, since it has no release to roll back to. Retries while its nodes are still
 /// connecting.
-async fn begin_at_newest_level(shared: Arc<Shared>) {
+async fn raise_to_newest_level(shared: Arc<Shared>) {
     for _ in 0..LEVEL_ATTEMPTS {
         match shared.finish_upgrade().await {
-            Ok(level) if level >= Level::DOCUMENTS => return turn_healing_on(&shared).await,
+            Ok(level) if level >= Level::DOCUMENTS => return enable_healing(&shared).await,
             Ok(_) => return,
             Err(UpgradeError::Older(_)) => break,
             Err(_) => tokio::time::sleep(PROBE_INTERVAL * 5).await,
@@ -178,14 +179,14 @@ async fn begin_at_newest_level(shared: Arc<Shared>) {
 }
 
 /// Enables self-healing in a new cluster. In an upgraded cluster, the operator must enable it.
-async fn turn_healing_on(shared: &Shared) {
+async fn enable_healing(shared: &Shared) {
     let command = MetaCommand::Topology(TopologyCommand::InitializeHealing);
     while shared.propose_meta(command.clone()).await != Ok(MetaOutcome::Done) {
         tokio::time::sleep(PROBE_INTERVAL * 5).await;
     }
 }
 
-/// Announces this start to the cluster and persists its admission.
+/// Announces this node's new incarnation to the cluster and persists its admission.
 async fn announce(shared: &Shared) {
     // Partitions open only after admission, so waiting here keeps them from using a wrong time.
     shared.clock.known().await;
@@ -194,8 +195,8 @@ async fn announce(shared: &Shared) {
     }
     let start = shared.storage.start;
     let state = shared.storage.state.clone();
-    let remembered = blocking::run(move || start.let_in(&state)).await;
-    if let Ok(Err(error)) = remembered {
+    let persisted = blocking::run(move || start.mark_admitted(&state)).await;
+    if let Ok(Err(error)) = persisted {
         shared.fail(error.to_string());
     }
 }
@@ -210,7 +211,7 @@ async fn request_admission(shared: &Shared) -> bool {
     loop {
         match shared.propose_meta(command.clone()).await {
             Ok(MetaOutcome::Done | MetaOutcome::Revised(_)) => return true,
-            // A repeated announcement whose first answer was lost.
+            // A repeated announcement whose first response was lost.
             Ok(MetaOutcome::Rejected(MetaRejection::StaleIncarnation(_))) if announced(shared) => {
                 return true;
             }
@@ -226,7 +227,7 @@ async fn request_admission(shared: &Shared) -> bool {
     }
 }
 
-/// Returns whether the meta state records this node's current start.
+/// Returns whether the meta state records this node's current incarnation.
 pub(crate) fn announced(shared: &Shared) -> bool {
     let meta = shared.meta_state();
     meta.nodes

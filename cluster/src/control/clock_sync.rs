@@ -15,11 +15,11 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use roost_model::{Incarnation, Level, NodeId};
 
-use self::dates::Dates;
+use self::dates::FutureTimestamps;
 use self::peer::PeerClock;
 use self::reading::Reading;
 use self::warnings::ClockSkewWarnings;
-pub(crate) use self::warnings::amount;
+pub(crate) use self::warnings::format_magnitude;
 use crate::clock::Clock as _;
 use crate::metrics;
 use crate::net::message_kinds;
@@ -36,12 +36,12 @@ const MAX_SILENT_STEP_MS: u64 = 1_000;
 const MAX_SETTLED_SHIFT_MS: u64 = 60_000;
 
 /// State kept between synchronization rounds.
-struct Round {
+struct ClockSync {
     peers: BTreeMap<NodeId, PeerClock>,
     /// The offset and the uptime from which movements of the time are measured.
     anchor: (i64, Duration),
     warnings: ClockSkewWarnings,
-    dates: Dates,
+    dates: FutureTimestamps,
 }
 
 /// A peer's clock reading, with this node's uptime at the request and at the response.
@@ -49,17 +49,17 @@ struct PeerReading {
     node: NodeId,
     incarnation: Incarnation,
     reading: Reading,
-    asked: Duration,
-    answered: Duration,
+    sent_at: Duration,
+    received_at: Duration,
 }
 
 /// The voters' clock offsets at one moment.
-struct Vote {
+struct VoterClocks {
     voters: BTreeSet<NodeId>,
     /// Offsets of wall clocks to this machine's uptime.
-    heard: Vec<i64>,
+    readings: Vec<i64>,
     /// Number of reachable voters on release 0.1, which does not report its clock.
-    silent: usize,
+    legacy: usize,
 }
 
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -69,20 +69,20 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         clock.settle_for(Duration::ZERO);
         return clock.set_source(TimeSource::Own);
     }
-    let mut round = Round {
+    let mut sync = ClockSync {
         peers: BTreeMap::new(),
         anchor: (0, Duration::ZERO),
         warnings: ClockSkewWarnings::default(),
-        dates: Dates::default(),
+        dates: FutureTimestamps::default(),
     };
     loop {
-        round.decide(&shared);
-        round.ask(&shared).await;
-        let offsets = round.offsets(&shared);
-        round.warnings.observe(&offsets, clock.uptime());
+        sync.update_time(&shared);
+        sync.poll(&shared).await;
+        let offsets = sync.offsets(&shared);
+        sync.warnings.observe(&offsets, clock.uptime());
         metrics::clock_offsets(shared.meta_state().nodes.keys(), &offsets);
         *clock.offsets.lock() = offsets;
-        round.dates.check(&shared);
+        sync.dates.check(&shared);
         let known = clock.view().source != TimeSource::None;
         tokio::time::sleep(if known {
             SYNC_INTERVAL
@@ -94,7 +94,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 /// Handles [`message_kinds::CLOCK`].
-pub(crate) fn answer_clock(clock: &ClusterClock) -> Bytes {
+pub(crate) fn handle_clock(clock: &ClusterClock) -> Bytes {
     let uptime = clock.local.uptime();
     let agreed = clock
         .offset()
@@ -108,56 +108,56 @@ pub(crate) fn answer_clock(clock: &ClusterClock) -> Bytes {
     reading.encode()
 }
 
-// === impl Round ===
+// === impl ClockSync ===
 
-impl Round {
+impl ClockSync {
     /// Polls every reachable peer and applies each response as it arrives.
-    async fn ask(&mut self, shared: &Shared) {
+    async fn poll(&mut self, shared: &Shared) {
         let links = shared.network.links().borrow().clone();
         self.peers.retain(|node, _| links.contains_key(node));
         let reports_clock = |node: &NodeId| shared.network.newest_level(*node) > Some(Level::FIRST);
-        let asked = links.into_iter().filter(|(node, _)| reports_clock(node));
-        let mut answers: FuturesUnordered<_> = asked
-            .map(|(node, incarnation)| ask(shared, node, incarnation))
+        let targets = links.into_iter().filter(|(node, _)| reports_clock(node));
+        let mut responses: FuturesUnordered<_> = targets
+            .map(|(node, incarnation)| poll(shared, node, incarnation))
             .collect();
-        while let Some(answer) = answers.next().await {
+        while let Some(response) = responses.next().await {
             let Some(PeerReading {
                 node,
                 incarnation,
                 reading,
-                asked,
-                answered,
-            }) = answer
+                sent_at,
+                received_at,
+            }) = response
             else {
                 continue;
             };
             let peer = self.peers.entry(node);
             let peer = peer.or_insert_with(|| PeerClock::new(incarnation));
-            peer.note(incarnation, &reading, asked, answered);
+            peer.record(incarnation, &reading, sent_at, received_at);
             if shared.clock.offset().is_none() {
                 adopt(&shared.clock, peer, &reading);
-                self.anchor = (shared.clock.offset().unwrap_or_default(), answered);
+                self.anchor = (shared.clock.offset().unwrap_or_default(), received_at);
             }
-            self.decide(shared);
+            self.update_time(shared);
         }
     }
 
     /// Updates the cluster time from the latest clock readings.
-    fn decide(&mut self, shared: &Shared) {
+    fn update_time(&mut self, shared: &Shared) {
         let clock = &shared.clock;
-        let vote = self.vote(shared);
-        metrics::clocks_heard(vote.heard.len());
-        let voters = vote.voters.len();
-        let heard = vote.heard.len();
-        let held = match clock.view().source {
+        let voter_clocks = self.voter_clocks(shared);
+        metrics::clock_readings(voter_clocks.readings.len());
+        let voters = voter_clocks.voters.len();
+        let readings = voter_clocks.readings.len();
+        let current = match clock.view().source {
             TimeSource::Own => Some(clock.own_offset()),
             _ => clock.offset(),
         };
-        let source = match (agreement::range(voters, vote.heard), held) {
-            (Some(range), Some(held)) => {
-                let offset = agreement::follow(held, &range);
+        let source = match (agreement::range(voters, voter_clocks.readings), current) {
+            (Some(range), Some(current)) => {
+                let offset = agreement::clamp(current, &range);
                 clock.set_offset(offset);
-                self.settle(shared, offset - held, (heard, voters));
+                self.settle(shared, offset - current, (readings, voters));
                 TimeSource::Agreed
             }
             // With no previous time, take the lower bound: a time that is behind expires nothing early.
@@ -169,7 +169,7 @@ impl Round {
                 TimeSource::Agreed
             }
             (None, _) if clock.offset().is_some() => TimeSource::Held,
-            (None, _) if (heard + vote.silent) * 2 > voters => {
+            (None, _) if (readings + voter_clocks.legacy) * 2 > voters => {
                 if clock.view().source == TimeSource::None {
                     clock.settle_for(shared.config.clock_settle);
                 }
@@ -182,32 +182,32 @@ impl Round {
     }
 
     /// Suspends expiry by age for a while after the time has moved far, however slowly.
-    fn settle(&mut self, shared: &Shared, moved: i64, (heard, voters): (usize, usize)) {
+    fn settle(&mut self, shared: &Shared, step_ms: i64, (readings, voters): (usize, usize)) {
         let clock = &shared.clock;
         let offset = clock.offset().unwrap_or_default();
         let now = clock.uptime();
         let (anchor, since) = self.anchor;
-        let went_far = (offset - anchor).unsigned_abs() > MAX_SETTLED_SHIFT_MS;
-        if went_far || now.saturating_sub(since) > shared.config.clock_settle {
+        let is_large_shift = (offset - anchor).unsigned_abs() > MAX_SETTLED_SHIFT_MS;
+        if is_large_shift || now.saturating_sub(since) > shared.config.clock_settle {
             self.anchor = (offset, now);
         }
-        if went_far {
+        if is_large_shift {
             clock.settle_for(shared.config.clock_settle);
         }
-        if moved.unsigned_abs() > MAX_SILENT_STEP_MS {
+        if step_ms.unsigned_abs() > MAX_SILENT_STEP_MS {
             metrics::clock_stepped();
-            let direction = if moved > 0 { "forward" } else { "back" };
-            let by = amount(moved);
+            let direction = if step_ms > 0 { "forward" } else { "back" };
+            let by = format_magnitude(step_ms);
             let settled_at = clock.now().saturating_add(clock.unsettled_for());
             tracing::warn!(
                 %settled_at,
-                "the cluster's time moved {direction} by {by}, as {heard} of {voters} clocks say; until it has \
-                 settled nothing is dropped for its age"
+                "the cluster's time moved {direction} by {by}, based on {readings} of {voters} clocks; expiry \
+                 by age is suspended until settled_at"
             );
         }
     }
 
-    fn vote(&self, shared: &Shared) -> Vote {
+    fn voter_clocks(&self, shared: &Shared) -> VoterClocks {
         let voters = voters(shared);
         let now = shared.clock.uptime();
         let offset = |node: &NodeId| {
@@ -217,10 +217,10 @@ impl Round {
                 self.peers.get(node)?.offset(now)
             }
         };
-        let silent = |node: &&NodeId| shared.network.newest_level(**node) == Some(Level::FIRST);
-        Vote {
-            heard: voters.iter().filter_map(offset).collect(),
-            silent: voters.iter().filter(silent).count(),
+        let legacy = |node: &&NodeId| shared.network.newest_level(**node) == Some(Level::FIRST);
+        VoterClocks {
+            readings: voters.iter().filter_map(offset).collect(),
+            legacy: voters.iter().filter(legacy).count(),
             voters,
         }
     }
@@ -239,8 +239,8 @@ impl Round {
     }
 }
 
-async fn ask(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option<PeerReading> {
-    let asked = shared.clock.uptime();
+async fn poll(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option<PeerReading> {
+    let sent_at = shared.clock.uptime();
     let call = shared
         .network
         .call(node, message_kinds::CLOCK, Bytes::new(), QUERY_TIMEOUT);
@@ -249,21 +249,21 @@ async fn ask(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option<
         node,
         incarnation,
         reading,
-        asked,
-        answered: shared.clock.uptime(),
+        sent_at,
+        received_at: shared.clock.uptime(),
     })
 }
 
 /// Adopts the peer's cluster time, if it has one, and its remaining settling period.
 fn adopt(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
     if let Some(agreed) = reading.agreed {
-        let by_peer = agreed.as_millis() as i64 - millis(reading.uptime) as i64;
-        clock.set_offset(by_peer + peer.ahead());
+        let peer_offset = agreed.as_millis() as i64 - millis(reading.uptime) as i64;
+        clock.set_offset(peer_offset + peer.ahead());
         clock.settle_for(reading.unsettled_for);
     }
 }
 
-/// The nodes whose clocks count: the voters of the meta group, or its founders before it exists.
+/// The nodes whose clocks count: the voters of the meta group, or the configured peers before it exists.
 fn voters(shared: &Shared) -> BTreeSet<NodeId> {
     let known = shared.meta_group().map(|group| group.voters());
     let known = known.filter(|voters| !voters.is_empty());

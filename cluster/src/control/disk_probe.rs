@@ -25,7 +25,7 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A stall is counted in steps, so that the time for which the process was paused does not count.
 const STALL_STEP: Duration = Duration::from_millis(250);
 
-/// One of the two RocksDB databases. Neither reports defects: leaders know which replicas lag or differ, and a node
+/// One of the two RocksDB databases. Neither reports defects: leaders track which replicas lag or differ, and a node
 /// that reads damaged data exits.
 struct Database {
     name: &'static str,
@@ -45,7 +45,7 @@ impl Store for Database {
     fn current_write(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             if let Some(log) = &self.log {
-                // A failed write ends the node through `watch_storage`.
+                // A failed write makes the node exit through `watch_storage`.
                 let _ = log.next_write().await;
             }
         })

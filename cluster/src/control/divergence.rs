@@ -20,7 +20,7 @@ use crate::net::refusal::{NO_SUCH_GROUP, STOPPED, refused};
 use crate::net::rpc::Refused;
 use crate::replica::confirm::is_majority;
 use crate::replica::group::Group;
-use crate::replica::raft::guard::{CompareHistory, Compared};
+use crate::replica::raft::guard::{CompareHistory, HistoryResponse};
 use crate::replica::storage;
 use crate::shared::Shared;
 use crate::storage_error::StorageError;
@@ -52,31 +52,34 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
             BTreeSet::from_iter(voters.iter().flatten().chain(&placed).copied().map(NodeId));
         peers.extend(contradictions.borrow().keys());
         peers.remove(&shared.me);
-        let answers = join_all(peers.iter().map(|peer| group.guard.compare(*peer))).await;
+        let responses = join_all(peers.iter().map(|peer| group.guard.compare(*peer))).await;
         let mut agreeing = BTreeSet::from([shared.me.get()]);
-        let mut is_outrun = false;
-        for (peer, answer) in peers.iter().zip(answers) {
-            match answer {
-                Ok(history) if group.guard.is_outrun_by(&history) => is_outrun = true,
-                Ok(history) if group.guard.has_outrun(&history) => {}
+        let mut is_too_far_behind = false;
+        for (peer, response) in peers.iter().zip(responses) {
+            match response {
+                Ok(history) if group.guard.ends_in_purged_range_of(&history) => {
+                    is_too_far_behind = true
+                }
+                Ok(history) if group.guard.has_purged_past(&history) => {}
                 Ok(_) => drop(agreeing.insert(peer.get())),
                 Err(_) => {}
             }
         }
 
-        let against = contradictions.borrow_and_update().clone();
-        let opponents = BTreeSet::from_iter(against.keys().map(|node| node.get()));
-        // A replica that was away for long may know only voters that have been replaced since.
-        if is_majority(&voters, &opponents) || is_majority(&[placed], &opponents) {
+        let conflicts = contradictions.borrow_and_update().clone();
+        let conflicting = BTreeSet::from_iter(conflicts.keys().map(|node| node.get()));
+        // A replica that was down for long may list only voters that have been replaced since.
+        if is_majority(&voters, &conflicting) || is_majority(&[placed], &conflicting) {
             group.is_trusted.store(false, Ordering::Relaxed);
-            return fence(&shared, group.id, &against).await;
+            return fence(&shared, group.id, &conflicts).await;
         }
-        // A log that cannot be compared may be of another history, until the leader has brought it up to date.
-        let has_waited = opened.elapsed() >= CONFIRMATION_TIMEOUT;
-        let is_unopposed = against.is_empty() && (group.may_serve() || has_waited && !is_outrun);
-        let is_trusted = is_unopposed || is_majority(&voters, &agreeing);
+        // A log that cannot be compared may have diverged, until the leader has brought it up to date.
+        let has_timed_out = opened.elapsed() >= CONFIRMATION_TIMEOUT;
+        let has_no_conflict =
+            conflicts.is_empty() && (group.may_serve() || has_timed_out && !is_too_far_behind);
+        let is_trusted = has_no_conflict || is_majority(&voters, &agreeing);
         group.is_trusted.store(is_trusted, Ordering::Relaxed);
-        for (peer, index) in against.iter().filter(|(peer, _)| reported.insert(**peer)) {
+        for (peer, index) in conflicts.iter().filter(|(peer, _)| reported.insert(**peer)) {
             let name = shared.meta_state().group_name(group.id);
             tracing::error!(%peer, index, "the logs of {name} at this node and at node {peer} contradict each other");
         }
@@ -84,9 +87,9 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
         group
             .guard
             .forget(|peer| !shared.network.is_up(peer) && is_trusted);
-        if against.is_empty() && is_trusted {
+        if conflicts.is_empty() && is_trusted {
             let _ = contradictions.wait_for(|all| !all.is_empty()).await;
-        } else if has_waited {
+        } else if has_timed_out {
             tokio::time::sleep(RECHECK_INTERVAL).await;
         } else {
             tokio::time::sleep(CONFIRMATION_RETRY_INTERVAL).await;
@@ -105,30 +108,32 @@ fn placed(shared: &Shared, group: GroupId) -> BTreeSet<u64> {
         .collect()
 }
 
-async fn fence(shared: &Shared, group: GroupId, against: &BTreeMap<NodeId, u64>) {
+async fn fence(shared: &Shared, group: GroupId, conflicts: &BTreeMap<NodeId, u64>) {
     let finding = format!(
         "its replica of {} contradicts that of {} at entry {}",
         shared.meta_state().group_name(group),
-        list_nodes(against.keys().copied()),
-        against.values().min().unwrap_or(&0),
+        list_nodes(conflicts.keys().copied()),
+        conflicts.values().min().unwrap_or(&0),
     );
     let state = shared.storage.state.clone();
-    let noted = finding.clone();
-    if let Ok(Err(error)) = blocking::run(move || storage::mark_diverged(&state, &noted)).await {
+    let stored_finding = finding.clone();
+    if let Ok(Err(error)) =
+        blocking::run(move || storage::mark_diverged(&state, &stored_finding)).await
+    {
         tracing::warn!(%error, "cannot record the divergence on disk; the next start will detect it again");
     }
     let node = shared.me;
     shared.fail(StorageError::Diverged { node, finding }.to_string());
 }
 
-pub(crate) async fn answer(
+pub(crate) async fn handle_request(
     shared: &Shared,
     peer: NodeId,
-    question: CompareHistory,
-) -> Result<Compared, Refused> {
-    let guard = shared.server.guard(GroupId(question.group));
+    request: CompareHistory,
+) -> Result<HistoryResponse, Refused> {
+    let guard = shared.server.guard(GroupId(request.group));
     let guard = guard.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))?;
     guard
-        .answer(peer, &question)
+        .handle_request(peer, &request)
         .map_err(|error| refused(STOPPED, error))
 }

@@ -1,9 +1,9 @@
 //! Fast failover: starts an election as soon as the link to a leader breaks.
 //!
-//! A killed process closes its connections, so its peers know at once. Raft alone would wait for the leader's lease to
-//! expire. Instead a replica that lost the link asks the other voters whether they lost it too; when a majority did, it
-//! campaigns, and those voters do not honour the dead leader's lease. A single broken link between two live nodes
-//! triggers no election.
+//! A killed process closes its connections, so its peers detect it at once. Raft alone would wait for the leader's
+//! lease to expire. Instead a replica that lost the link asks the other voters whether they lost it too; when a
+//! majority did, it campaigns, and those voters do not honour the dead leader's lease. A single broken link between two
+//! live nodes triggers no election.
 //!
 //! Because this breaks the lease, reads always use ReadIndex.
 
@@ -27,10 +27,10 @@ use crate::replica::raft::types::{TypeConfig, Vote};
 use crate::shared::Shared;
 
 /// Maximum rounds of asking the other voters whether they lost the link too.
-const ASK_ROUNDS: usize = 15;
-const ASK_INTERVAL: Duration = Duration::from_millis(20);
-const ASK_TIMEOUT: Duration = Duration::from_millis(200);
-/// The next in line campaigns this much later, in case the one before it failed.
+const QUERY_ROUNDS: usize = 15;
+const QUERY_INTERVAL: Duration = Duration::from_millis(20);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(200);
+/// The delay between successive candidates' campaigns.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
 /// Rounds in which a node campaigns or yields before it falls back to Raft's election timeout.
 const CAMPAIGN_ROUNDS: usize = 6;
@@ -88,16 +88,16 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
         .into_iter()
         .map(|group| (group.id, group))
         .collect();
-    for _ in 0..ASK_ROUNDS {
+    for _ in 0..QUERY_ROUNDS {
         if shared.network.is_up(lost) {
             return;
         }
-        let unasked = others
+        let unconfirmed = others
             .iter()
             .copied()
             .filter(|node| !confirmed.contains_key(node));
-        let answers = ask_lost_link(&shared, lost, unasked.collect()).await;
-        confirmed.extend(answers);
+        let responses = query_lost_link(&shared, lost, unconfirmed.collect()).await;
+        confirmed.extend(responses);
         waiting.retain(|_, group| {
             let agreed = majority_lost(group, shared.me, &confirmed);
             if agreed {
@@ -109,7 +109,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
         if waiting.is_empty() {
             return;
         }
-        tokio::time::sleep(ASK_INTERVAL).await;
+        tokio::time::sleep(QUERY_INTERVAL).await;
     }
 }
 
@@ -117,7 +117,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
 pub(crate) async fn is_lost_by_majority(shared: &Shared, group: &Group, lost: NodeId) -> bool {
     let mut others = group.voters();
     others.retain(|node| *node != shared.me && *node != lost);
-    let confirmed = ask_lost_link(shared, lost, others).await;
+    let confirmed = query_lost_link(shared, lost, others).await;
     !shared.reaches(lost) && majority_lost(group, shared.me, &confirmed.into_iter().collect())
 }
 
@@ -142,27 +142,27 @@ fn candidacies_of(
 }
 
 /// Asks `others` whether they lost their link to `lost`. Returns the candidacies of those that did.
-async fn ask_lost_link(
+async fn query_lost_link(
     shared: &Shared,
     lost: NodeId,
     others: Vec<NodeId>,
 ) -> Vec<(NodeId, Candidacies)> {
-    let question = Bytes::copy_from_slice(&lost.get().to_le_bytes());
-    let answers: FuturesUnordered<_> = others
+    let request = Bytes::copy_from_slice(&lost.get().to_le_bytes());
+    let responses: FuturesUnordered<_> = others
         .into_iter()
         .map(|node| {
             let call = shared.network.call(
                 node,
                 message_kinds::LOST_LINK,
-                question.clone(),
-                ASK_TIMEOUT,
+                request.clone(),
+                QUERY_TIMEOUT,
             );
             async move { (node, call.await) }
         })
         .collect();
-    answers
-        .filter_map(|(node, answer)| async move {
-            let candidacies = read_answer(answer.ok()?).ok().flatten()?;
+    responses
+        .filter_map(|(node, response)| async move {
+            let candidacies = decode_response(response.ok()?).ok().flatten()?;
             Some((node, candidacies))
         })
         .collect()
@@ -171,8 +171,8 @@ async fn ask_lost_link(
 
 /// Handles `LOST_LINK`. Responds `[0]` if the link is up, otherwise `[1]` followed by
 /// `[id u32][end u64][term u64][candidate u64]` for each group.
-pub(crate) fn answer_lost_link(shared: &Shared, mut question: Bytes) -> Result<Bytes, Malformed> {
-    let lost = NodeId(question.try_get_u64_le()?);
+pub(crate) fn handle_lost_link(shared: &Shared, mut request: Bytes) -> Result<Bytes, Malformed> {
+    let lost = NodeId(request.try_get_u64_le()?);
     let mut out = BytesMut::new();
     if shared.network.is_up(lost) {
         out.put_u8(0);
@@ -189,18 +189,18 @@ pub(crate) fn answer_lost_link(shared: &Shared, mut question: Bytes) -> Result<B
     Ok(out.freeze())
 }
 
-fn read_answer(mut answer: Bytes) -> Result<Option<Candidacies>, Malformed> {
-    if answer.try_get_u8()? == 0 {
+fn decode_response(mut response: Bytes) -> Result<Option<Candidacies>, Malformed> {
+    if response.try_get_u8()? == 0 {
         return Ok(None);
     }
     let mut candidacies = Candidacies::new();
-    while !answer.is_empty() {
-        let group = GroupId(answer.try_get_u32_le()?);
+    while !response.is_empty() {
+        let group = GroupId(response.try_get_u32_le()?);
         let candidacy = Candidacy {
-            end: answer.try_get_u64_le()?,
+            end: response.try_get_u64_le()?,
             ballot: Ballot {
-                term: answer.try_get_u64_le()?,
-                candidate: NodeId(answer.try_get_u64_le()?),
+                term: response.try_get_u64_le()?,
+                candidate: NodeId(response.try_get_u64_le()?),
             },
         };
         candidacies.insert(group, candidacy);
@@ -216,30 +216,30 @@ async fn campaign(
     lost: NodeId,
     mut candidacies: BTreeMap<NodeId, Candidacy>,
 ) {
-    if !group.is_whole() {
+    if !group.is_complete() {
         return;
     }
     let voted = candidacies.values().map(|candidacy| candidacy.ballot).max();
     candidacies.insert(shared.me, Candidacy::of(&group));
-    let mut line: Vec<NodeId> = group.voters();
-    line.retain(|voter| *voter != lost && candidacies.contains_key(voter));
-    line.sort_unstable();
-    if !line.is_empty() {
-        let first = group.id.0 as usize % line.len();
-        line.rotate_left(first);
+    let mut candidates: Vec<NodeId> = group.voters();
+    candidates.retain(|voter| *voter != lost && candidacies.contains_key(voter));
+    candidates.sort_unstable();
+    if !candidates.is_empty() {
+        let first = group.id.0 as usize % candidates.len();
+        candidates.rotate_left(first);
     }
     // The sort is stable, so ties keep the rotated order.
-    line.sort_by_key(|node| {
+    candidates.sort_by_key(|node| {
         std::cmp::Reverse(candidacies.get(node).map(|candidacy| candidacy.end))
     });
-    let turn = line
+    let rank = candidates
         .iter()
         .position(|node| *node == shared.me)
-        .unwrap_or(line.len());
-    tokio::time::sleep(CAMPAIGN_STAGGER * turn as u32).await;
+        .unwrap_or(candidates.len());
+    tokio::time::sleep(CAMPAIGN_STAGGER * rank as u32).await;
     let mut yielded_term = 0;
     for _ in 0..CAMPAIGN_ROUNDS {
-        // Somebody else may lead by now.
+        // Another node may lead by now.
         if group.known_leader().is_some_and(|leader| leader != lost) {
             return;
         }
@@ -252,7 +252,7 @@ async fn campaign(
         } else if let Err(error) = group.raft.trigger().elect(false).await {
             return tracing::warn!(group = group.id.0, %error, "cannot campaign");
         }
-        tokio::time::sleep(CAMPAIGN_STAGGER * line.len().max(1) as u32).await;
+        tokio::time::sleep(CAMPAIGN_STAGGER * candidates.len().max(1) as u32).await;
     }
 }
 
@@ -282,8 +282,8 @@ impl Candidacy {
 impl Ballot {
     /// Returns the replica's vote after its pending writes, or `None` if it has stopped.
     async fn of(group: &Group) -> Option<Ballot> {
-        let look = |state: &RaftState<TypeConfig>| Ballot::from(state.vote_ref());
-        group.raft.with_raft_state(look).await.ok()
+        let read_vote = |state: &RaftState<TypeConfig>| Ballot::from(state.vote_ref());
+        group.raft.with_raft_state(read_vote).await.ok()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Self-healing: the meta leader reassigns the replicas of a node that stays down.
 //!
 //! ```text
-//!            away for the delay, and lost by a majority of the meta voters
+//!            down for the delay, and lost by a majority of the meta voters
 //!  in use ─────────────────────────────────────────────────────────────────► evacuated
 //!     ▲                                                                          │ each replica goes to a spare
 //!     └───────────────────────── back for the same delay ────────────────────────┘ node with room, if there is one
@@ -41,7 +41,7 @@ const RESERVE_SHARE: f64 = 0.15;
 
 /// How long each node has been unreachable. Tracked on every node, so that it survives a change of meta leader.
 #[derive(Debug, Default)]
-struct Absences(BTreeMap<NodeId, Duration>);
+struct Downtimes(BTreeMap<NodeId, Duration>);
 
 // === impl Cluster ===
 
@@ -72,15 +72,15 @@ impl Cluster {
     }
 }
 
-/// Tells the cluster this node's zone, as soon as its level allows.
+/// Records this node's zone in the meta state, as soon as the cluster's level allows.
 pub(crate) async fn report_zone(shared: Arc<Shared>) {
     let mut states = shared.meta_state.clone();
     let me = shared.me;
     loop {
         let meta = states.borrow_and_update().clone();
         if meta.level >= Level::DOCUMENTS && announced(&shared) {
-            let is_known = meta.topology.zones.get(&me) == shared.zone.as_ref();
-            if is_known && !meta.topology.joining.contains(&me) {
+            let is_recorded = meta.topology.zones.get(&me) == shared.zone.as_ref();
+            if is_recorded && !meta.topology.joining.contains(&me) {
                 return;
             }
             let report = TopologyCommand::SetZone(me, shared.zone.clone());
@@ -95,12 +95,12 @@ pub(crate) async fn report_zone(shared: Arc<Shared>) {
 
 /// Evacuates and readmits nodes while this node leads the meta group.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut absences = Absences::default();
+    let mut downtimes = Downtimes::default();
     let mut next_attempt = Instant::now();
     loop {
         sleep(CHECK_INTERVAL).await;
         let meta = shared.meta_state();
-        absences.count(meta.nodes.keys().copied().filter(|id| !shared.reaches(*id)));
+        downtimes.count(meta.nodes.keys().copied().filter(|id| !shared.reaches(*id)));
         let Some(group) = shared.meta_group().filter(|group| leads(group)) else {
             continue;
         };
@@ -108,10 +108,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         }
         let healing = meta.topology.healing();
-        let due = &absences.at_least(healing.delay()) - &meta.topology.evacuated;
+        let due = &downtimes.at_least(healing.delay()) - &meta.topology.evacuated;
         if healing.enabled && (!due.is_empty() || Instant::now() >= next_attempt) {
             let overdue = lost_by_majority(&shared, group, due).await;
-            evacuate(&shared, &meta, overdue, absences.at_least(Duration::ZERO)).await;
+            evacuate(&shared, &meta, overdue, downtimes.at_least(Duration::ZERO)).await;
             next_attempt = Instant::now() + RETRY_INTERVAL;
         }
     }
@@ -120,7 +120,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Readmits evacuated nodes that have been up for the healing delay. Returns whether there were any.
 async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
     let delay = meta.topology.healing().delay();
-    let is_back = |node: &NodeId| {
+    let has_recovered = |node: &NodeId| {
         if *node == shared.me {
             shared.started.elapsed() >= delay
         } else {
@@ -130,13 +130,19 @@ async fn readmit(shared: &Shared, meta: &MetaState) -> bool {
                 .is_some_and(|since| since.elapsed() >= delay)
         }
     };
-    let back = BTreeSet::from_iter(meta.topology.evacuated.iter().copied().filter(is_back));
-    if back.is_empty() {
+    let recovered = BTreeSet::from_iter(
+        meta.topology
+            .evacuated
+            .iter()
+            .copied()
+            .filter(has_recovered),
+    );
+    if recovered.is_empty() {
         return false;
     }
     shared.record_usage().await;
-    if propose(shared, TopologyCommand::Readmit(back.clone())).await {
-        tracing::info!("readmitting {} after evacuation", list_nodes(back));
+    if propose(shared, TopologyCommand::Readmit(recovered.clone())).await {
+        tracing::info!("readmitting {} after evacuation", list_nodes(recovered));
     }
     true
 }
@@ -147,13 +153,13 @@ async fn lost_by_majority(
     group: &Group,
     nodes: BTreeSet<NodeId>,
 ) -> BTreeSet<NodeId> {
-    let ask = async |node: NodeId| {
+    let confirm = async |node: NodeId| {
         is_lost_by_majority(shared, group, node)
             .await
             .then_some(node)
     };
-    let answers = join_all(nodes.into_iter().map(ask)).await;
-    answers.into_iter().flatten().collect()
+    let responses = join_all(nodes.into_iter().map(confirm)).await;
+    responses.into_iter().flatten().collect()
 }
 
 async fn evacuate(
@@ -173,10 +179,10 @@ async fn evacuate(
     let mut no_room = BTreeSet::new();
     let mut copies = new_replicas(meta, command(&no_room));
     if !copies.is_empty() {
-        let usage = shared.ask_usage(None).await;
-        no_room = shared.ask_stores(Check::Known).await.unwritable_nodes();
+        let usage = shared.query_usage(None).await;
+        no_room = shared.query_stores(Check::Known).await.unwritable_nodes();
         copies = new_replicas(meta, command(&no_room));
-        while let Some(node) = overfilled(&copies, &usage) {
+        while let Some(node) = find_node_without_space(&copies, &usage) {
             no_room.insert(node);
             copies = new_replicas(meta, command(&no_room));
         }
@@ -207,7 +213,7 @@ fn new_replicas(meta: &MetaState, change: TopologyCommand) -> Vec<(UnitId, Parti
 }
 
 /// Returns a node without disk space for its new replicas, each estimated at its partition's largest replica.
-fn overfilled(
+fn find_node_without_space(
     copies: &[(UnitId, PartitionId, NodeId)],
     usage: &BTreeMap<NodeId, NodeUsage>,
 ) -> Option<NodeId> {
@@ -238,13 +244,13 @@ async fn propose(shared: &Shared, change: TopologyCommand) -> bool {
     }
 }
 
-// === impl Absences ===
+// === impl Downtimes ===
 
-impl Absences {
-    /// Adds one nominal interval to each node in `away`, so that a local stall does not count against peers.
-    fn count(&mut self, away: impl Iterator<Item = NodeId>) {
-        let so_far = |node| self.0.get(&node).map(|time| *time + CHECK_INTERVAL);
-        let counted = away.map(|node| (node, so_far(node).unwrap_or_default()));
+impl Downtimes {
+    /// Adds one nominal interval to each node in `down`, so that a local stall does not count against peers.
+    fn count(&mut self, down: impl Iterator<Item = NodeId>) {
+        let downtime = |node| self.0.get(&node).map(|time| *time + CHECK_INTERVAL);
+        let counted = down.map(|node| (node, downtime(node).unwrap_or_default()));
         self.0 = counted.collect();
     }
 
@@ -261,13 +267,13 @@ mod tests {
     use crate::meta::samples::nodes;
 
     #[test]
-    fn an_absence_resets_when_the_node_is_seen() {
-        let mut absences = Absences::default();
-        for away in [&[1, 2][..], &[1], &[1, 2], &[1, 2]] {
-            absences.count(nodes(away).into_iter());
+    fn downtime_resets_when_the_node_is_reachable() {
+        let mut downtimes = Downtimes::default();
+        for down in [&[1, 2][..], &[1], &[1, 2], &[1, 2]] {
+            downtimes.count(nodes(down).into_iter());
         }
-        assert_eq!(absences.at_least(Duration::ZERO), nodes(&[1, 2]));
-        assert_eq!(absences.at_least(2 * CHECK_INTERVAL), nodes(&[1]));
+        assert_eq!(downtimes.at_least(Duration::ZERO), nodes(&[1, 2]));
+        assert_eq!(downtimes.at_least(2 * CHECK_INTERVAL), nodes(&[1]));
     }
 
     #[test]
@@ -281,8 +287,8 @@ mod tests {
             }],
         };
         let copies = [(UnitId(0), PartitionId(0), NodeId(4))];
-        let with = |free| overfilled(&copies, &[(NodeId(4), node(free))].into());
-        assert_eq!(with(13.0), None);
-        assert_eq!(with(11.5), Some(NodeId(4)));
+        let check = |free| find_node_without_space(&copies, &[(NodeId(4), node(free))].into());
+        assert_eq!(check(13.0), None);
+        assert_eq!(check(11.5), Some(NodeId(4)));
     }
 }

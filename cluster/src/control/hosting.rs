@@ -1,10 +1,10 @@
-//! Opens and closes partition replicas as the meta state's placement says.
+//! Opens and closes partition replicas to match the placement in the meta state.
 //!
 //! Placement is only the target: a group's quorum depends on its voters, which may follow much later. An unassigned
 //! replica therefore stays open, across restarts too, until its group has removed it from the membership.
 //!
-//! No replica opens before the cluster has admitted this start. A node on a stale copy of its data would otherwise vote
-//! without entries that it had acknowledged.
+//! No replica opens before the cluster has admitted this node's incarnation. A node on a stale copy of its data would
+//! otherwise vote without entries that it had acknowledged.
 
 mod eraser;
 
@@ -32,7 +32,7 @@ use crate::net::message_kinds;
 use crate::replica::group::{Group, Role};
 use crate::replica::health::ReplicaHealth;
 use crate::replica::hosted_unit::HostedUnit;
-use crate::replica::partition::{Hosted, PartitionHandle};
+use crate::replica::partition::{PartitionHandle, PartitionReplica};
 use crate::replica::proposer::Proposer;
 use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::log_store::LogStore;
@@ -42,7 +42,7 @@ use crate::shared::Shared;
 
 /// How often to check whether an unassigned replica can be removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay between the attempts of successive initial members to initialize a group.
 const INITIALIZE_STAGGER: Duration = Duration::from_secs(2);
 /// How long a stopped replica may continue applying entries.
@@ -70,8 +70,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 };
                 match reconcile(&shared, &state, &unit, record).await {
                     Err(reason) => return shared.fail(reason),
-                    Ok(Presence::Here) => drop(stored.insert(*id)),
-                    Ok(Presence::Gone) => {
+                    Ok(Presence::Present) => drop(stored.insert(*id)),
+                    Ok(Presence::Absent) => {
                         if stored.contains(id) && eraser::erase_moved_hub(&shared, *id).await {
                             stored.remove(id);
                         }
@@ -89,9 +89,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 /// Whether this node has a replica of a hub.
 enum Presence {
-    Here,
+    Present,
     /// The node has no replica of the hub: none assigned, none open, and no log on disk.
-    Gone,
+    Absent,
 }
 
 /// Opens and closes a hub's local replicas to match the placement. An error is fatal to the node.
@@ -102,7 +102,7 @@ async fn reconcile(
     record: &UnitRecord,
 ) -> Result<Presence, String> {
     let stored = LazyLock::new(|| shared.storage.log.groups());
-    let mut presence = Presence::Gone;
+    let mut presence = Presence::Absent;
     for number in 0..record.placement.len() {
         let id = PartitionId(number as u16);
         let group = partition_group(unit.id, id);
@@ -126,11 +126,11 @@ async fn reconcile(
             }
             None => continue,
             Some(partition) if !wanted => close_when_released(shared, unit, partition).await,
-            Some(partition) => begin_if_stranded(shared, unit, &partition, initial)
+            Some(partition) => initialize_if_stuck(shared, unit, &partition, initial)
                 .await
                 .map_err(cannot_open)?,
         }
-        presence = Presence::Here;
+        presence = Presence::Present;
     }
     Ok(presence)
 }
@@ -179,7 +179,7 @@ async fn open(
         shared.budget.clone(),
     );
     tokio::spawn(initialize(shared.me, unit.id, group.clone(), initial));
-    let hosted = Hosted {
+    let hosted = PartitionReplica {
         unit: unit.id,
         id,
         group,
@@ -200,15 +200,15 @@ async fn open(
 /// Starts a brand-new group: the preferred leader does it, the others only if it does not.
 /// All of them would write the same first entry, so a race is harmless.
 async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>) {
-    let turn = initial.iter().position(|node| *node == me);
+    let rank = initial.iter().position(|node| *node == me);
     // A replica that returns to this node gets the log from its peers.
-    let Some(turn) = turn.filter(|_| group.promised.is_none()) else {
+    let Some(rank) = rank.filter(|_| group.prior_log_end.is_none()) else {
         return;
     };
     if unit != FIRST_UNIT {
         tokio::time::sleep(PEER_OPEN_DELAY).await;
     }
-    tokio::time::sleep(INITIALIZE_STAGGER * turn as u32).await;
+    tokio::time::sleep(INITIALIZE_STAGGER * rank as u32).await;
     if group.raft.is_initialized().await.unwrap_or(true) {
         return;
     }
@@ -218,9 +218,9 @@ async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>
     }
 }
 
-/// Unblocks an initial voter that has voted but has an empty log. It knows no membership, so it never campaigns, and
+/// Unblocks an initial voter that has voted but has an empty log. It has no membership, so it never campaigns, and
 /// Raft refuses to initialize it. If its candidate is down, writes the first entry directly, keeping the vote.
-async fn begin_if_stranded(
+async fn initialize_if_stuck(
     shared: &Arc<Shared>,
     unit: &HostedUnit,
     partition: &PartitionHandle,
@@ -231,12 +231,14 @@ async fn begin_if_stranded(
         return Ok(());
     }
     let ballot = group.log.vote()?.map(|vote| vote.leader_id);
-    if ballot.is_none_or(|one| one.term == 0 || shared.network.is_up(NodeId(one.voted_for))) {
+    if ballot.is_none_or(|leader_id| {
+        leader_id.term == 0 || shared.network.is_up(NodeId(leader_id.voted_for))
+    }) {
         return Ok(());
     }
     let name = shared.meta_state().group_name(group.id);
     tracing::info!(
-        "{name} has lost its first leader before its first entry; beginning its log here"
+        "{name} has lost its first leader before its first entry; initializing its log on this node"
     );
     stop_replica(shared, unit, partition).await;
     let mut log = log_of(shared, group.id)?;
@@ -289,30 +291,34 @@ pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: 
     }
 }
 
-/// Whether `node` is in the group's newest membership, as the local replica knows it. Asks the core: a
+/// Returns whether `node` is in the local replica's newest membership. Queries the Raft core, because a
 /// replica that was just opened has published nothing yet.
 async fn is_member(group: &Group, node: NodeId) -> bool {
-    let look = move |state: &RaftState<TypeConfig>| {
+    let contains_node = move |state: &RaftState<TypeConfig>| {
         let newest = state.membership_state.effective();
         newest.get_node(&node.get()).is_some()
     };
-    // A stopped replica cannot tell, so its data stays.
-    group.raft.with_raft_state(look).await.unwrap_or(true)
+    // If the replica has stopped, keep its data.
+    group
+        .raft
+        .with_raft_state(contains_node)
+        .await
+        .unwrap_or(true)
 }
 
 /// Asks the remaining replicas whether this one has been removed. It often never receives that membership entry,
 /// because the leader stops replicating to it at that entry.
 async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
-    let question = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
+    let request = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
     let meta = shared.meta_state();
     for node in meta.replicas(partition.unit(), partition.id()) {
         let call = shared.network.call(
             *node,
             message_kinds::RELEASED,
-            question.clone(),
-            ASK_TIMEOUT,
+            request.clone(),
+            QUERY_TIMEOUT,
         );
-        if call.await.is_ok_and(|answer| answer[..] == [1]) {
+        if call.await.is_ok_and(|response| response[..] == [1]) {
             return true;
         }
     }
@@ -320,20 +326,21 @@ async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
 }
 
 /// Handles `RELEASED`. Responds 1 if this node leads and has committed a membership without `caller`, otherwise 0.
-pub(crate) fn answer_released(
+pub(crate) fn handle_released(
     shared: &Shared,
     caller: NodeId,
-    mut question: Bytes,
+    mut request: Bytes,
 ) -> Result<Bytes, Malformed> {
-    let id = GroupId(question.try_get_u32_le()?);
+    let id = GroupId(request.try_get_u32_le()?);
     let released = shared.group(id).is_some_and(|group| {
         let leads = matches!(*group.role.borrow(), Role::Leader { .. });
         let metrics = group.raft.server_metrics();
         let committed = metrics.borrow_watched().committed_membership_config.clone();
-        let knows = committed.voter_ids().next().is_some();
+        let has_voters = committed.voter_ids().next().is_some();
         let newest = metrics.borrow_watched().membership_config.clone();
-        let named = [&committed, &newest].map(|known| known.get_node(&caller.get()).is_some());
-        leads && knows && named == [false, false]
+        let lists_caller =
+            [&committed, &newest].map(|membership| membership.get_node(&caller.get()).is_some());
+        leads && has_voters && lists_caller == [false, false]
     });
     Ok(Bytes::from(vec![u8::from(released)]))
 }

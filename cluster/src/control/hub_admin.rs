@@ -24,7 +24,7 @@ use crate::shared::{Cluster, Shared};
 /// The name of the cluster key in tokens and connection strings.
 pub const CLUSTER_KEY_NAME: &str = "clusteroperator";
 /// How long the partitions of a new hub may take to elect their first leaders.
-pub(crate) const FIRST_ELECTIONS: Duration = Duration::from_secs(10);
+pub(crate) const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a change to the hubs failed or has an unknown outcome.
@@ -60,7 +60,7 @@ impl Cluster {
     /// Creates a hub, and waits up to ten seconds for the leaders of its partitions.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
+    /// [`HubAdminError`], for example if another hub has one of its names or the cluster has no key of its own.
     pub async fn create_hub(&self, unit: NewUnit) -> Result<UnitId, HubAdminError> {
         self.create_hub_on(unit, BTreeSet::new()).await
     }
@@ -94,23 +94,26 @@ impl Cluster {
             MetaCommand::Placement(PlacementCommand::CreateUnitOn(unit, home))
         })
         .await?;
-        let lagging =
-            || MetaUnavailable("the hub was created, but this node has not heard of it".to_owned());
+        let lagging = || {
+            MetaUnavailable(
+                "the hub was created, but this node has not applied that yet".to_owned(),
+            )
+        };
         let id = self
             .shared
             .meta_state()
             .hub_named(name.as_str())
             .ok_or_else(lagging)?;
-        if !self.shared.await_leaders(id, FIRST_ELECTIONS).await {
+        if !self.shared.await_leaders(id, FIRST_ELECTION_TIMEOUT).await {
             tracing::warn!(hub = %name, "some partitions of the new hub have no leader yet");
         }
         Ok(id)
     }
 
-    /// Deletes a hub. Each node erases its data as soon as it hears of it.
+    /// Deletes a hub. Each node erases its data as soon as it applies the deletion.
     ///
     /// # Errors
-    /// [`HubAdminError`], as for the first hub.
+    /// [`HubAdminError`], for example for the first hub.
     pub async fn delete_hub(&self, id: UnitId) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::DeleteUnit(id)).await
     }
@@ -151,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that the cluster works at a level.
+    /// Checks that the cluster has reached `level`.
     ///
     /// # Errors
     /// [`HubAdminError::UpgradeUnfinished`] if it does not.
@@ -183,33 +186,33 @@ impl Cluster {
 impl Shared {
     /// Waits until all reachable nodes have applied `revision`. The others catch up from the log.
     async fn await_revision_everywhere(&self, revision: u64) {
-        let question = Bytes::copy_from_slice(&revision.to_le_bytes());
+        let request = Bytes::copy_from_slice(&revision.to_le_bytes());
         let meta = self.meta_state();
         let peers = meta.nodes.keys().filter(|node| self.network.is_up(**node));
-        let ask = |peer| {
+        let call_peer = |peer| {
             self.network.call(
                 peer,
                 message_kinds::AWAIT_REVISION,
-                question.clone(),
+                request.clone(),
                 APPLY_TIMEOUT,
             )
         };
-        let here = self.await_meta(|meta| meta.revision >= revision);
-        tokio::join!(here, join_all(peers.copied().map(ask)));
+        let local = self.await_meta(|meta| meta.revision >= revision);
+        tokio::join!(local, join_all(peers.copied().map(call_peer)));
     }
 
     /// Waits up to `limit` for every partition of a hub to have a confirmed leader. Returns false on timeout.
     pub(crate) async fn await_leaders(&self, id: UnitId, limit: Duration) -> bool {
-        timeout(limit, self.until_led(id)).await.is_ok()
+        timeout(limit, self.poll_leaders(id)).await.is_ok()
     }
 
-    async fn until_led(&self, id: UnitId) {
+    async fn poll_leaders(&self, id: UnitId) {
         loop {
             let meta = self.meta_state();
-            let answers = self
-                .ask_leaders(&meta.nodes.keys().copied().collect())
+            let responses = self
+                .query_leaders(&meta.nodes.keys().copied().collect())
                 .await;
-            let led: BTreeSet<u32> = answers
+            let led: BTreeSet<u32> = responses
                 .iter()
                 .flat_map(|(_, led)| led)
                 .map(|led| led.group)
@@ -225,11 +228,11 @@ impl Shared {
 }
 
 /// Handles [`message_kinds::AWAIT_REVISION`].
-pub(crate) async fn answer_await_revision(
+pub(crate) async fn handle_await_revision(
     shared: &Shared,
-    mut question: Bytes,
+    mut request: Bytes,
 ) -> Result<Bytes, Refused> {
-    let revision = question
+    let revision = request
         .try_get_u64_le()
         .map_err(|error| refused(MALFORMED, error))?;
     if shared.await_meta(|meta| meta.revision >= revision).await {

@@ -24,7 +24,7 @@ const CATCH_UP_PERIOD: Duration = Duration::from_secs(120);
 /// A warning is logged when free disk space falls below this.
 const LOW_DISK_BYTES: u64 = 1 << 30;
 /// Entries retained per group even when the logs are over budget. A replica within this lag counts as caught up.
-const MIN_ENTRIES_KEPT: u64 = membership::CLOSE_BEHIND;
+const MIN_ENTRIES_KEPT: u64 = membership::MAX_TRANSFER_LAG;
 /// The lower minimum for an idle node, where replicas catch up at once.
 const MIN_ENTRIES_KEPT_IDLE: u64 = 8;
 /// Minimum interval between compactions of the log files.
@@ -53,12 +53,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut checks = LogChecks::default();
     loop {
         let groups = shared.groups();
-        let room = checks.measure_room(&shared, &groups);
-        let timings = room.timings(&shared.config.raft);
+        let budget = checks.measure_budget(&shared, &groups);
+        let timings = budget.timings(&shared.config.raft);
         let mut needed = false;
         for group in &groups {
-            let is_needed = (room.for_absent && was_any_away(&shared, group))
-                || (room.for_present && lags_any(&shared, group));
+            let is_needed = (budget.can_retain_for_down && was_any_replica_down(&shared, group))
+                || (budget.can_retain_for_lagging && has_lagging_replica(&shared, group));
             needed |= is_needed;
             if !is_needed
                 && let Some(upto) = purgeable(&shared, group, &timings)
@@ -74,23 +74,23 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 tracing::warn!(group = group.id.0, %error, "cannot take a snapshot");
             }
         }
-        if checks.should_compact(room) {
+        if checks.should_compact(budget) {
             compact_log(&shared).await;
         }
-        checks.purged = room.is_over_budget && !needed;
-        tokio::time::sleep(until_turn(shared.me, shared.clock.now(), interval)).await;
+        checks.purged = budget.is_over_budget && !needed;
+        tokio::time::sleep(time_until_flush(shared.me, shared.clock.now(), interval)).await;
     }
 }
 
 // === impl LogChecks ===
 
 impl LogChecks {
-    fn measure_room(&mut self, shared: &Shared, groups: &[Group]) -> Room {
+    fn measure_budget(&mut self, shared: &Shared, groups: &[Group]) -> LogBudget {
         let free = match shared.storage.log.free_bytes() {
             Ok(free) => free,
             Err(error) => {
                 tracing::warn!(%error, "cannot read the free disk space");
-                return Room::default();
+                return LogBudget::default();
             }
         };
         metrics::storage_free(free);
@@ -108,20 +108,20 @@ impl LogChecks {
         let end = ends.sum::<u64>();
         let is_idle =
             end.saturating_sub(std::mem::replace(&mut self.end, end)) < IDLE_ENTRY_THRESHOLD;
-        room(shared, free, is_idle)
+        budget(shared, free, is_idle)
     }
 
     /// Returns whether to compact the log files now. On a busy node, new writes trigger compaction anyway.
-    fn should_compact(&mut self, room: Room) -> bool {
-        let is_worth_it = self.last_compaction.is_none_or(|(at, end)| {
+    fn should_compact(&mut self, budget: LogBudget) -> bool {
+        let has_grown = self.last_compaction.is_none_or(|(at, end)| {
             at.elapsed() >= COMPACTION_INTERVAL
                 && self.end.saturating_sub(end) >= IDLE_ENTRY_THRESHOLD
         });
-        let is_time = room.is_over_budget && room.is_idle && self.purged && is_worth_it;
-        if is_time {
+        let is_due = budget.is_over_budget && budget.is_idle && self.purged && has_grown;
+        if is_due {
             self.last_compaction = Some((Instant::now(), self.end));
         }
-        is_time
+        is_due
     }
 }
 
@@ -135,10 +135,10 @@ pub(crate) async fn compact_log(shared: &Shared) {
 
 /// Returns the time until this node's slot in the interval. Slots are staggered so that a majority of replicas does not
 /// flush at once. Clock skew only affects that staggering.
-fn until_turn(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
+fn time_until_flush(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     let interval = interval.as_millis().max(1) as u64;
-    let moment = node_jitter::offset(node, interval);
-    let since = (now.0 % interval + interval - moment) % interval;
+    let offset = node_jitter::offset(node, interval);
+    let since = (now.0 % interval + interval - offset) % interval;
     Duration::from_millis(interval - since)
 }
 
@@ -150,35 +150,35 @@ pub(crate) async fn watch_storage(shared: Arc<Shared>) {
 
 /// The log retention that the free disk space allows.
 #[derive(Debug, Default, Clone, Copy)]
-struct Room {
+struct LogBudget {
     /// Logs may grow for replicas that are down or have just reconnected.
-    for_absent: bool,
+    can_retain_for_down: bool,
     /// Logs may grow for connected replicas that lag. If the entries after a snapshot were purged during its transfer,
     /// the replica would need one snapshot after another.
-    for_present: bool,
+    can_retain_for_lagging: bool,
     /// The logs exceed the size that they may have while no replica is behind.
     is_over_budget: bool,
     /// Hardly anything is written.
     is_idle: bool,
 }
 
-fn room(shared: &Shared, free: u64, is_idle: bool) -> Room {
+fn budget(shared: &Shared, free: u64, is_idle: bool) -> LogBudget {
     let timings = &shared.config.raft;
-    let held = shared.storage.log.file_bytes().unwrap_or(u64::MAX);
+    let log_bytes = shared.storage.log.file_bytes().unwrap_or(u64::MAX);
     let limit = if is_idle {
         IDLE_LOG_BYTES.min(timings.log_bytes_kept)
     } else {
         timings.log_bytes_kept
     };
-    Room {
-        for_absent: held < free.min(timings.log_bytes_for_absent),
-        for_present: held < free,
-        is_over_budget: held > free.min(limit),
+    LogBudget {
+        can_retain_for_down: log_bytes < free.min(timings.log_bytes_for_absent),
+        can_retain_for_lagging: log_bytes < free,
+        is_over_budget: log_bytes > free.min(limit),
         is_idle,
     }
 }
 
-impl Room {
+impl LogBudget {
     /// Returns the settings to use. Over budget, everything is flushed so that all but a few entries can be purged.
     fn timings(self, configured: &RaftTimings) -> RaftTimings {
         let min_kept = match (self.is_over_budget, self.is_idle) {
@@ -195,32 +195,32 @@ impl Room {
 }
 
 /// Returns the group's other voters and learners.
-fn others(shared: &Shared, group: &Group) -> impl Iterator<Item = NodeId> {
+fn other_members(shared: &Shared, group: &Group) -> impl Iterator<Item = NodeId> {
     let me = shared.me;
     let members = group.raft.voter_ids().chain(group.raft.learner_ids());
     members.map(NodeId).filter(move |node| *node != me)
 }
 
-/// Whether some replica may have missed entries while its node was away.
-fn was_any_away(shared: &Shared, group: &Group) -> bool {
-    others(shared, group).any(|node| {
+/// Whether some replica may have missed entries while its node was down.
+fn was_any_replica_down(shared: &Shared, group: &Group) -> bool {
+    other_members(shared, group).any(|node| {
         let up = shared.network.up_since(node);
         up.is_none_or(|since| since.elapsed() < CATCH_UP_PERIOD)
     })
 }
 
 /// Returns whether this node leads and a reachable replica lags.
-fn lags_any(shared: &Shared, group: &Group) -> bool {
+fn has_lagging_replica(shared: &Shared, group: &Group) -> bool {
     let lags = |node: NodeId| !membership::caught_up(group, node.get());
     membership::leads(group)
-        && others(shared, group).any(|node| shared.network.is_up(node) && lags(node))
+        && other_members(shared, group).any(|node| shared.network.is_up(node) && lags(node))
 }
 
 /// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
 /// purged. Entries after the lowest slot stay.
 fn purgeable(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
     let mut upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
-    // The slots are read second, so one that is missed begins at or after the flushed index.
+    // Read the slots after the flushed index: a slot created concurrently starts at or after that index.
     if let Some((unit, partition)) = partition_of_group(group.id) {
         let slots = shared
             .unit(unit)?
@@ -240,8 +240,10 @@ fn needing_compaction(shared: &Shared) -> Vec<GroupId> {
     let partitions = shared.partitions();
     let reclaimable = partitions
         .iter()
-        .filter(|one| one.reader().needs_compaction());
-    reclaimable.map(|one| one.inner.group.id).collect()
+        .filter(|partition| partition.reader().needs_compaction());
+    reclaimable
+        .map(|partition| partition.inner.group.id)
+        .collect()
 }
 
 /// Returns whether enough entries were applied since the last flush. After a restart, the flushed index is estimated
@@ -263,11 +265,11 @@ mod tests {
     #[test]
     fn five_nodes_flush_at_different_times() {
         let interval = Duration::from_secs(10);
-        let first = |node| until_turn(NodeId(node), Timestamp(1_000_000_000), interval);
-        let mut moments = [1, 2, 3, 4, 5].map(first);
-        moments.sort();
-        for pair in moments.windows(2) {
-            assert!(pair[1] - pair[0] > Duration::from_secs(1), "{moments:?}");
+        let first = |node| time_until_flush(NodeId(node), Timestamp(1_000_000_000), interval);
+        let mut delays = [1, 2, 3, 4, 5].map(first);
+        delays.sort();
+        for pair in delays.windows(2) {
+            assert!(pair[1] - pair[0] > Duration::from_secs(1), "{delays:?}");
         }
     }
 
@@ -276,9 +278,9 @@ mod tests {
         let node = NodeId(2);
         let interval = Duration::from_millis(300);
         let mut now = Timestamp(77);
-        now.0 += until_turn(node, now, interval).as_millis() as u64;
+        now.0 += time_until_flush(node, now, interval).as_millis() as u64;
         for _ in 0..3 {
-            assert_eq!(until_turn(node, now, interval), interval);
+            assert_eq!(time_until_flush(node, now, interval), interval);
             now.0 += 300;
         }
     }

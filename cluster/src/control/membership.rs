@@ -19,7 +19,7 @@ use crate::shared::Shared;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica may lag this many entries and still be handed leadership.
-pub(crate) const CLOSE_BEHIND: u64 = 64;
+pub(crate) const MAX_TRANSFER_LAG: u64 = 64;
 /// A membership change that takes longer is retried.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for others to lead.
@@ -34,7 +34,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         tick.tick().await;
         let meta = shared.meta_state();
         if meta.retired.contains(&shared.me) {
-            return shared.fail(removed(shared.me));
+            return shared.fail(removal_message(shared.me));
         }
         if let Some(reason) = stopped_replica(&shared) {
             return shared.fail(reason);
@@ -48,14 +48,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let led = partitions
             .iter()
             .filter(|partition| leads(&partition.inner.group));
-        let fits = led.clone().map(async |partition| {
+        let reconciliations = led.clone().map(async |partition| {
             let unit = partition.unit();
             let id = partition.id();
             let voters = meta.replicas(unit, id);
             let members = meta.members(unit, id);
             reconcile_members(&shared, &partition.inner.group, voters, &members).await;
         });
-        let fits: Vec<_> = fits.collect();
+        let reconciliations: Vec<_> = reconciliations.collect();
         let led: Vec<_> = led
             .map(|partition| {
                 (
@@ -64,7 +64,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 )
             })
             .collect();
-        join_all(fits).await;
+        join_all(reconciliations).await;
         let busy = catching_up(&shared, &led);
         // One transfer at a time: writes stall during a transfer, and concurrent transfers take longer.
         for (group, replicas) in led {
@@ -77,14 +77,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 /// Exits the node when a peer refuses it as removed. This covers a node that was down or disconnected before it
 /// received the removal entry.
-pub(crate) async fn watch_expulsion(shared: Arc<Shared>) {
+pub(crate) async fn watch_removal(shared: Arc<Shared>) {
     let mut expelled = shared.network.expelled();
     if expelled.wait_for(|expelled| *expelled).await.is_ok() {
-        shared.fail(removed(shared.me));
+        shared.fail(removal_message(shared.me));
     }
 }
 
-fn removed(node: NodeId) -> String {
+fn removal_message(node: NodeId) -> String {
     format!("node {node} was removed from the cluster; join under a new id")
 }
 
@@ -99,7 +99,7 @@ fn stopped_replica(shared: &Shared) -> Option<String> {
             Ok(()) if group.has_panicked() => "it has panicked".to_owned(),
             Ok(()) => return None,
         };
-        // One that is no longer hosted was stopped on purpose, a moment ago.
+        // A replica that is no longer hosted was stopped deliberately.
         let id = shared.group(group.id)?.id.0;
         Some(format!("the replica of group {id} has stopped: {error}"))
     })
@@ -111,11 +111,11 @@ pub(crate) fn leads(group: &Group) -> bool {
 
 /// Reconciles the membership with a timeout, so that a group without quorum does not block the others.
 async fn reconcile_members(shared: &Shared, group: &Group, voters: &[NodeId], members: &[NodeId]) {
-    let fitted = timeout(
+    let reconciled = timeout(
         MEMBERSHIP_CHANGE_TIMEOUT,
         try_reconcile_members(shared, group, voters, members),
     );
-    if fitted.await.is_err() {
+    if reconciled.await.is_err() {
         tracing::warn!(group = group.id.0, "voters cannot be changed at the moment");
     }
 }
@@ -197,7 +197,7 @@ pub(crate) fn caught_up(group: &Group, node: u64) -> bool {
         .and_then(|targets| targets.get(&node));
     matched
         .and_then(|matched| matched.as_ref())
-        .is_some_and(|id| id.index + CLOSE_BEHIND >= last)
+        .is_some_and(|id| id.index + MAX_TRANSFER_LAG >= last)
 }
 
 /// Returns the nodes that lag in any group that this node leads. They may be receiving snapshots.
@@ -241,22 +241,22 @@ async fn transfer_to_preferred(
 /// Returns whether `voter` can take leadership now. Requires a heartbeat acknowledged since it reconnected: a restarted
 /// node accepts calls before its replicas are open, and a failed transfer blocks writes until an election.
 fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
-    let heard = group.raft.metrics().borrow_watched().heartbeat.clone();
-    let heard = heard.and_then(|heard| heard.get(&voter.get()).copied().flatten());
-    let since_link = heard.zip(shared.network.up_since(voter));
-    since_link.is_some_and(|(heard, up)| heard.elapsed() < up.elapsed())
+    let last_ack = group.raft.metrics().borrow_watched().heartbeat.clone();
+    let last_ack = last_ack.and_then(|last_ack| last_ack.get(&voter.get()).copied().flatten());
+    let ack_and_link_time = last_ack.zip(shared.network.up_since(voter));
+    ack_and_link_time.is_some_and(|(last_ack, up)| last_ack.elapsed() < up.elapsed())
         && caught_up(group, voter.get())
         && !is_leaving(shared, voter)
 }
 
 /// Returns whether the node's current incarnation has announced its shutdown.
 fn is_leaving(shared: &Shared, node: NodeId) -> bool {
-    let said = shared.leaving.lock().get(&node).copied();
-    said.is_some() && said == shared.network.links().borrow().get(&node).copied()
+    let announced = shared.leaving.lock().get(&node).copied();
+    announced.is_some() && announced == shared.network.links().borrow().get(&node).copied()
 }
 
 /// Records a peer's [`announce_leaving`] call.
-pub(crate) fn note_leaving(
+pub(crate) fn handle_leaving(
     shared: &Shared,
     node: NodeId,
     mut incarnation: Bytes,
@@ -266,7 +266,7 @@ pub(crate) fn note_leaving(
     Ok(Bytes::new())
 }
 
-/// Tells peers that this node is stopping, so that they do not transfer leadership back to it.
+/// Notifies peers that this node is stopping, so that they do not transfer leadership back to it.
 async fn announce_leaving(shared: &Shared) {
     let peers: Vec<NodeId> = shared.network.links().borrow().keys().copied().collect();
     let incarnation = shared.storage.start.incarnation.get().to_le_bytes();
@@ -296,7 +296,7 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
 /// Transfers all leaderships before shutdown. Waits until the successors lead, since they may need this node's vote.
 pub(crate) async fn hand_over(shared: &Shared) {
     announce_leaving(shared).await;
-    if timeout(HAND_OVER_TIMEOUT, hand_over_in_turn(shared))
+    if timeout(HAND_OVER_TIMEOUT, hand_over_sequentially(shared))
         .await
         .is_err()
     {
@@ -306,10 +306,10 @@ pub(crate) async fn hand_over(shared: &Shared) {
 
 /// Transfers one group at a time, as in [`run`], so that a partition's writes wait only for its own election. A group
 /// that exceeds its time slice is awaited after the others.
-async fn hand_over_in_turn(shared: &Shared) {
+async fn hand_over_sequentially(shared: &Shared) {
     let led: Vec<Group> = shared.groups().into_iter().filter(leads).collect();
-    let share = HAND_OVER_TIMEOUT / (led.len() as u32 + 1);
-    let mut late = Vec::new();
+    let time_slice = HAND_OVER_TIMEOUT / (led.len() as u32 + 1);
+    let mut pending = Vec::new();
     for group in led {
         let successor = group
             .voters()
@@ -317,16 +317,18 @@ async fn hand_over_in_turn(shared: &Shared) {
             .find(|node| *node != shared.me && could_lead(shared, &group, *node));
         if let Some(successor) = successor
             && transfer(&group, successor).await
-            && timeout(share, has_successor(&group)).await.is_err()
+            && timeout(time_slice, wait_for_successor(&group))
+                .await
+                .is_err()
         {
-            late.push(group);
+            pending.push(group);
         }
     }
-    join_all(late.iter().map(has_successor)).await;
+    join_all(pending.iter().map(wait_for_successor)).await;
 }
 
 /// Waits until another replica leads.
-async fn has_successor(group: &Group) {
+async fn wait_for_successor(group: &Group) {
     let mut role = group.role.clone();
     let follows = |role: &Role| matches!(role, Role::Follower { leader: Some(_) });
     // The channel closes if the replica has stopped.

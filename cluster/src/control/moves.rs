@@ -1,8 +1,8 @@
 //! Moves a hub to other nodes while it serves.
 //!
 //! ```text
-//!  copying     the new nodes learn every partition, at a limited rate      abort: they drop what they have
-//!  switching   the placement is the new one; voters, then leaders follow   the old nodes learn on
+//!  copying     the new nodes copy every partition, at a limited rate      abort: they discard their copies
+//!  switching   the placement is the new one; voters, then leaders follow   the old nodes remain learners
 //!  addresses   each moves to a new node, so a device reconnects once
 //!  (end)       the old nodes drop their replicas, and free the disk space
 //! ```
@@ -44,7 +44,7 @@ impl Cluster {
     /// bytes per second. A hub that is already on these nodes is only confined to them.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when a new node is down, lacks room, or none could hold a floating IP of the hub.
+    /// [`HubAdminError`], for example if a new node is down, lacks room, or none could hold a floating IP of the hub.
     pub async fn begin_move(
         &self,
         unit: UnitId,
@@ -69,10 +69,10 @@ impl Cluster {
             )));
         }
         if let Some(moving) = &planned.moving {
-            check_room(&planned, moving, &shared.ask_usage(Some(unit)).await)?;
+            check_disk_space(&planned, moving, &shared.query_usage(Some(unit)).await)?;
             if !moving.to.is_empty() {
                 for (ip, _) in planned.addresses_of(unit) {
-                    shared.able_holders(ip, &moving.to).await?;
+                    shared.eligible_holders(ip, &moving.to).await?;
                 }
             }
         }
@@ -82,7 +82,7 @@ impl Cluster {
     /// Changes the rate of a running move, in bytes per second.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when the hub is not moving.
+    /// [`HubAdminError`], for example if the hub is not moving.
     pub async fn set_move_rate(&self, unit: UnitId, rate: u64) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::Placement(PlacementCommand::SetRate(
             unit, rate,
@@ -93,7 +93,7 @@ impl Cluster {
     /// Aborts a move. The new nodes discard their copies.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when the move has switched.
+    /// [`HubAdminError`], for example if the move has switched.
     pub async fn abort_move(&self, unit: UnitId) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::Placement(PlacementCommand::AbortMove(unit)))
             .await
@@ -102,13 +102,13 @@ impl Cluster {
     /// Returns the progress of a hub's move, or `None` if it is not moving.
     pub async fn move_progress(&self, unit: UnitId) -> Option<MoveProgress> {
         self.shared().meta_state().move_of(unit)?;
-        let usage = self.shared().ask_usage(Some(unit)).await;
+        let usage = self.shared().query_usage(Some(unit)).await;
         let meta = self.shared().meta_state();
         Some(MoveProgress::of(&meta, meta.move_of(unit)?, &usage))
     }
 }
 
-fn check_room(
+fn check_disk_space(
     meta: &MetaState,
     moving: &Move,
     usage: &BTreeMap<NodeId, NodeUsage>,
@@ -164,8 +164,8 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
     let meta = shared.meta_state();
     let Some(moving) = &meta.moving else { return };
     let is_done = match moving.phase {
-        MovePhase::Addresses => shared.bring_addresses_home(moving.unit).await,
-        _ => MoveProgress::of(&meta, moving, &shared.ask_usage(Some(moving.unit)).await)
+        MovePhase::Addresses => shared.migrate_addresses(moving.unit).await,
+        _ => MoveProgress::of(&meta, moving, &shared.query_usage(Some(moving.unit)).await)
             .is_phase_done(),
     };
     if !is_done {
@@ -224,7 +224,7 @@ mod tests {
     use crate::meta::samples::{nodes, with_spare_nodes};
 
     #[test]
-    fn a_new_node_that_is_away_or_lacks_room_is_named() {
+    fn the_error_names_a_target_node_that_is_down_or_full() {
         let mut meta = with_spare_nodes();
         let unit = UnitId(1);
         let begin = PlacementCommand::BeginMove {
@@ -252,7 +252,7 @@ mod tests {
                     ..NodeUsage::default()
                 },
             );
-            check_room(&meta, meta.moving.as_ref().unwrap(), &usage)
+            check_disk_space(&meta, meta.moving.as_ref().unwrap(), &usage)
                 .map_err(|error| error.to_string())
         };
         assert!(
@@ -260,8 +260,8 @@ mod tests {
                 .unwrap_err()
                 .starts_with("node 5 does not answer")
         );
-        let refusal = "node 5 has no room for the hub: it needs 1100 MB, and 1050 MB are free";
-        assert_eq!(check(5, 1.05e9), Err(refusal.to_owned()));
+        let expected = "node 5 has no room for the hub: it needs 1100 MB, and 1050 MB are free";
+        assert_eq!(check(5, 1.05e9), Err(expected.to_owned()));
         assert_eq!(check(5, 1.2e9), Ok(()));
     }
 }

@@ -33,8 +33,8 @@ pub struct MetaUnavailable(pub(crate) String);
 /// Why one attempt failed.
 enum Failure {
     /// Nothing was written.
-    NotDone(String),
-    /// It may have been written.
+    NotWritten(String),
+    /// The command may have been written.
     Unknown(String),
 }
 
@@ -84,7 +84,7 @@ impl Shared {
         }
         let deadline = Instant::now() + PROPOSAL_TIMEOUT;
         // The error of an earlier attempt whose outcome is unknown.
-        let mut doubt = None;
+        let mut uncertain_error = None;
         loop {
             // A leader without a quorum would wait forever.
             let proposed = self.propose_meta_once(payload.clone());
@@ -94,15 +94,15 @@ impl Shared {
                     let decoded = codec::decode::<MetaOutcome>(VERSION, &bytes);
                     let (_, outcome) =
                         decoded.map_err(|error| MetaUnavailable(error.to_string()))?;
-                    return match (outcome, doubt) {
+                    return match (outcome, uncertain_error) {
                         // The rejection may be caused by the earlier attempt having succeeded.
                         (MetaOutcome::Rejected(_), Some(reason)) => Err(MetaUnavailable(reason)),
                         (outcome, _) => Ok(outcome),
                     };
                 }
-                Ok(Err(Failure::NotDone(reason))) => reason,
+                Ok(Err(Failure::NotWritten(reason))) => reason,
                 Ok(Err(Failure::Unknown(reason))) => {
-                    doubt = Some(reason.clone());
+                    uncertain_error = Some(reason.clone());
                     reason
                 }
             };
@@ -121,7 +121,7 @@ impl Shared {
         let others = peers.into_iter().filter(|peer| Some(*peer) != leader);
         let mut reason = "no leader is known".to_owned();
         for node in leader.into_iter().chain(others) {
-            let answer = if node == self.me {
+            let response = if node == self.me {
                 self.propose_meta_here(payload.clone())
                     .await
                     .map_err(CallError::from)
@@ -135,13 +135,13 @@ impl Shared {
                     )
                     .await
             };
-            match answer {
-                Ok(answer) => return Ok(answer),
-                Err(error) if is_harmless(&error) => reason = error.to_string(),
+            match response {
+                Ok(response) => return Ok(response),
+                Err(error) if is_definite_failure(&error) => reason = error.to_string(),
                 Err(error) => return Err(Failure::Unknown(error.to_string())),
             }
         }
-        Err(Failure::NotDone(reason))
+        Err(Failure::NotWritten(reason))
     }
 
     /// Proposes to the local replica, which must lead.
@@ -169,7 +169,7 @@ impl Shared {
 }
 
 /// Returns whether the error guarantees that nothing was written.
-fn is_harmless(error: &CallError) -> bool {
+fn is_definite_failure(error: &CallError) -> bool {
     match error {
         CallError::Unreachable | CallError::TooLarge(_) => true,
         CallError::Refused { code, .. } => *code != UNCERTAIN,

@@ -34,7 +34,8 @@ impl QuorumLoss {
                 .iter()
                 .any(|id| running.contains(id) && !reports.0.contains_key(&NodeId(*id)));
             if is_majority(voters, &running)
-                || (best.is_none() && (is_unknown || is_beginning(meta, unit, partition, &running)))
+                || (best.is_none()
+                    && (is_unknown || is_initializing(meta, unit, partition, &running)))
             {
                 return None;
             }
@@ -54,7 +55,7 @@ impl QuorumLoss {
 }
 
 /// Returns whether a majority of a new partition's initial voters is running and about to initialize it.
-fn is_beginning(
+fn is_initializing(
     meta: &MetaState,
     unit: UnitId,
     partition: PartitionId,
@@ -81,13 +82,13 @@ mod tests {
     fn find(running: &[u64], with_replicas: usize) -> Vec<BTreeSet<NodeId>> {
         let meta = with_spare_nodes();
         let mut reports = Reports::default();
-        for (place, node) in running.iter().enumerate() {
+        for (position, node) in running.iter().enumerate() {
             let replica = || ReplicaReport {
                 last: Some(Position { index: 9, term: 1 }),
                 voters: vec![[1, 2, 3].into()],
                 ..ReplicaReport::default()
             };
-            let groups = meta.partition_groups().filter(|_| place < with_replicas);
+            let groups = meta.partition_groups().filter(|_| position < with_replicas);
             let replicas = groups.map(|group| (group.0, replica())).collect();
             reports.0.insert(
                 NodeId(*node),

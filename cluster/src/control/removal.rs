@@ -4,7 +4,7 @@
 //! before then can permanently cost a group its quorum. So all leaders are first asked for their voters:
 //!
 //! ```text
-//!  remove 4 ─► every node: which groups do you lead, who votes in them, whom do you reach?
+//!  remove 4 ─► every node: reports the groups that it leads, their voters and the reachable ones
 //!                 every group has a leader, and a majority without 4 and without those
 //!                 that are removed already ─► meta group, unless another removal came in between
 //! ```
@@ -37,7 +37,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Bounds the leadership check, which never completes without a quorum.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a node could not be removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -60,9 +60,7 @@ pub enum RemovalError {
         others: String,
     },
     /// A group has no leader to confirm that the removal is safe.
-    #[error(
-        "{0} has no leader at the moment, so nobody can tell whether it can do without the node"
-    )]
+    #[error("{0} has no leader at the moment, so its quorum without the node cannot be checked")]
     NoLeader(String),
     /// A partition with a replica on the node has lost its quorum.
     #[error(
@@ -83,7 +81,7 @@ pub enum RemovalError {
 
 /// A leader's report on its group.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Led {
+pub(crate) struct LeaderReport {
     pub(crate) group: u32,
     /// The voter sets that each need a majority. There are several during a membership change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
@@ -97,7 +95,7 @@ impl Cluster {
     /// Permanently removes a node once no group needs it for a quorum. Returns when the removal is committed.
     ///
     /// # Errors
-    /// [`RemovalError::NeedsIt`] or [`RemovalError::NoLeader`] when a group cannot do without it for ten
+    /// [`RemovalError::NeedsIt`] or [`RemovalError::NoLeader`] when a group still needs the node after ten
     /// seconds; nothing has changed then.
     pub async fn remove_node(&self, node: NodeId) -> Result<(), RemovalError> {
         let shared = self.shared();
@@ -132,14 +130,14 @@ impl Shared {
         let after = meta.retired.len() as u32;
         // The meta group itself refuses an unknown node, and the last one.
         if meta.nodes.contains_key(&node) && meta.nodes.len() > 1 {
-            let staying: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
-            let (led, reports) = tokio::join!(self.ask_leaders(&staying), self.ask_reports());
+            let members: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
+            let (led, reports) = tokio::join!(self.query_leaders(&members), self.query_reports());
             let led = led.into_iter().flat_map(|(_, led)| led);
             let led = led.map(|led| (led.group, led)).collect();
-            check_dispensable(node, &staying, &meta, &led, &reports)?;
-            // A node that is down has no data to give, so its stores hold up nothing.
+            check_removable(node, &members, &meta, &led, &reports)?;
+            // A node that is down cannot supply data, so its stores do not block the removal.
             if self.reaches(node) {
-                let stores = self.ask_stores(Check::Current).await;
+                let stores = self.query_stores(Check::Current).await;
                 if let Some(reason) = stores
                     .lag_of_others(node)
                     .or_else(|| stores.reason_to_keep(node, &meta))
@@ -157,33 +155,37 @@ impl Shared {
     }
 
     /// The nodes' reports on the groups that they lead; empty for a node that does not answer.
-    pub(crate) async fn ask_leaders(&self, nodes: &BTreeSet<NodeId>) -> Vec<(NodeId, Vec<Led>)> {
-        let ask = async |node: &NodeId| (*node, self.ask_leader(*node).await);
-        join_all(nodes.iter().map(ask)).await
+    pub(crate) async fn query_leaders(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Vec<(NodeId, Vec<LeaderReport>)> {
+        let query = async |node: &NodeId| (*node, self.query_leader(*node).await);
+        join_all(nodes.iter().map(query)).await
     }
 
-    async fn ask_leader(&self, node: NodeId) -> Vec<Led> {
+    async fn query_leader(&self, node: NodeId) -> Vec<LeaderReport> {
         if node == self.me {
             return self.led().await;
         }
         let call = self
             .network
-            .call(node, message_kinds::LED, Bytes::new(), ASK_TIMEOUT);
-        let answer = call.await.ok();
-        let decoded = answer.and_then(|bytes| codec::decode::<Vec<Led>>(VERSION, &bytes).ok());
+            .call(node, message_kinds::LED, Bytes::new(), QUERY_TIMEOUT);
+        let response = call.await.ok();
+        let decoded =
+            response.and_then(|bytes| codec::decode::<Vec<LeaderReport>>(VERSION, &bytes).ok());
         decoded.map(|(_, led)| led).unwrap_or_default()
     }
 
     /// The groups that this node leads, confirmed by a majority of each.
-    async fn led(&self) -> Vec<Led> {
-        let asked = self.groups().into_iter().map(|group| async move {
+    async fn led(&self) -> Vec<LeaderReport> {
+        let reports = self.groups().into_iter().map(|group| async move {
             let confirmed = timeout(CONFIRMATION_TIMEOUT, group.read_barrier()).await;
             matches!(confirmed, Ok(Ok(()))).then(|| self.describe(&group))
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(reports).await.into_iter().flatten().collect()
     }
 
-    fn describe(&self, group: &Group) -> Led {
+    fn describe(&self, group: &Group) -> LeaderReport {
         let (newest, committed) = {
             let metrics = group.raft.server_metrics();
             let metrics = metrics.borrow_watched();
@@ -200,7 +202,7 @@ impl Shared {
             .collect();
         let reached = voters.iter().flatten().copied();
         let reached = reached.filter(|node| membership::has_log(self, group, *node));
-        Led {
+        LeaderReport {
             group: group.id.0,
             reached: reached.collect(),
             voters,
@@ -209,16 +211,16 @@ impl Shared {
 }
 
 /// Handles [`message_kinds::LED`].
-pub(crate) async fn answer_led(shared: &Shared) -> Bytes {
+pub(crate) async fn handle_leader_reports(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &shared.led().await).into()
 }
 
-/// Checks that every group keeps its quorum without `node`. `staying` is the current roster.
-pub(crate) fn check_dispensable(
+/// Checks that every group keeps its quorum without `node`. `members` lists the cluster's current nodes.
+pub(crate) fn check_removable(
     node: NodeId,
-    staying: &BTreeSet<NodeId>,
+    members: &BTreeSet<NodeId>,
     meta: &MetaState,
-    led: &BTreeMap<u32, Led>,
+    led: &BTreeMap<u32, LeaderReport>,
     reports: &Reports,
 ) -> Result<(), RemovalError> {
     for group in std::iter::once(META_GROUP).chain(meta.partition_groups()) {
@@ -230,7 +232,7 @@ pub(crate) fn check_dispensable(
             .reached
             .iter()
             .copied()
-            .filter(|other| *other != node && staying.contains(other))
+            .filter(|other| *other != node && members.contains(other))
             .collect();
         let lost = led
             .voters
@@ -248,8 +250,7 @@ pub(crate) fn check_dispensable(
     Ok(())
 }
 
-/// Checks that `node` neither holds nor is assigned a replica of a leaderless group, as far as its running replicas
-/// know.
+/// Checks that `node` neither holds nor is assigned a replica of a leaderless group, according to its running replicas.
 fn check_leaderless(
     node: NodeId,
     group: GroupId,
@@ -305,13 +306,13 @@ mod tests {
     use crate::meta::samples::with_hubs;
 
     /// Runs the check without node reports.
-    fn check_dispensable(
+    fn check_removable(
         node: NodeId,
-        staying: &BTreeSet<NodeId>,
+        members: &BTreeSet<NodeId>,
         meta: &MetaState,
-        led: &BTreeMap<u32, Led>,
+        led: &BTreeMap<u32, LeaderReport>,
     ) -> Result<(), RemovalError> {
-        super::check_dispensable(node, staying, meta, led, &Reports::default())
+        super::check_removable(node, members, meta, led, &Reports::default())
     }
 
     fn nodes<const N: usize>(ids: [u64; N]) -> BTreeSet<NodeId> {
@@ -319,9 +320,9 @@ mod tests {
     }
 
     /// The meta group and one partition, both with these voters.
-    fn led(voters: &[BTreeSet<NodeId>], reached: BTreeSet<NodeId>) -> BTreeMap<u32, Led> {
+    fn led(voters: &[BTreeSet<NodeId>], reached: BTreeSet<NodeId>) -> BTreeMap<u32, LeaderReport> {
         let groups = [META_GROUP, partition_group(FIRST_UNIT, PartitionId(0))];
-        let of = |group: u32| Led {
+        let of = |group: u32| LeaderReport {
             group,
             voters: voters.to_vec(),
             reached: reached.clone(),
@@ -331,15 +332,15 @@ mod tests {
 
     #[test]
     fn one_of_three_nodes_can_be_removed_whether_up_or_down() {
-        let staying = nodes([1, 2, 3]);
+        let members = nodes([1, 2, 3]);
         let all = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
         assert_eq!(
-            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &all),
+            check_removable(NodeId(3), &members, &with_hubs(&[1]), &all),
             Ok(())
         );
         let without = led(&[nodes([1, 2, 3])], nodes([1, 2]));
         assert_eq!(
-            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &without),
+            check_removable(NodeId(3), &members, &with_hubs(&[1]), &without),
             Ok(())
         );
     }
@@ -347,46 +348,46 @@ mod tests {
     #[test]
     fn removal_is_refused_while_a_removed_node_is_still_a_voter() {
         // Node 1 was removed, and its replica has not moved to node 3 yet.
-        let staying = nodes([2, 3, 4]);
+        let members = nodes([2, 3, 4]);
         let group = led(&[nodes([1, 2, 4])], nodes([2, 4]));
-        let refused = check_dispensable(NodeId(4), &staying, &with_hubs(&[1]), &group).unwrap_err();
+        let refused = check_removable(NodeId(4), &members, &with_hubs(&[1]), &group).unwrap_err();
         assert_eq!(
             refused.to_string(),
             "without node 4 the meta group would have no majority: its voters are 1, 2, 4, of which \
              2 would be left; wait until it has moved, or bring a node back"
         );
         assert_eq!(
-            check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &group),
+            check_removable(NodeId(3), &members, &with_hubs(&[1]), &group),
             Ok(())
         );
     }
 
     #[test]
     fn removal_is_refused_while_another_voter_is_down() {
-        let staying = nodes([1, 2, 3]);
+        let members = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2]));
-        assert!(check_dispensable(NodeId(2), &staying, &with_hubs(&[1]), &group).is_err());
+        assert!(check_removable(NodeId(2), &members, &with_hubs(&[1]), &group).is_err());
     }
 
     #[test]
     fn removal_must_leave_a_majority_in_both_joint_voter_sets() {
-        let staying = nodes([2, 3, 4, 5]);
+        let members = nodes([2, 3, 4, 5]);
         let change = [nodes([1, 2, 3]), nodes([2, 3, 4])];
         let group = led(&change, nodes([2, 3, 4]));
         assert_eq!(
-            check_dispensable(NodeId(4), &staying, &with_hubs(&[1]), &group),
+            check_removable(NodeId(4), &members, &with_hubs(&[1]), &group),
             Ok(())
         );
-        assert!(check_dispensable(NodeId(3), &staying, &with_hubs(&[1]), &group).is_err());
+        assert!(check_removable(NodeId(3), &members, &with_hubs(&[1]), &group).is_err());
     }
 
     #[test]
     fn a_leaderless_group_blocks_removal() {
-        let staying = nodes([1, 2, 3]);
+        let members = nodes([1, 2, 3]);
         let group = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
-        let refused = check_dispensable(NodeId(3), &staying, &with_hubs(&[2]), &group);
+        let refused = check_removable(NodeId(3), &members, &with_hubs(&[2]), &group);
         assert_eq!(refused, Err(RemovalError::NoLeader("partition 1".into())));
-        let refused = check_dispensable(NodeId(3), &staying, &with_hubs(&[1, 1]), &group);
+        let refused = check_removable(NodeId(3), &members, &with_hubs(&[1, 1]), &group);
         let name = "partition 0 of hub1.local".into();
         assert_eq!(refused, Err(RemovalError::NoLeader(name)));
     }

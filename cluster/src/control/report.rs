@@ -20,13 +20,13 @@ use crate::replica::raft::encoding::position;
 use crate::shared::Shared;
 
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct AskForReport;
+pub(crate) struct ReportRequest;
 
-impl PeerCall for AskForReport {
+impl PeerCall for ReportRequest {
     const KIND: u8 = message_kinds::REPORT;
     const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(2);
-    type Answer = NodeReport;
+    type Response = NodeReport;
 }
 
 /// One node's report. Sizes are floats because their fixed-length encoding keeps the simulation deterministic.
@@ -71,10 +71,10 @@ impl Reports {
 
     /// The replica that Raft would elect: it has everything that any of the others has committed.
     pub(crate) fn best(&self, group: GroupId) -> Option<(NodeId, &ReplicaReport)> {
-        let begun = self
+        let initialized = self
             .replicas(group)
             .filter(|(_, replica)| replica.last.is_some());
-        begun.max_by_key(|(_, replica)| (replica.last, replica.is_complete))
+        initialized.max_by_key(|(_, replica)| (replica.last, replica.is_complete))
     }
 
     /// The nodes that have answered, or that one of these reaches.
@@ -86,29 +86,32 @@ impl Reports {
 
 impl Shared {
     /// Collects a report from each node, except those that are down or run an earlier release.
-    pub(crate) async fn ask_reports(&self) -> Reports {
+    pub(crate) async fn query_reports(&self) -> Reports {
         let nodes = Vec::from_iter(self.meta_state().nodes.keys().copied());
-        let answers = join_all(nodes.iter().map(|node| self.ask_report(*node))).await;
-        let answered = nodes.into_iter().zip(answers);
+        let responses = join_all(nodes.iter().map(|node| self.query_report(*node))).await;
+        let by_node = nodes.into_iter().zip(responses);
         Reports(
-            answered
+            by_node
                 .filter_map(|(node, report)| Some((node, report?)))
                 .collect(),
         )
     }
 
-    pub(crate) async fn ask_report(&self, node: NodeId) -> Option<NodeReport> {
+    pub(crate) async fn query_report(&self, node: NodeId) -> Option<NodeReport> {
         if node == self.me {
-            answer(self, AskForReport).await.ok()
+            handle_request(self, ReportRequest).await.ok()
         } else {
-            peer_call::ask(&self.network, node, &AskForReport)
+            peer_call::call_peer(&self.network, node, &ReportRequest)
                 .await
                 .ok()
         }
     }
 }
 
-pub(crate) async fn answer(shared: &Shared, _: AskForReport) -> Result<NodeReport, Refused> {
+pub(crate) async fn handle_request(
+    shared: &Shared,
+    _: ReportRequest,
+) -> Result<NodeReport, Refused> {
     let groups = shared.groups();
     let mut replicas = BTreeMap::from_iter(
         groups
@@ -142,7 +145,7 @@ fn describe(me: NodeId, group: &Group) -> ReplicaReport {
     ReplicaReport {
         last: last.as_ref().map(position),
         voters: newest.membership().get_joint_config().clone(),
-        is_complete: group.is_whole() && group.voters().contains(&me),
+        is_complete: group.is_complete() && group.voters().contains(&me),
         contradicted_by: group
             .guard
             .contradictions()

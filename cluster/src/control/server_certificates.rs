@@ -11,8 +11,8 @@ use crate::net::message_kinds::SERVER_CERTIFICATES;
 use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
-/// Nodes whose release does not know this level are not asked.
-const SINCE: Level = Level::HUBS;
+/// Nodes whose release does not support this level are not queried.
+const MIN_LEVEL: Level = Level::HUBS;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Cluster ===
@@ -28,17 +28,17 @@ impl Cluster {
     pub async fn peer_server_certificates(&self) -> BTreeMap<NodeId, Vec<(String, Timestamp)>> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let answers = join_all(meta.nodes.keys().map(|node| ask_peer(shared, *node))).await;
-        let answers = meta.nodes.keys().zip(answers);
-        answers
-            .filter_map(|(node, answer)| Some((*node, answer?)))
+        let responses = join_all(meta.nodes.keys().map(|node| ask_peer(shared, *node))).await;
+        let responses = meta.nodes.keys().zip(responses);
+        responses
+            .filter_map(|(node, response)| Some((*node, response?)))
             .collect()
     }
 }
 
 async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestamp)>> {
     let network = &shared.network;
-    if node == shared.me || network.newest_level(node)? < SINCE {
+    if node == shared.me || network.newest_level(node)? < MIN_LEVEL {
         return None;
     }
     let call = network.call(node, SERVER_CERTIFICATES, Bytes::new(), QUERY_TIMEOUT);
@@ -47,6 +47,6 @@ async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestam
 }
 
 /// Handles [`SERVER_CERTIFICATES`].
-pub(crate) fn answer_own(shared: &Shared) -> Bytes {
+pub(crate) fn handle_request(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &*shared.server_certificates.lock()).into()
 }

@@ -1,4 +1,4 @@
-//! Asks all nodes for the health of their stores, and draws the conclusions that operators and placement use.
+//! Collects the health of all nodes' stores, for status reports and placement.
 
 mod findings;
 
@@ -11,7 +11,7 @@ use roost_model::{Level, NodeId, PartitionId, UnitId};
 use tokio::time::timeout;
 
 use crate::net::message_kinds;
-use crate::net::peer_call::{self, AskError, PeerCall};
+use crate::net::peer_call::{self, PeerCall, PeerCallError};
 use crate::net::rpc::Refused;
 use crate::shared::{Cluster, Shared};
 use crate::store::{Check, Defect, Space, StoreHealth};
@@ -25,7 +25,7 @@ impl PeerCall for CheckStores {
     const KIND: u8 = message_kinds::STORES;
     const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(20 * 60);
-    type Answer = Vec<StoreHealth>;
+    type Response = Vec<StoreHealth>;
 }
 
 /// The stores of each node that has responded.
@@ -57,7 +57,7 @@ impl StoreReports {
 impl Cluster {
     /// Returns the nodes that report too little free space for the store with this name.
     pub async fn nodes_with_full_store(&self, name: &str) -> BTreeSet<NodeId> {
-        let reports = self.shared().ask_stores(Check::Known).await;
+        let reports = self.shared().query_stores(Check::Known).await;
         let is_full =
             |store: &StoreHealth| matches!(store.space, Space::Full | Space::FullButUnused);
         reports
@@ -67,31 +67,33 @@ impl Cluster {
             .collect()
     }
 
-    /// Has every replica of a partition read the data that it keeps outside the tables. Returns what is wrong with it.
+    /// Verifies the data outside the tables on every replica of a partition. Returns the problems found.
     pub async fn verify_stores(&self, hub: UnitId, partition: PartitionId) -> Vec<String> {
         let reports = self
             .shared()
-            .ask_stores(Check::Verify(hub, partition))
+            .query_stores(Check::Verify(hub, partition))
             .await;
         let meta = self.shared().meta_state();
-        let silent = meta
+        let unresponsive = meta
             .replicas(hub, partition)
             .iter()
             .filter(|node| !reports.0.contains_key(node));
-        let silent = silent.map(|node| format!("node {node} has not verified its stores"));
+        let unresponsive =
+            unresponsive.map(|node| format!("node {node} has not verified its stores"));
         reports
             .describe_defects(&meta)
             .into_iter()
-            .chain(silent)
+            .chain(unresponsive)
             .collect()
     }
 }
 
 impl Shared {
-    pub(crate) fn ask_stores(&self, check: Check) -> BoxFuture<'_, StoreReports> {
+    pub(crate) fn query_stores(&self, check: Check) -> BoxFuture<'_, StoreReports> {
         Box::pin(async move {
             let nodes = Vec::from_iter(self.meta_state().nodes.keys().copied());
-            let reports = join_all(nodes.iter().map(|node| self.ask_stores_of(*node, check))).await;
+            let reports =
+                join_all(nodes.iter().map(|node| self.query_stores_of(*node, check))).await;
             StoreReports(
                 nodes
                     .into_iter()
@@ -102,7 +104,7 @@ impl Shared {
         })
     }
 
-    async fn ask_stores_of(&self, node: NodeId, check: Check) -> Option<Vec<StoreHealth>> {
+    async fn query_stores_of(&self, node: NodeId, check: Check) -> Option<Vec<StoreHealth>> {
         if node == self.me {
             return Some(self.stores.health(check).await);
         }
@@ -113,22 +115,22 @@ impl Shared {
         };
         match timeout(
             limit,
-            peer_call::ask(&self.network, node, &CheckStores(check)),
+            peer_call::call_peer(&self.network, node, &CheckStores(check)),
         )
         .await
         .ok()?
         {
-            Err(AskError::OlderRelease) => Some(self.infer_stores(node, check).await),
+            Err(PeerCallError::OlderRelease) => Some(self.infer_stores(node, check).await),
             result => result.ok(),
         }
     }
 
-    /// Builds the report of a node below [`Level::V0_4`] from the calls that it knows.
+    /// Builds the report of a node below [`Level::V0_4`] from the calls that it supports.
     async fn infer_stores(&self, node: NodeId, check: Check) -> Vec<StoreHealth> {
         if check == Check::Known {
             return Vec::new();
         }
-        let log = self.ask_report(node).await.map(|report| StoreHealth {
+        let log = self.query_report(node).await.map(|report| StoreHealth {
             name: "log".to_owned(),
             is_database: true,
             is_on_log_disk: true,
@@ -162,7 +164,7 @@ impl Shared {
     }
 }
 
-pub(crate) async fn answer(
+pub(crate) async fn handle_request(
     shared: &Shared,
     CheckStores(check): CheckStores,
 ) -> Result<Vec<StoreHealth>, Refused> {

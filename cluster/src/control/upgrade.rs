@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  all nodes run the old release   level 1
-//!  one after the other is replaced level 1, and each may go back
-//!  `roost cluster upgrade`         every node is there and knows level 2? ─► level 2, and none may go back
+//!  one after the other is replaced level 1, and each may roll back
+//!  `roost cluster upgrade`         every node is up and supports level 2? ─► level 2, and none may roll back
 //! ```
 
 use std::collections::BTreeSet;
@@ -19,12 +19,12 @@ use crate::shared::{Cluster, Shared};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradeError {
     /// Nodes run an older release.
-    #[error("{} an older release: upgrade {} first", name(.0, "runs", "run"), them(.0))]
+    #[error("{} an older release: upgrade {} first", nodes_with_verb(.0, "runs", "run"), pronoun(.0))]
     Older(BTreeSet<NodeId>),
     /// Nodes cannot be reached, so their release is not known.
     #[error(
-        "{} be reached, so nobody can tell which release {}: bring {} back, or remove {}",
-        name(.0, "cannot", "cannot"), if .0.len() == 1 { "it runs" } else { "they run" }, them(.0), them(.0)
+        "{} be reached, so it is unknown which release {}: bring {} back, or remove {}",
+        nodes_with_verb(.0, "cannot", "cannot"), if .0.len() == 1 { "it runs" } else { "they run" }, pronoun(.0), pronoun(.0)
     )]
     Away(BTreeSet<NodeId>),
     /// The meta group refused.
@@ -57,20 +57,20 @@ impl Shared {
         if meta.level >= level {
             return Ok(meta.level);
         }
-        let known = |node| {
+        let level_of = |node| {
             if node == self.me {
                 Some(level)
             } else {
                 self.network.newest_level(node)
             }
         };
-        let mut asked = require_level(&meta, level, known)?;
-        if asked.iter().any(|node| known(*node).is_none()) {
+        let mut asked = require_level(&meta, level, level_of)?;
+        if asked.iter().any(|node| level_of(*node).is_none()) {
             // Only an up-to-date meta state proves that the node has never started.
             let caught_up = self.catch_up_on_meta(Instant::now() + APPLY_TIMEOUT).await;
             let reason = "no majority has confirmed which nodes have started";
             caught_up.ok_or_else(|| UpgradeError::Unavailable(MetaUnavailable(reason.into())))?;
-            asked = require_level(&self.meta_state(), level, known)?;
+            asked = require_level(&self.meta_state(), level, level_of)?;
         }
         match self.propose_meta(MetaCommand::Raise { level, asked }).await {
             Ok(MetaOutcome::Rejected(rejection)) => Err(UpgradeError::Rejected(rejection)),
@@ -83,33 +83,33 @@ impl Shared {
     }
 }
 
-/// Returns the roster if every node supports `level`. Ignores unreachable nodes that have never started: they are
+/// Returns all members if every node supports `level`. Ignores unreachable nodes that have never started: they are
 /// refused later if they run an older release.
 fn require_level(
     meta: &MetaState,
     level: Level,
-    known: impl Fn(NodeId) -> Option<Level>,
+    level_of: impl Fn(NodeId) -> Option<Level>,
 ) -> Result<BTreeSet<NodeId>, UpgradeError> {
     let mut older = BTreeSet::new();
-    let mut away = BTreeSet::new();
+    let mut unreachable = BTreeSet::new();
     for (node, record) in &meta.nodes {
-        match known(*node) {
+        match level_of(*node) {
             Some(newest) if newest < level => drop(older.insert(*node)),
-            None if record.has_started() => drop(away.insert(*node)),
+            None if record.has_started() => drop(unreachable.insert(*node)),
             _ => {}
         }
     }
     if !older.is_empty() {
         return Err(UpgradeError::Older(older));
     }
-    if !away.is_empty() {
-        return Err(UpgradeError::Away(away));
+    if !unreachable.is_empty() {
+        return Err(UpgradeError::Away(unreachable));
     }
     Ok(meta.nodes.keys().copied().collect())
 }
 
 /// Formats `node 2 runs` or `nodes 2, 3 run`.
-fn name(nodes: &BTreeSet<NodeId>, one: &str, several: &str) -> String {
+fn nodes_with_verb(nodes: &BTreeSet<NodeId>, one: &str, several: &str) -> String {
     let ids: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     match ids.as_slice() {
         [id] => format!("node {id} {one}"),
@@ -117,7 +117,7 @@ fn name(nodes: &BTreeSet<NodeId>, one: &str, several: &str) -> String {
     }
 }
 
-fn them(nodes: &BTreeSet<NodeId>) -> &'static str {
+fn pronoun(nodes: &BTreeSet<NodeId>) -> &'static str {
     if nodes.len() == 1 { "it" } else { "them" }
 }
 
@@ -148,26 +148,26 @@ mod tests {
         }
     }
 
-    fn asked(levels: [Option<u8>; 4]) -> Result<BTreeSet<NodeId>, String> {
-        let known = |node: NodeId| levels[node.get() as usize - 1].map(Level);
-        require_level(&meta(), Level(2), known).map_err(|error| error.to_string())
+    fn check(levels: [Option<u8>; 4]) -> Result<BTreeSet<NodeId>, String> {
+        let level_of = |node: NodeId| levels[node.get() as usize - 1].map(Level);
+        require_level(&meta(), Level(2), level_of).map_err(|error| error.to_string())
     }
 
     #[test]
     fn an_upgrade_needs_every_started_node_to_support_the_level() {
         let all = [1, 2, 3, 4].map(NodeId).into();
-        assert_eq!(asked([Some(2), Some(2), Some(3), None]), Ok(all));
+        assert_eq!(check([Some(2), Some(2), Some(3), None]), Ok(all));
         assert_eq!(
-            asked([Some(2), Some(1), Some(2), None]).unwrap_err(),
+            check([Some(2), Some(1), Some(2), None]).unwrap_err(),
             "node 2 runs an older release: upgrade it first"
         );
         assert_eq!(
-            asked([Some(2), Some(1), None, Some(1)]).unwrap_err(),
+            check([Some(2), Some(1), None, Some(1)]).unwrap_err(),
             "nodes 2, 4 run an older release: upgrade them first"
         );
         assert_eq!(
-            asked([Some(2), Some(2), None, None]).unwrap_err(),
-            "node 3 cannot be reached, so nobody can tell which release it runs: bring it back, or remove it"
+            check([Some(2), Some(2), None, None]).unwrap_err(),
+            "node 3 cannot be reached, so it is unknown which release it runs: bring it back, or remove it"
         );
     }
 }

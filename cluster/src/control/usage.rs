@@ -1,4 +1,4 @@
-//! Asks the nodes how full their disks are, and how large and busy their replicas.
+//! Collects each node's disk usage, and the size and event rate of its replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,14 +50,14 @@ pub(crate) struct ReplicaUsage {
     pub(crate) bytes: f64,
     /// Bytes received so far of an incoming snapshot.
     pub(crate) received_bytes: f64,
-    pub(crate) events_a_second: f64,
+    pub(crate) events_per_second: f64,
     /// Set if this replica leads.
-    pub(crate) lead: Option<Lead>,
+    pub(crate) lead: Option<LeaderProgress>,
 }
 
-/// A leader's knowledge of its group.
+/// A leader's view of its group.
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct Lead {
+pub(crate) struct LeaderProgress {
     /// The committed voters; empty while they change.
     pub(crate) voters: BTreeSet<NodeId>,
     /// The voters and learners that it reaches and that have its log.
@@ -68,20 +68,20 @@ pub(crate) struct Lead {
 
 impl Shared {
     /// Collects the usage of one hub, or of all hubs, from the nodes that respond.
-    pub(crate) async fn ask_usage(&self, unit: Option<UnitId>) -> BTreeMap<NodeId, NodeUsage> {
+    pub(crate) async fn query_usage(&self, unit: Option<UnitId>) -> BTreeMap<NodeId, NodeUsage> {
         let meta = self.meta_state();
-        let ask = async |node: &NodeId| {
+        let query = async |node: &NodeId| {
             if *node == self.me {
                 return Some((*node, measure(self, unit).await.ok()?));
             }
-            let question = codec::encode(VERSION, &unit).into();
-            let answer = self
+            let request = codec::encode(VERSION, &unit).into();
+            let response = self
                 .network
-                .call(*node, message_kinds::USAGE, question, QUERY_TIMEOUT);
-            Some((*node, codec::decode(VERSION, &answer.await.ok()?).ok()?.1))
+                .call(*node, message_kinds::USAGE, request, QUERY_TIMEOUT);
+            Some((*node, codec::decode(VERSION, &response.await.ok()?).ok()?.1))
         };
-        let answers = join_all(meta.nodes.keys().map(ask)).await;
-        answers.into_iter().flatten().collect()
+        let responses = join_all(meta.nodes.keys().map(query)).await;
+        responses.into_iter().flatten().collect()
     }
 
     /// Brings the meta state's usage up to date, for a decision on placement that follows.
@@ -89,7 +89,7 @@ impl Shared {
         if self.meta_state().level < Level::MOVES {
             return;
         }
-        let (nodes, stores) = tokio::join!(self.ask_usage(None), self.ask_stores(Check::Known));
+        let (nodes, stores) = tokio::join!(self.query_usage(None), self.query_stores(Check::Known));
         let mut usage = summarize(&nodes, self.placement_reserve_bytes);
         usage.full.extend(stores.unwritable_nodes());
         if usage != self.meta_state().usage {
@@ -104,19 +104,25 @@ impl Shared {
 /// Finds the full nodes and each hub's weight, which is that of its heaviest replica.
 fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>, reserve_bytes: Option<u64>) -> Usage {
     let mut usage = Usage::default();
-    let held = |node: &NodeUsage| node.replicas.iter().map(|one| one.bytes).sum::<f64>();
+    let used_bytes = |node: &NodeUsage| {
+        node.replicas
+            .iter()
+            .map(|replica| replica.bytes)
+            .sum::<f64>()
+    };
     let reserve = reserve_bytes.unwrap_or(DEFAULT_RESERVE_BYTES) as f64;
-    let ample = reserve + nodes.values().map(held).fold(0.0, f64::max);
+    let required_bytes = reserve + nodes.values().map(used_bytes).fold(0.0, f64::max);
     for (node, report) in nodes {
-        if report.free_bytes < ample.min(report.disk_bytes * MIN_FREE_RATIO) {
+        if report.free_bytes < required_bytes.min(report.disk_bytes * MIN_FREE_RATIO) {
             usage.full.insert(*node);
         }
         for replica in &report.replicas {
-            let weight =
-                1.0 + replica.bytes / BYTES_PER_WEIGHT + replica.events_a_second / RATE_PER_WEIGHT;
+            let weight = 1.0
+                + replica.bytes / BYTES_PER_WEIGHT
+                + replica.events_per_second / RATE_PER_WEIGHT;
             if weight >= 2.0 {
-                let known = usage.weights.entry(replica.unit).or_default();
-                *known = (*known).max(weight as u32);
+                let heaviest = usage.weights.entry(replica.unit).or_default();
+                *heaviest = (*heaviest).max(weight as u32);
             }
         }
     }
@@ -124,8 +130,8 @@ fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>, reserve_bytes: Option<u64>) ->
 }
 
 /// Handles [`message_kinds::USAGE`].
-pub(crate) async fn answer_usage(shared: &Shared, question: Bytes) -> Result<Bytes, Refused> {
-    let (_, unit) = codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
+pub(crate) async fn handle_usage(shared: &Shared, request: Bytes) -> Result<Bytes, Refused> {
+    let (_, unit) = codec::decode(VERSION, &request).map_err(|error| refused(MALFORMED, error))?;
     let usage = measure(shared, unit).await;
     Ok(codec::encode(VERSION, &usage.map_err(|error| refused(STOPPED, error))?).into())
 }
@@ -153,7 +159,7 @@ async fn measure_replica(
     let now = shared.time.now();
     let measured =
         blocking::run(move || Ok((reader.approximate_bytes()?, event_rate(&reader, now)?)));
-    let (bytes, events_a_second) = measured
+    let (bytes, events_per_second) = measured
         .await?
         .map_err(std::io::Error::other::<PartitionError>)?;
     let group = &partition.inner.group;
@@ -162,7 +168,7 @@ async fn measure_replica(
         partition: partition.id().get(),
         bytes: bytes as f64,
         received_bytes: shared.server.received(group.id).unwrap_or(0) as f64,
-        events_a_second,
+        events_per_second,
         lead: leads(group).then(|| describe_lead(shared, group)),
     })
 }
@@ -174,7 +180,7 @@ fn event_rate(reader: &Reader, now: Timestamp) -> Result<f64, PartitionError> {
     Ok((bounds.next.get() - bounds.begin.get()) as f64 / span.max(MIN_RATE_PERIOD).as_secs_f64())
 }
 
-fn describe_lead(shared: &Shared, group: &Group) -> Lead {
+fn describe_lead(shared: &Shared, group: &Group) -> LeaderProgress {
     let metrics = group.raft.server_metrics();
     let committed = metrics.borrow_watched().committed_membership_config.clone();
     let voters = match committed.membership().get_joint_config().as_slice() {
@@ -186,7 +192,7 @@ fn describe_lead(shared: &Shared, group: &Group) -> Lead {
         .voter_ids()
         .chain(group.raft.learner_ids())
         .map(NodeId);
-    Lead {
+    LeaderProgress {
         voters,
         caught_up: members
             .filter(|node| has_log(shared, group, *node))
@@ -200,12 +206,12 @@ mod tests {
 
     #[test]
     fn size_and_events_add_to_a_weight_and_a_nearly_full_disk_is_named() {
-        let replica = |unit, gibibytes: f64, events_a_second| ReplicaUsage {
+        let replica = |unit, gibibytes: f64, events_per_second| ReplicaUsage {
             unit: UnitId(unit),
             partition: 0,
             bytes: gibibytes * BYTES_PER_WEIGHT,
             received_bytes: 0.0,
-            events_a_second,
+            events_per_second,
             lead: None,
         };
         let node = |free_bytes, replicas| NodeUsage {

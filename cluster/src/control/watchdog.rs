@@ -1,7 +1,7 @@
 //! Treats a hung disk as a failed one.
 //!
 //! ```text
-//!           stall timeout          the others can do without this node          exit timeout
+//!           stall timeout          the other nodes still form a quorum          exit timeout
 //!  serving ───────────────► hung ───────────────────────────────────► withdrawn ────────────► exit
 //!     ▲──── the write returns ─┴──────────────────────────────────────────┘
 //! ```
@@ -69,18 +69,18 @@ async fn next_check(shared: &Shared) -> Option<Arc<MonitoredStore>> {
 /// Returns when no write hangs any more, or when the node has failed.
 async fn handle_hang(shared: &Shared, disk: &str) {
     loop {
-        let peers = shared.ask_stores(Check::Known).await;
+        let peers = shared.query_stores(Check::Known).await;
         // Checked after asking, in case all disks have just recovered together.
         let Some(store) = next_check(shared).await else {
             return;
         };
         let may_withdraw = others_can_serve(shared, &store, &peers);
         // While several disks stall, a load balancer must not drop all nodes. Other stores do not stop telemetry.
-        let is_alone = peers
+        let are_peers_healthy = peers
             .0
             .keys()
             .all(|node| *node == shared.me || peers.is_responsive(*node));
-        let is_unready = may_withdraw || (is_alone && store.health.lock().is_database);
+        let is_unready = may_withdraw || (are_peers_healthy && store.health.lock().is_database);
         let hung = is_unready.then(|| disk.to_owned());
         shared
             .stores
@@ -106,7 +106,7 @@ async fn handle_hang(shared: &Shared, disk: &str) {
     }
 }
 
-/// Returns whether the cluster is better off without this node.
+/// Returns whether the other nodes can keep serving if this one withdraws.
 fn others_can_serve(shared: &Shared, hung: &MonitoredStore, peers: &StoreReports) -> bool {
     let has_quorum = |nodes: &[NodeId]| {
         let others = nodes
@@ -119,7 +119,7 @@ fn others_can_serve(shared: &Shared, hung: &MonitoredStore, peers: &StoreReports
         .placements()
         .map(|(.., nodes)| nodes)
         .filter(|nodes| nodes.contains(&shared.me));
-    // With working databases, this node may be what keeps a partition's quorum.
+    // With working databases, this node may be needed for a partition's quorum.
     shared
         .meta_group()
         .is_some_and(|group| has_quorum(&group.voters()))

@@ -15,13 +15,15 @@ impl Hub {
         let replicas = meta.replicas(self.id(), partition);
         if let Some(local) = self.partition(partition) {
             let role = *local.role().borrow();
-            let stays = replicas.contains(&shared.me);
+            let is_assigned = replicas.contains(&shared.me);
             match role.leader(shared.me) {
                 // A replica that is joining or leaving may have stale leader information.
-                Some(leader) if stays || matches!(role, Role::Leader { .. }) => {
+                Some(leader) if is_assigned || matches!(role, Role::Leader { .. }) => {
                     return Some(leader);
                 }
-                None if stays && local.inner.group.voters().contains(&shared.me) => return None,
+                None if is_assigned && local.inner.group.voters().contains(&shared.me) => {
+                    return None;
+                }
                 _ => {}
             }
         }
@@ -43,23 +45,23 @@ impl Hub {
         known.or_else(|| self.local.leader_hint(partition))
     }
 
-    /// Notes that `asked` does not lead, and the leader that it named, if any.
-    pub fn misrouted(&self, partition: PartitionId, asked: NodeId, leader: Option<NodeId>) {
+    /// Records that `tried` is not the leader. `leader` is the hint from its response, if any.
+    pub fn misrouted(&self, partition: PartitionId, tried: NodeId, leader: Option<NodeId>) {
         let shared = self.shared();
         let meta = shared.meta_state();
         let members = meta.members(self.id(), partition);
-        let next = leader.or_else(|| after(&members, asked, shared.me));
+        let next = leader.or_else(|| next_replica(&members, tried, shared.me));
         if let Some(next) = next {
             self.local.leader_hints.insert(partition, next);
         }
     }
 }
 
-/// Returns the replica after `asked` in round-robin order, skipping `me`.
-fn after(replicas: &[NodeId], asked: NodeId, me: NodeId) -> Option<NodeId> {
-    let at = replicas.iter().position(|node| *node == asked)?;
-    let turn = replicas.iter().cycle().skip(at + 1).take(replicas.len());
-    turn.copied().find(|node| *node != me)
+/// Returns the replica after `tried` in round-robin order, skipping `me`.
+fn next_replica(replicas: &[NodeId], tried: NodeId, me: NodeId) -> Option<NodeId> {
+    let at = replicas.iter().position(|node| *node == tried)?;
+    let rotation = replicas.iter().cycle().skip(at + 1).take(replicas.len());
+    rotation.copied().find(|node| *node != me)
 }
 
 #[cfg(test)]
@@ -67,12 +69,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_are_asked_in_turn() {
+    fn replicas_are_tried_round_robin() {
         let replicas = [1, 2, 3].map(NodeId);
-        let after = |asked, me| after(&replicas, NodeId(asked), NodeId(me));
-        assert_eq!(after(1, 4), Some(NodeId(2)));
-        assert_eq!(after(3, 4), Some(NodeId(1)));
-        assert_eq!(after(1, 2), Some(NodeId(3)));
-        assert_eq!(after(4, 2), None);
+        let next_replica = |tried, me| next_replica(&replicas, NodeId(tried), NodeId(me));
+        assert_eq!(next_replica(1, 4), Some(NodeId(2)));
+        assert_eq!(next_replica(3, 4), Some(NodeId(1)));
+        assert_eq!(next_replica(1, 2), Some(NodeId(3)));
+        assert_eq!(next_replica(4, 2), None);
     }
 }

@@ -19,9 +19,9 @@ pub(crate) mod barrier;
 /// The condition that a replica must meet to serve reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fitness {
-    /// The replica hears from its leader and keeps up.
+    /// The replica is connected to its leader and does not lag.
     InTouch,
-    /// The replica is complete: the fallback when none is in touch, as during an election.
+    /// The replica is complete: the fallback when none is connected to a leader, as during an election.
     Whole,
 }
 
@@ -37,14 +37,14 @@ impl Hub {
         let shared = self.shared();
         let local = self.partition(partition)?;
         let meta = shared.meta_state();
-        let stays = meta.members(self.id(), partition).contains(&shared.me);
-        if !stays || !local.inner.group.voters().contains(&shared.me) {
+        let is_member = meta.members(self.id(), partition).contains(&shared.me);
+        if !is_member || !local.inner.group.voters().contains(&shared.me) {
             return None;
         }
         local.inner.group.may_serve().then_some(())?;
         let progress = progress(shared, &local)?;
-        let in_touch = local.inner.health.is_fit(progress, Instant::now());
-        (in_touch || fitness == Fitness::Whole).then_some(local)
+        let is_current = local.inner.health.is_fresh(progress, Instant::now());
+        (is_current || fitness == Fitness::Whole).then_some(local)
     }
 
     /// Returns the reachable remote replicas in the order to try: followers, rotated per node, and then the leader.
@@ -53,19 +53,23 @@ impl Hub {
         let meta = shared.meta_state();
         let replicas = meta.members(self.id(), partition).into_iter();
         let others = replicas.filter(|node| *node != shared.me && shared.network.is_up(*node));
-        let turn = shared.me.get() as usize + usize::from(partition.get());
-        in_order(others.collect(), self.leader_hint(partition), turn)
+        let rotation = shared.me.get() as usize + usize::from(partition.get());
+        order_for_reads(others.collect(), self.leader_hint(partition), rotation)
     }
 }
 
-fn in_order(mut replicas: Vec<NodeId>, leader: Option<NodeId>, turn: usize) -> Vec<NodeId> {
-    let led = replicas.len();
+fn order_for_reads(
+    mut replicas: Vec<NodeId>,
+    leader: Option<NodeId>,
+    rotation: usize,
+) -> Vec<NodeId> {
+    let total = replicas.len();
     replicas.retain(|node| Some(*node) != leader);
     let followers = replicas.len();
     if followers > 0 {
-        replicas.rotate_left(turn % followers);
+        replicas.rotate_left(rotation % followers);
     }
-    if followers < led {
+    if followers < total {
         replicas.extend(leader);
     }
     replicas
@@ -79,10 +83,10 @@ fn progress(shared: &Shared, replica: &PartitionHandle) -> Option<Progress> {
     metrics.running_state.as_ref().ok()?;
     let role = *group.role.borrow();
     let contact = match role {
-        Role::Leader { .. } => LeaderContact::Leads,
+        Role::Leader { .. } => LeaderContact::IsLeader,
         Role::Follower {
             leader: Some(leader),
-        } if shared.network.is_up(leader) => LeaderContact::Hears,
+        } if shared.network.is_up(leader) => LeaderContact::Connected,
         Role::Follower { .. } => LeaderContact::None,
     };
     Some(Progress {
@@ -97,16 +101,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leader_is_asked_last_and_the_others_in_turn() {
+    fn followers_are_rotated_and_the_leader_comes_last() {
         let replicas = || [1, 2, 3].map(NodeId).to_vec();
-        let order = |leader: Option<u64>, turn| {
-            let order = in_order(replicas(), leader.map(NodeId), turn);
+        let order = |leader: Option<u64>, rotation| {
+            let order = order_for_reads(replicas(), leader.map(NodeId), rotation);
             order.into_iter().map(NodeId::get).collect::<Vec<_>>()
         };
         assert_eq!(order(Some(1), 0), [2, 3, 1]);
         assert_eq!(order(Some(1), 1), [3, 2, 1]);
         assert_eq!(order(None, 5), [3, 1, 2]);
-        assert_eq!(order(Some(9), 0), [1, 2, 3], "a leader that is not there");
-        assert_eq!(in_order(vec![NodeId(4)], Some(NodeId(4)), 3), [NodeId(4)]);
+        assert_eq!(order(Some(9), 0), [1, 2, 3], "the leader is not listed");
+        assert_eq!(
+            order_for_reads(vec![NodeId(4)], Some(NodeId(4)), 3),
+            [NodeId(4)]
+        );
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc::error::TrySendError;
 
 /// Maximum queued messages. The call window of each peer bounds their bytes.
 const CAPACITY: usize = 1 << 18;
-/// Messages that are dispatched before other tasks get a turn.
+/// The number of messages dispatched before the task yields.
 const BATCH: usize = 1024;
 
 /// A bounded queue with one task that empties it. The task ends with the queue.
@@ -23,10 +23,10 @@ pub(super) fn catch_panic(dispatch: impl FnOnce()) {
 
 impl<T: Send + 'static> HubQueue<T> {
     pub(super) fn start(runtime: &Handle, dispatch: impl Fn(T) + Send + 'static) -> HubQueue<T> {
-        let (queue, mut waiting) = mpsc::channel(CAPACITY);
+        let (queue, mut receiver) = mpsc::channel(CAPACITY);
         runtime.spawn(async move {
             let mut batch = Vec::new();
-            while waiting.recv_many(&mut batch, BATCH).await > 0 {
+            while receiver.recv_many(&mut batch, BATCH).await > 0 {
                 let is_full = batch.len() == BATCH;
                 for message in batch.drain(..) {
                     catch_panic(|| dispatch(message));

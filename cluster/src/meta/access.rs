@@ -171,19 +171,20 @@ impl HubSettings {
         &mut self,
         change: impl FnOnce(&mut std::collections::BTreeMap<String, SharedAccessPolicy>),
     ) -> Result<(), MetaRejection> {
-        let having = |policies: &std::collections::BTreeMap<String, SharedAccessPolicy>, needed| {
+        let count_with = |policies: &std::collections::BTreeMap<String, SharedAccessPolicy>,
+                          needed| {
             let all = policies.values();
             all.filter(|policy| policy.permissions.contains(needed))
                 .count()
         };
         let mut changed = self.policies.clone();
         change(&mut changed);
-        if having(&changed, Permissions::ALL) == 0 {
+        if count_with(&changed, Permissions::ALL) == 0 {
             return Err(MetaRejection::LastOwner);
         }
-        let serving = having(&changed, Permissions::SERVICE_CONNECT);
-        if serving > MAX_SERVICE_POLICIES
-            && serving > having(&self.policies, Permissions::SERVICE_CONNECT)
+        let service_policies = count_with(&changed, Permissions::SERVICE_CONNECT);
+        if service_policies > MAX_SERVICE_POLICIES
+            && service_policies > count_with(&self.policies, Permissions::SERVICE_CONNECT)
         {
             return Err(MetaRejection::TooManyServicePolicies);
         }

@@ -43,14 +43,14 @@ pub enum MetaCommand {
         /// Number of retired nodes at the time of the safety check. Detects concurrent removals.
         after: u32,
     },
-    /// Adds a consumer group to a unit's hub.
+    /// Adds a consumer group to a hub.
     CreateConsumerGroup {
         unit: UnitId,
         name: String,
         /// How many groups the hub may have, the default one included.
         limit: u32,
     },
-    /// Removes a consumer group from a unit's hub.
+    /// Removes a consumer group from a hub.
     DeleteConsumerGroup { unit: UnitId, name: String },
     /// Changes a hub's policies or certificate authorities.
     Access { unit: UnitId, change: AccessCommand },
@@ -61,13 +61,13 @@ pub enum MetaCommand {
         /// The version that the change is based on.
         read: ETag,
     },
-    /// Finishes an upgrade by raising the cluster's level. Known since level 2.
+    /// Finishes an upgrade by raising the cluster's level. Added in level 2.
     Raise {
         level: Level,
         /// The nodes confirmed to support the level.
         asked: BTreeSet<NodeId>,
     },
-    /// Adds a hub. This command and those below are known since level 3.
+    /// Adds a hub. This command and those below were added in level 3.
     CreateUnit(Box<NewUnit>),
     /// Deletes a hub with all its data.
     DeleteUnit(UnitId),
@@ -75,17 +75,17 @@ pub enum MetaCommand {
     SetClusterKey(SharedAccessPolicy),
     /// Sets, replaces or removes a hub's own certificate.
     SetCertificate(UnitId, Option<HubCertificate>),
-    /// Changes where hubs live. This command and the next are known since level 4.
+    /// Changes the placement of hubs. This command and the next were added in level 4.
     Placement(PlacementCommand),
     /// Changes a floating IP.
     Address(IpAddr, AddressCommand),
-    /// Replaces a hub's routing by its next version, which the proposer has checked. Known since level 5.
+    /// Replaces a hub's routing by its next version, which the proposer has checked. Added in level 5.
     SetRouting(UnitId, Arc<HubRouting>),
-    /// Creates, replaces or deletes a document of a hub. This command and those below are known since level 6.
+    /// Creates, replaces or deletes a document of a hub. This command and those below were added in level 6.
     Document {
         unit: UnitId,
         key: DocumentKey,
-        /// None deletes it.
+        /// The new content, or `None` to delete the document.
         bytes: Option<Arc<[u8]>>,
         /// The version that the change is based on; `None` if the document did not exist.
         read: Option<ETag>,
@@ -122,13 +122,13 @@ pub struct RestoredUnit {
     pub(crate) placement: Vec<Vec<NodeId>>,
 }
 
-/// A change of where hubs live.
+/// A change to the placement of hubs.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub enum PlacementCommand {
     /// Updates the load and disk usage on which placement is based.
     Weigh(Usage),
-    /// Adds a hub that lives on these nodes only.
+    /// Adds a hub that is confined to these nodes.
     CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
     /// Begins to copy a hub to other nodes; to any of them if `to` is empty.
     BeginMove {
@@ -141,14 +141,14 @@ pub enum PlacementCommand {
     EndPhase { id: u64, phase: MovePhase },
     /// Aborts a hub's move before the switching phase.
     AbortMove(UnitId),
-    /// Adds a hub whose events are numbered from `first_event`. This command and those below are known since level 6.
+    /// Adds a hub whose events are numbered from `first_event`. This command and those below were added in level 6.
     CreateNumberedUnit {
         unit: Box<NewUnit>,
         /// Empty for all nodes.
         home: BTreeSet<NodeId>,
         first_event: SequenceNumber,
     },
-    /// Confines a hub to the nodes on which it lives already.
+    /// Confines a hub to the nodes that already host it.
     SetHome(UnitId, BTreeSet<NodeId>),
     /// Changes the rate of a hub's move, in bytes per second.
     SetRate(UnitId, u64),
@@ -237,11 +237,11 @@ impl MetaCommand {
     }
 }
 
-/// The shape and settings of a new scale unit.
+/// The size and settings of a new hub.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub struct NewUnit {
-    /// Partitions of the hub, 1–128, fixed for its life.
+    /// Partitions of the hub, 1–128, fixed at creation.
     pub partitions: u16,
     /// Wanted replicas of each partition; fewer nodes mean fewer replicas.
     pub replication: u8,

@@ -23,7 +23,7 @@ impl Documents {
         Self(BTreeMap::from([(key, document)]))
     }
 
-    /// One document.
+    /// Returns the document with this key.
     pub fn get(&self, key: &DocumentKey) -> Option<&StoredDocument> {
         self.0.get(key)
     }
@@ -70,8 +70,8 @@ impl Documents {
         let is_reserved = |key: &DocumentKey| {
             level >= Level::V0_4 && key.id.is_empty() && key.kind.bounds().quota == Quota::Reserved
         };
-        let cost = |key: &DocumentKey, one: &StoredDocument| {
-            OVERHEAD_BYTES + key.id.len() + one.bytes.len()
+        let cost = |key: &DocumentKey, stored: &StoredDocument| {
+            OVERHEAD_BYTES + key.id.len() + stored.bytes.len()
         };
         let old = self.get(&key).map_or(0, |old| cost(&key, old));
         let new = cost(&key, &document);
@@ -83,9 +83,9 @@ impl Documents {
             let others = self
                 .iter()
                 .filter(|(other, _)| **other != key && !is_reserved(other));
-            let all = others.map(|(key, one)| cost(key, one)).sum::<usize>() + new;
-            if all > MAX_HUB_DOCUMENTS_BYTES && !is_reserved(&key) {
-                return Err(MetaRejection::DocumentsTooLarge(all));
+            let total = others.map(|(key, stored)| cost(key, stored)).sum::<usize>() + new;
+            if total > MAX_HUB_DOCUMENTS_BYTES && !is_reserved(&key) {
+                return Err(MetaRejection::DocumentsTooLarge(total));
             }
         }
         self.0.insert(key, document);

@@ -71,7 +71,7 @@ impl MetaMachine {
     }
 
     /// Replaces the whole state by one that begins at `position` with this membership.
-    pub(crate) fn found(
+    pub(crate) fn initialize(
         &mut self,
         state: &MetaState,
         position: Position,

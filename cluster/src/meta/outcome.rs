@@ -38,13 +38,13 @@ pub enum MetaRejection {
     /// No such node.
     #[error("node {0} is not part of the cluster")]
     UnknownNode(NodeId),
-    /// The node's data directory is older than what the cluster has seen of it.
+    /// The node's data directory predates its last admitted start.
     #[error("node {0} started from an older copy of its data; remove it and join under a new id")]
     StaleIncarnation(NodeId),
     /// The last node cannot leave.
     #[error("node {0} is the last one of the cluster")]
     LastNode(NodeId),
-    /// No such scale unit.
+    /// No such hub.
     #[error("the cluster has no such hub")]
     UnknownUnit,
     /// The consumer group exists already.
@@ -56,7 +56,7 @@ pub enum MetaRejection {
     /// The default consumer group cannot be deleted.
     #[error("the default consumer group cannot be deleted")]
     DefaultConsumerGroup,
-    /// The entity tag asked for is not the current one.
+    /// The ETag does not match.
     #[error("it has changed since it was read")]
     PreconditionFailed,
     /// No such policy.
@@ -99,7 +99,7 @@ pub enum MetaRejection {
     #[error("too many partitions: the hubs of a cluster may have at most {0} together")]
     TooManyPartitions(usize),
     /// Numbers of hubs are never reused, and none is left.
-    #[error("this cluster has created as many hubs as it ever can, deleted ones included")]
+    #[error("this cluster has run out of hub ids; those of deleted hubs are not reused")]
     UnitIdsUsedUp,
     /// The number of partitions or of replicas is out of range.
     #[error(
@@ -154,7 +154,7 @@ pub enum MetaRejection {
     #[error("too many floating IPs: the hubs of a cluster may have at most {0} together")]
     TooManyAddresses(usize),
     /// An IPv4 address becomes an alias, and the hub has reached its alias limit.
-    #[error("an IPv4 address becomes an alias of its hub, which has as many aliases as it may")]
+    #[error("an IPv4 address becomes an alias of its hub, which has reached its alias limit")]
     TooManyAliases,
     /// The address was reassigned since the proposer read it.
     #[error("{0} has moved meanwhile; try again")]
@@ -167,7 +167,7 @@ pub enum MetaRejection {
     /// The routing of all hubs together would be too large.
     #[error("the routing is too large: that of all hubs together may take at most {0} bytes")]
     TooMuchRouting(usize),
-    /// Nodes may still go back to a release that does not know the command. The proposer checks this.
+    /// Nodes may still roll back to a release that does not support the command. The proposer checks this.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
     /// The change would take the hub past its budget.

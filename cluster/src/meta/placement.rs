@@ -51,7 +51,7 @@ impl Load {
     }
 
     /// Makes plans respect zones, and avoid evacuated nodes.
-    pub(crate) fn within(self, topology: Topology) -> Load {
+    pub(crate) fn with_topology(self, topology: Topology) -> Load {
         Load { topology, ..self }
     }
 
@@ -85,7 +85,7 @@ impl Load {
         load.add(&plan, weight);
         load.fill(&mut plan, wanted, weight);
         load.spread_over_zones(&mut plan, weight);
-        while load.even_out_once(&mut plan, weight) {}
+        while load.rebalance_once(&mut plan, weight) {}
         spread_leaders(&mut plan, self);
         debug_assert!(plan.iter().all(|replicas| replicas.len() == wanted));
         plan
@@ -113,7 +113,7 @@ impl Load {
         Rank {
             is_avoided: self.topology.avoids(node),
             is_full: self.full.contains(&node),
-            replicas_in_zone: self.topology.neighbours(node, others),
+            replicas_in_zone: self.topology.zone_peers(node, others),
             load: self.replicas[&node],
             node,
         }
@@ -156,15 +156,15 @@ impl Load {
                 });
                 // Prefer a node in the right zone even if it is down: it either returns or is evacuated too.
                 let best = spare.min_by_key(|node| {
-                    let neighbours = self.topology.neighbours(*node, &others);
+                    let zone_peers = self.topology.zone_peers(*node, &others);
                     (
-                        neighbours,
+                        zone_peers,
                         outage.down.contains(node),
                         self.rank(*node, &[]),
                     )
                 });
                 if let Some(to) = best {
-                    self.shift(replicas, from, to, weight);
+                    self.move_replica(replicas, from, to, weight);
                 }
             }
         }
@@ -173,35 +173,35 @@ impl Load {
     /// Moves replicas that share a zone to zones that have fewer replicas of their partition.
     fn spread_over_zones(&mut self, plan: &mut [Vec<NodeId>], weight: usize) {
         for replicas in plan {
-            while let Some((from, to)) = self.next_spreading(replicas) {
-                self.shift(replicas, from, to, weight);
+            while let Some((from, to)) = self.next_zone_move(replicas) {
+                self.move_replica(replicas, from, to, weight);
             }
         }
     }
 
-    fn next_spreading(&self, replicas: &[NodeId]) -> Option<(NodeId, NodeId)> {
-        let crowded = replicas.iter().map(|node| {
-            let neighbours = self.topology.neighbours(*node, replicas);
-            (neighbours, self.rank(*node, &[]))
+    fn next_zone_move(&self, replicas: &[NodeId]) -> Option<(NodeId, NodeId)> {
+        let ranked = replicas.iter().map(|node| {
+            let zone_peers = self.topology.zone_peers(*node, replicas);
+            (zone_peers, self.rank(*node, &[]))
         });
-        let (neighbours, worst) = crowded.max().filter(|(neighbours, _)| *neighbours > 0)?;
+        let (zone_peers, worst) = ranked.max().filter(|(zone_peers, _)| *zone_peers > 0)?;
         let from = worst.node;
         let others = without(replicas, from);
         let better = self.spare_nodes(replicas).filter(|node| {
-            self.topology.neighbours(*node, &others) < neighbours && !self.full.contains(node)
+            self.topology.zone_peers(*node, &others) < zone_peers && !self.full.contains(node)
         });
         let to = better.map(|node| self.rank(node, &others)).min()?.node;
         Some((from, to))
     }
 
-    /// Moves one replica from the heaviest node to the lightest, if that evens things out. Where zones forbid it, other
-    /// pairs are tried.
-    fn even_out_once(&mut self, plan: &mut [Vec<NodeId>], weight: usize) -> bool {
-        let mut held = BTreeMap::<(usize, NodeId), Vec<usize>>::new();
+    /// Moves one replica from the heaviest node to the lightest, if that improves the balance. Where zones forbid it,
+    /// other pairs are tried.
+    fn rebalance_once(&mut self, plan: &mut [Vec<NodeId>], weight: usize) -> bool {
+        let mut partitions_by_node = BTreeMap::<(usize, NodeId), Vec<usize>>::new();
         for (index, replicas) in plan.iter().enumerate() {
             for node in replicas {
                 let key = (self.replicas[node], *node);
-                held.entry(key).or_default().push(index);
+                partitions_by_node.entry(key).or_default().push(index);
             }
         }
         let targets = self.spare_nodes(&[]).filter(|id| !self.full.contains(id));
@@ -211,14 +211,14 @@ impl Load {
         } else {
             usize::MAX
         };
-        for ((from_load, from), partitions) in held.into_iter().rev().take(choices) {
+        for ((from_load, from), partitions) in partitions_by_node.into_iter().rev().take(choices) {
             let lighter = targets
                 .iter()
                 .take_while(|(to_load, _)| from_load > to_load + weight);
             for (_, to) in lighter.take(choices) {
                 let mut partitions = partitions.iter().copied();
                 if let Some(index) = partitions.find(|at| self.may_move(&plan[*at], from, *to)) {
-                    self.shift(&mut plan[index], from, *to, weight);
+                    self.move_replica(&mut plan[index], from, *to, weight);
                     return true;
                 }
             }
@@ -229,8 +229,8 @@ impl Load {
     /// Returns whether `to` can replace `from` without worsening the spread over zones.
     fn may_move(&self, replicas: &[NodeId], from: NodeId, to: NodeId) -> bool {
         let others = without(replicas, from);
-        let neighbours = |node| self.topology.neighbours(node, &others);
-        !replicas.contains(&to) && neighbours(to) <= neighbours(from)
+        let zone_peers = |node| self.topology.zone_peers(node, &others);
+        !replicas.contains(&to) && zone_peers(to) <= zone_peers(from)
     }
 
     /// The nodes that may get another replica of a partition.
@@ -239,7 +239,7 @@ impl Load {
         nodes.filter(move |node| !replicas.contains(node) && !self.topology.avoids(*node))
     }
 
-    fn shift(&mut self, replicas: &mut [NodeId], from: NodeId, to: NodeId, weight: usize) {
+    fn move_replica(&mut self, replicas: &mut [NodeId], from: NodeId, to: NodeId, weight: usize) {
         debug_assert!(replicas.contains(&from));
         debug_assert!(!replicas.contains(&to), "two replicas on one node");
         let moved = replicas.iter_mut().filter(|node| **node == from);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_takes_over_what_the_removed_node_held() {
+    fn a_replacement_gets_the_replicas_of_the_removed_node() {
         let before = plan(&vec![Vec::new(); 16], &nodes(&[1, 2, 3]), 3);
         let without = plan(&before, &nodes(&[1, 2]), 3);
         assert!(without.iter().all(|replicas| replicas.len() == 2));
@@ -327,12 +327,12 @@ mod tests {
     fn a_fourth_node_takes_its_share_and_no_partition_loses_more_than_one_replica() {
         let before = plan(&vec![Vec::new(); 16], &nodes(&[1, 2, 3]), 3);
         let after = plan(&before, &nodes(&[1, 2, 3, 4]), 3);
-        let held = after
+        let count = after
             .iter()
             .flatten()
             .filter(|node| **node == NodeId(4))
             .count();
-        assert_eq!(held, 12);
+        assert_eq!(count, 12);
         for (old, new) in before.iter().zip(&after) {
             assert!(old.iter().filter(|node| !new.contains(node)).count() <= 1);
         }
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stand_in_for_a_removed_node_of_a_home_stays_when_a_lighter_node_comes() {
+    fn a_substitute_for_a_removed_home_node_is_kept_when_a_lighter_node_joins() {
         let home = [4, 5, 6].map(NodeId).into();
         let before = nodes(&[2, 3, 4, 5, 6]).plan(&vec![Vec::new(); 4], &home, 3, 1);
         assert_eq!(used(&before), [4, 5, 6]);

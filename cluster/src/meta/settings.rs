@@ -47,7 +47,7 @@ impl std::fmt::Debug for HubCertificate {
 // === impl HubSettings ===
 
 impl HubSettings {
-    /// The first settings of a hub.
+    /// Creates the initial settings of a hub.
     pub fn new(
         configuration: HubConfiguration,
         policies: BTreeMap<String, SharedAccessPolicy>,
@@ -67,8 +67,7 @@ impl HubSettings {
         self.configuration.hosts()
     }
 
-    /// The consumer group's name in its stored spelling, if the hub has it. Names are compared without
-    /// case, as clients write them.
+    /// Looks up a consumer group case-insensitively and returns its stored name.
     pub fn consumer_group(&self, name: &str) -> Option<&str> {
         let named = self.consumer_groups.iter().map(String::as_str);
         std::iter::once(DEFAULT_CONSUMER_GROUP)
@@ -80,8 +79,7 @@ impl HubSettings {
     /// that adds nothing never counts as growth.
     pub(crate) fn budgeted_bytes(&self) -> usize {
         let authorities = self.authorities.values();
-        let authorities =
-            authorities.map(|one| (&one.name, &one.certificate, &one.facts, &one.revoked));
+        let authorities = authorities.map(|ca| (&ca.name, &ca.certificate, &ca.facts, &ca.revoked));
         let all = (
             &self.policies,
             &self.consumer_groups,

@@ -16,7 +16,7 @@ use crate::storage_error::StorageError;
 const ROW: &[u8] = b"start";
 const ROW_VERSION: u8 = 1;
 /// The first layout of the meta state that has marks.
-const MARKED: Version = Version(3);
+const FIRST_VERSION_WITH_MARKS: Version = Version(3);
 
 /// One start of a node, as announced to the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode)]
@@ -34,7 +34,7 @@ pub struct Start {
 struct Row {
     mark: u64,
     /// The last mark known to have been admitted.
-    let_in: u64,
+    admitted: u64,
 }
 
 // === impl Start ===
@@ -46,27 +46,27 @@ impl Start {
         incarnation: Incarnation,
     ) -> Result<Start, StorageError> {
         let mut row = read(store)?;
-        if row.mark == row.let_in {
+        if row.mark == row.admitted {
             row.mark = rand::random_range(1..=u64::MAX);
             write(store, &row)?;
         }
         Ok(Start {
             incarnation,
             mark: row.mark,
-            after: row.let_in,
+            after: row.admitted,
         })
     }
 
     /// Records on disk that the cluster has admitted this start.
-    pub(crate) fn let_in(&self, store: &StateStore) -> Result<(), StorageError> {
+    pub(crate) fn mark_admitted(&self, store: &StateStore) -> Result<(), StorageError> {
         let row = Row {
             mark: self.mark,
-            let_in: self.mark,
+            admitted: self.mark,
         };
         write(store, &row)
     }
 
-    /// Whether the folder of this start has seen the last start that the cluster knows of.
+    /// Returns whether this start directly follows `known`, the last one that the cluster admitted.
     pub(crate) fn continues(&self, known: &Start) -> bool {
         let seen = known.mark == 0 || known.mark == self.mark || known.mark == self.after;
         seen && self.incarnation > known.incarnation
@@ -75,7 +75,7 @@ impl Start {
 
 impl Decode<Version> for Start {
     fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<Start, DecodeError> {
-        let marked = *decoder.context() >= MARKED;
+        let marked = *decoder.context() >= FIRST_VERSION_WITH_MARKS;
         let mut start = Start {
             incarnation: Decode::decode(decoder)?,
             ..Start::default()

@@ -31,7 +31,7 @@ use super::topology::Topology;
 use crate::ids::FIRST_UNIT;
 use crate::meta::start::Start;
 
-/// Everything that the meta group knows. Cheap to clone behind an `Arc`, never mutated in place.
+/// The replicated state of the meta group. Cheap to clone behind an `Arc`, never mutated in place.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct MetaState {
     /// Random identity of the cluster; none before it is formed.
@@ -40,7 +40,7 @@ pub struct MetaState {
     pub nodes: BTreeMap<NodeId, NodeRecord>,
     /// Ids that were used and never will be again.
     pub retired: BTreeSet<NodeId>,
-    /// The scale units, each with its hub.
+    /// The hubs, by id.
     pub units: BTreeMap<UnitId, UnitRecord>,
     /// The level that all nodes understand: nothing above it is proposed, stored or sent.
     pub level: Level,
@@ -84,7 +84,7 @@ pub struct NodeRecord {
     pub announced_at: Timestamp,
 }
 
-/// One scale unit: a hub and where its partitions live.
+/// A hub's settings and the placement of its partitions.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub struct UnitRecord {
@@ -229,9 +229,9 @@ impl MetaState {
             return Err(MetaRejection::NodeIdUsed(node));
         }
         match self.nodes.get_mut(&node) {
-            Some(known) if known.address == address => return Ok(()),
+            Some(record) if record.address == address => return Ok(()),
             // The node has never started, so its address may be corrected.
-            Some(known) if !known.has_started() => known.address = address,
+            Some(record) if !record.has_started() => record.address = address,
             Some(_) => return Err(MetaRejection::NodeIdUsed(node)),
             None => {
                 self.nodes.insert(node, NodeRecord::new(address));
@@ -281,7 +281,7 @@ impl MetaState {
 // === impl UnitRecord ===
 
 impl UnitRecord {
-    /// The unit as another cluster would create it.
+    /// Returns the parameters for recreating the hub in another cluster.
     pub(crate) fn without_placement(&self) -> NewUnit {
         NewUnit {
             // Cannot truncate: the placement was created from a `u16` count.

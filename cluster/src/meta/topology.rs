@@ -1,4 +1,4 @@
-//! What the meta state holds about zones and self-healing.
+//! The meta state for zones and self-healing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,9 +20,9 @@ pub struct Topology {
     pub(crate) zones: BTreeMap<NodeId, Zone>,
     /// Nodes that have joined a cluster with zones and have not reported their own yet.
     pub(crate) joining: BTreeSet<NodeId>,
-    /// Nodes that stayed away for the healing delay, and have not been back for as long.
+    /// Nodes that stayed down for the healing delay, and have not been back for as long.
     pub(crate) evacuated: BTreeSet<NodeId>,
-    /// None in an upgraded cluster whose operator has not decided.
+    /// `None` in an upgraded cluster until an operator sets it.
     pub(crate) healing: Option<Healing>,
 }
 
@@ -30,9 +30,9 @@ pub struct Topology {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Healing {
-    /// Whether the replicas of a node that stays away are recreated on other nodes.
+    /// Whether the replicas of a node that stays down are recreated on other nodes.
     pub enabled: bool,
-    /// How long the node must be away for that, and how long it must be back before it gets replicas again.
+    /// How long the node must be down for that, and how long it must be back before it gets replicas again.
     pub after_seconds: u64,
 }
 
@@ -46,7 +46,7 @@ pub struct InvalidHealingDelay(Duration);
 pub enum TopologyCommand {
     /// A node reports the zone in its configuration.
     SetZone(NodeId, Option<Zone>),
-    /// Turns healing on in a new cluster, unless its operator has decided already.
+    /// Turns healing on in a new cluster, unless its operator has already configured it.
     InitializeHealing,
     /// Changes the parts of the setting that are given.
     SetHealing {
@@ -55,9 +55,9 @@ pub enum TopologyCommand {
     },
     /// Marks nodes as evacuated, and gives the replicas of evacuated nodes that are down to others.
     Evacuate {
-        /// Nodes that have been away for the delay.
+        /// Nodes that have been down for the delay.
         overdue: BTreeSet<NodeId>,
-        /// All nodes that are away.
+        /// All nodes that are down.
         down: BTreeSet<NodeId>,
         /// Nodes whose disks cannot take further replicas.
         no_room: BTreeSet<NodeId>,
@@ -87,18 +87,18 @@ impl Topology {
     }
 
     /// How many of `others` share the zone of a node. A node without a zone shares it with none.
-    pub(crate) fn neighbours(&self, node: NodeId, others: &[NodeId]) -> usize {
+    pub(crate) fn zone_peers(&self, node: NodeId, others: &[NodeId]) -> usize {
         let Some(zone) = self.zones.get(&node) else {
             return 0;
         };
-        let is_near = |other: &&NodeId| **other != node && self.zones.get(*other) == Some(zone);
-        others.iter().filter(is_near).count()
+        let shares_zone = |other: &&NodeId| **other != node && self.zones.get(*other) == Some(zone);
+        others.iter().filter(shares_zone).count()
     }
 
     /// Whether the loss of one zone would leave no majority of these nodes.
     pub(crate) fn depends_on_one_zone(&self, nodes: &[NodeId]) -> bool {
-        let lost_with = |node: &NodeId| 1 + self.neighbours(*node, nodes);
-        nodes.iter().any(|node| lost_with(node) * 2 >= nodes.len())
+        let zone_size = |node: &NodeId| 1 + self.zone_peers(*node, nodes);
+        nodes.iter().any(|node| zone_size(node) * 2 >= nodes.len())
     }
 
     pub(crate) fn forget(&mut self, node: NodeId) {
@@ -120,7 +120,7 @@ impl Healing {
     /// Checks a value for [`Healing::after_seconds`].
     ///
     /// # Errors
-    /// It is below 5 seconds or above 30 days.
+    /// Fails if it is below 5 seconds or above 30 days.
     pub fn check_delay(delay: Duration) -> Result<(), InvalidHealingDelay> {
         if (MIN_DELAY..=MAX_DELAY).contains(&delay) {
             Ok(())

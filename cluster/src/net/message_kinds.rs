@@ -10,15 +10,15 @@ pub(crate) const PRE_VOTE: u8 = 2;
 pub(crate) const APPEND: u8 = 3;
 /// Call: a group's leader hands over.
 pub(crate) const TRANSFER_LEADER: u8 = 4;
-/// Call: has the peer lost its link to a third node?
+/// Call: checks whether the peer has lost its link to a third node.
 pub(crate) const LOST_LINK: u8 = 5;
-/// Call: what does the peer know of the cluster and of the caller?
+/// Call: checks whether the cluster exists, and fetches the caller's last admitted start.
 pub(crate) const PROBE: u8 = 6;
 /// Call: a proposal for the meta group's leader.
 pub(crate) const META_PROPOSE: u8 = 7;
 /// Call: asks a group's leader whether the caller has been removed from the membership.
 pub(crate) const RELEASED: u8 = 8;
-/// Call: which groups does the peer lead, and who votes in them?
+/// Call: fetches the groups that the peer leads, with their voters.
 pub(crate) const LED: u8 = 9;
 /// Call: asks the peer to confirm the caller's leadership claims.
 pub(crate) const CONFIRM: u8 = 10;
@@ -28,19 +28,19 @@ pub(crate) const COMMIT_INDEXES: u8 = 11;
 pub(crate) const CHECKSUM: u8 = 12;
 /// Call: the caller is stopping, and must not be handed leaderships any more.
 pub(crate) const LEAVING: u8 = 13;
-/// Call: what do the peer's clocks say? Since level 2.
+/// Call: reads the peer's clocks. Since level 2.
 pub(crate) const CLOCK: u8 = 14;
 /// Call: answered when the peer has applied a revision of the meta state. Since level 3.
 pub(crate) const AWAIT_REVISION: u8 = 15;
 /// Call: a message of the layer above.
 pub(crate) const SERVICE_CALL: u8 = 16;
-/// Call: which certificates do the peer's listeners show to clients? Since level 3.
+/// Call: fetches the peer's server certificates. Since level 3.
 pub(crate) const SERVER_CERTIFICATES: u8 = 18;
-/// Call: how full is the peer's disk, and how large and busy are its replicas? Since level 4.
+/// Call: fetches the peer's disk usage and replica load. Since level 4.
 pub(crate) const USAGE: u8 = 19;
-/// Call: a question about floating IPs. Since level 4.
+/// Call: a request about floating IPs. Since level 4.
 pub(crate) const ADDRESSES: u8 = 20;
-/// Call: does the peer's log of a group agree with the caller's?
+/// Call: compares the peer's log of a group with the caller's.
 pub(crate) const HISTORY: u8 = 21;
 /// Call: the peer's release, disk and replicas.
 pub(crate) const REPORT: u8 = 22;
@@ -55,7 +55,7 @@ pub(crate) const SLOT: u8 = 26;
 /// Call: the slots of all partitions that the peer leads.
 pub(crate) const LED_SLOTS: u8 = 27;
 
-/// Stream: append requests of a group and their answers, in order.
+/// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
 /// Stream: a group's snapshot.
 pub(crate) const SNAPSHOT: u8 = 2;

@@ -1,4 +1,5 @@
-//! Typed calls between nodes. Each names its level, and [`ask`] sends it only to a node whose release knows that.
+//! Typed calls between nodes. Each names its level, and [`call_peer`] sends it only to a node whose release supports
+//! it.
 
 use std::time::Duration;
 
@@ -18,12 +19,12 @@ pub(crate) trait PeerCall: Encode + Decode<()> {
     /// The level that introduced the call.
     const LEVEL: Level;
     const TIMEOUT: Duration;
-    type Answer: Encode + Decode<()>;
+    type Response: Encode + Decode<()>;
 }
 
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AskError {
+pub(crate) enum PeerCallError {
     #[error("the node runs an older release")]
     OlderRelease,
     #[error(transparent)]
@@ -32,28 +33,28 @@ pub(crate) enum AskError {
     Malformed(#[from] CodecError),
 }
 
-pub(crate) async fn ask<C: PeerCall>(
+pub(crate) async fn call_peer<C: PeerCall>(
     network: &Network,
     node: NodeId,
     call: &C,
-) -> Result<C::Answer, AskError> {
+) -> Result<C::Response, PeerCallError> {
     if network.newest_level(node).ok_or(CallError::Unreachable)? < C::LEVEL {
-        return Err(AskError::OlderRelease);
+        return Err(PeerCallError::OlderRelease);
     }
-    let question = codec::encode(VERSION, call).into();
-    let answer = network.call(node, C::KIND, question, C::TIMEOUT).await?;
-    Ok(codec::decode(VERSION, &answer)?.1)
+    let request = codec::encode(VERSION, call).into();
+    let response = network.call(node, C::KIND, request, C::TIMEOUT).await?;
+    Ok(codec::decode(VERSION, &response)?.1)
 }
 
-/// Decodes a request, passes it to `answer` and encodes the response.
+/// Decodes a request, passes it to `handler` and encodes the response.
 pub(crate) async fn serve<C, F>(
-    question: Bytes,
-    answer: impl FnOnce(C) -> F,
+    request: Bytes,
+    handler: impl FnOnce(C) -> F,
 ) -> Result<Bytes, Refused>
 where
     C: PeerCall,
-    F: Future<Output = Result<C::Answer, Refused>>,
+    F: Future<Output = Result<C::Response, Refused>>,
 {
-    let (_, call) = codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
-    Ok(codec::encode(VERSION, &answer(call).await?).into())
+    let (_, call) = codec::decode(VERSION, &request).map_err(|error| refused(MALFORMED, error))?;
+    Ok(codec::encode(VERSION, &handler(call).await?).into())
 }

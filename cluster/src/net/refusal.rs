@@ -4,11 +4,11 @@ use crate::net::rpc::Refused;
 
 /// This node hosts no replica of the group.
 pub(crate) const NO_SUCH_GROUP: u16 = 1;
-/// The bytes were not understood.
+/// The request could not be decoded.
 pub(crate) const MALFORMED: u16 = 2;
 /// The replica has stopped.
 pub(crate) const STOPPED: u16 = 3;
-/// The candidate is behind what this node has acknowledged.
+/// The candidate lacks entries that this node has acknowledged.
 pub(crate) const BEHIND: u16 = 4;
 /// The node is starting or stopping.
 pub(crate) const NOT_READY: u16 = 10;

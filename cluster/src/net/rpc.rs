@@ -19,9 +19,9 @@
 //! - Nothing is retried: [`CallError::Unreachable`] means that the peer has not seen the call,
 //!   [`CallError::Closed`] and [`CallError::TimedOut`] that it may have.
 //! - Every queue is bounded. A stream's receiver that does not read stalls that stream only.
-//! - A link is down as soon as its connection breaks or stays silent for `dead_after`. Time in which this node
-//!   was late itself does not count.
-//! - Bytes that break the protocol end the connection they came on, and nothing else.
+//! - A link is down as soon as its connection breaks or stays silent for `dead_after`. Time in which this node itself
+//!   was stalled does not count.
+//! - A protocol violation closes only the connection on which it occurs.
 
 mod acceptor;
 mod board;

@@ -1,6 +1,6 @@
 //! Mutually authenticated byte streams between nodes.
 //!
-//! Two implementations: [`tcp`] (mutual TLS, what nodes run on) and [`memory`] (pipes inside one
+//! Two implementations: [`tcp`] (mutual TLS, for production) and [`memory`] (pipes inside one
 //! process that can be cut and frozen, for tests and simulation).
 
 mod failure;
@@ -52,7 +52,7 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Both directions of a connection, whatever carries them.
+/// A bidirectional byte stream.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> ByteStream for T {}
@@ -151,7 +151,7 @@ impl Credential {
     /// Returns whether the credential identifies `node`. A certificate must name `node-{id}.roost.internal`.
     pub fn proves(&self, node: NodeId) -> bool {
         match self {
-            Credential::Certificate(certificate) => tls::names(certificate, node),
+            Credential::Certificate(certificate) => tls::is_valid_for(certificate, node),
             Credential::Node(proved) => *proved == node,
         }
     }

@@ -4,8 +4,8 @@
 //! index is chosen, and each replica computes its checksum on reaching it.
 //!
 //! ```text
-//!  compare 3 ─► every holder: how far are you? ─► entry N ─► every holder: your checksum as of N
-//!                   ▲──── N was not the last one any more somewhere, or did not come ────┘
+//!  compare 3 ─► fetch each replica's position ─► choose N ─► fetch each replica's checksum at N
+//!                   ▲──── retry if a replica had already passed N, or didn't reach it ────┘
 //! ```
 
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ const INDEX_OFFSETS: [u64; 6] = [0, 16, 0, 256, 0, 4096];
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a replica may take to read all its rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checksums over all rows of each replica of a partition, at the same log index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -59,7 +59,7 @@ pub enum ComparisonError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-struct Question {
+struct ChecksumRequest {
     partition: u16,
     /// The index at which to compute a checksum; `None` asks only for the position.
     at: Option<u64>,
@@ -87,7 +87,7 @@ impl Hub {
         let shared = self.shared();
         let holders = shared.meta_state().replicas(self.id(), partition).to_vec();
         for ahead in INDEX_OFFSETS {
-            let positions = self.ask_holders(&holders, partition, None).await;
+            let positions = self.query_replicas(&holders, partition, None).await;
             let newest = positions
                 .values()
                 .flatten()
@@ -95,7 +95,7 @@ impl Hub {
                 .max();
             let newest = newest.ok_or(ComparisonError::Silent(partition))?;
             let at = newest + ahead;
-            let reported = self.ask_holders(&holders, partition, Some(at)).await;
+            let reported = self.query_replicas(&holders, partition, Some(at)).await;
             if let Some(replicas) = checksums(&reported) {
                 return Ok(Comparison {
                     partition: partition.get(),
@@ -107,47 +107,51 @@ impl Hub {
         Err(ComparisonError::Restless(partition))
     }
 
-    async fn ask_holders(
+    async fn query_replicas(
         &self,
         holders: &[NodeId],
         partition: PartitionId,
         at: Option<u64>,
     ) -> BTreeMap<u64, Option<ReplicaChecksum>> {
-        let question = Question {
+        let request = ChecksumRequest {
             partition: partition.get(),
             at,
         };
-        let asked = holders.iter().map(async |node| {
+        let calls = holders.iter().map(async |node| {
             let reported = if *node == self.shared().me {
-                self.local_checksum(question).await.ok()
+                self.local_checksum(request).await.ok()
             } else {
-                self.ask_holder(*node, question).await
+                self.query_replica(*node, request).await
             };
             (node.get(), reported)
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(calls).await.into_iter().collect()
     }
 
-    async fn ask_holder(&self, node: NodeId, question: Question) -> Option<ReplicaChecksum> {
-        let deadline = match question.at {
-            None => ASK_TIMEOUT,
+    async fn query_replica(
+        &self,
+        node: NodeId,
+        request: ChecksumRequest,
+    ) -> Option<ReplicaChecksum> {
+        let deadline = match request.at {
+            None => QUERY_TIMEOUT,
             Some(_) => SCAN_TIMEOUT,
         };
-        let bytes = codec::encode(VERSION, &question).into();
+        let bytes = codec::encode(VERSION, &request).into();
         let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
-        let answer = self.shared().network.call(node, kind, bytes, deadline);
-        let reported = codec::decode::<ReplicaChecksum>(VERSION, &answer.await.ok()?);
+        let response = self.shared().network.call(node, kind, bytes, deadline);
+        let reported = codec::decode::<ReplicaChecksum>(VERSION, &response.await.ok()?);
         reported.ok().map(|(_, reported)| reported)
     }
 
     /// The position and checksum of this node's replica.
-    async fn local_checksum(&self, question: Question) -> Result<ReplicaChecksum, Refused> {
-        let partition = PartitionId(question.partition);
+    async fn local_checksum(&self, request: ChecksumRequest) -> Result<ReplicaChecksum, Refused> {
+        let partition = PartitionId(request.partition);
         let hosted = self.partition(partition);
-        let hosted = hosted.ok_or_else(|| refused(NOT_READY, "no replica of it is open here"))?;
+        let hosted = hosted.ok_or_else(|| refused(NOT_READY, "the partition is not open here"))?;
         let reader = hosted.reader().clone();
         let applied = reader.position().map_or(0, |last| last.index);
-        let Some(at) = question.at else {
+        let Some(at) = request.at else {
             return Ok(ReplicaChecksum {
                 applied,
                 checksum: None,
@@ -160,27 +164,27 @@ impl Hub {
     }
 }
 
-/// The checksums by node; none if an answer has no checksum, or no node answered.
+/// The checksums by node; none if a response has no checksum, or no node answered.
 fn checksums(
     reported: &BTreeMap<u64, Option<ReplicaChecksum>>,
 ) -> Option<BTreeMap<u64, Option<String>>> {
-    let mut answers = reported.values().flatten().peekable();
-    answers.peek()?;
-    let whole = answers.all(|reported| reported.checksum.is_some());
-    let digits = |reported: &ReplicaChecksum| reported.checksum.map(|sum| format!("{sum:016x}"));
-    whole.then(|| {
+    let mut responses = reported.values().flatten().peekable();
+    responses.peek()?;
+    let is_complete = responses.all(|reported| reported.checksum.is_some());
+    let hex = |reported: &ReplicaChecksum| reported.checksum.map(|sum| format!("{sum:016x}"));
+    is_complete.then(|| {
         let reported = reported.iter();
         reported
-            .map(|(node, reported)| (*node, reported.as_ref().and_then(digits)))
+            .map(|(node, reported)| (*node, reported.as_ref().and_then(hex)))
             .collect()
     })
 }
 
 /// Handles [`message_kinds::CHECKSUM`].
-pub(crate) async fn answer_checksum(hub: &Hub, question: Bytes) -> Result<Bytes, Refused> {
-    let question = codec::decode::<Question>(VERSION, &question);
-    let (_, question) = question.map_err(|error| refused(MALFORMED, error))?;
-    Ok(codec::encode(VERSION, &hub.local_checksum(question).await?).into())
+pub(crate) async fn handle_checksum(hub: &Hub, request: Bytes) -> Result<Bytes, Refused> {
+    let request = codec::decode::<ChecksumRequest>(VERSION, &request);
+    let (_, request) = request.map_err(|error| refused(MALFORMED, error))?;
+    Ok(codec::encode(VERSION, &hub.local_checksum(request).await?).into())
 }
 
 #[cfg(test)]
@@ -198,8 +202,8 @@ mod tests {
         let sums =
             |reported: [Option<ReplicaChecksum>; 3]| checksums(&(1..).zip(reported).collect());
         let all = sums([reported(Some(5)), reported(Some(0xabc)), None]).unwrap();
-        let digits = |text: &str| Some(text.to_owned());
-        let expected = [digits("0000000000000005"), digits("0000000000000abc"), None];
+        let hex = |text: &str| Some(text.to_owned());
+        let expected = [hex("0000000000000005"), hex("0000000000000abc"), None];
         assert_eq!(all, (1..).zip(expected).collect());
         assert_eq!(
             sums([reported(Some(5)), reported(None), reported(Some(5))]),

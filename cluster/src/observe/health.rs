@@ -13,7 +13,7 @@ use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
 use tokio::time::Instant;
 
 use crate::control::bootstrap::announced;
-use crate::control::hub_admin::FIRST_ELECTIONS;
+use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
 use crate::control::membership::{has_log, leads};
 use crate::ids::partition_group;
 use crate::meta::UnitRecord;
@@ -32,13 +32,13 @@ const ELECTION_GRACE: Duration = Duration::from_millis(1500);
 
 /// How long to wait for a first call from a peer. Peers call and redial once a second.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often the log says that no peer reaches this node.
+/// The interval between warnings that no peer reaches this node.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Whether a node serves, and if not, what it waits for.
+/// Whether a node is ready to serve clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readiness {
-    /// What the node waits for; empty when it serves.
+    /// The unmet conditions; empty if the node is ready.
     pub waiting_for: Vec<String>,
 }
 
@@ -63,9 +63,9 @@ impl Cluster {
     pub fn certificates(&self) -> BTreeMap<NodeId, Timestamp> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let mut ends = shared.network.certificates();
-        ends.retain(|node, _| *node == shared.me || meta.nodes.contains_key(node));
-        ends
+        let mut expiries = shared.network.certificates();
+        expiries.retain(|node, _| *node == shared.me || meta.nodes.contains_key(node));
+        expiries
     }
 
     /// Whether this node serves: it is in the cluster, and every replica that it should hold is
@@ -90,14 +90,14 @@ impl Cluster {
             waiting_for.push("the cluster to admit this node".to_owned());
         }
         // Report only the root cause.
-        if let Some(reason) = shared.not_reached() {
+        if let Some(reason) = shared.describe_no_inbound() {
             waiting_for.insert(0, reason);
             return Readiness { waiting_for };
         }
         if self.clocks().source == TimeSource::None {
             waiting_for.push("the clocks of a majority of the nodes".to_owned());
         }
-        waiting_for.extend(shared.lost_majority());
+        waiting_for.extend(shared.describe_lost_majority());
         if !shared
             .meta_group()
             .is_some_and(|group| shared.is_led(group))
@@ -105,13 +105,13 @@ impl Cluster {
             waiting_for.push("a leader of the meta group".to_owned());
         }
         // A hub with few replicas can lose its majority alone, and the other hubs still need this node then.
-        let is_fine = |group: Group| {
+        let is_available = |group: Group| {
             shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
         };
         for (unit, partition, replicas) in meta.placements() {
             let id = partition_group(unit, partition);
             if replicas.contains(&shared.me)
-                && !shared.group(id).is_some_and(is_fine)
+                && !shared.group(id).is_some_and(is_available)
                 && !shared.is_being_created(unit, partition)
             {
                 waiting_for.push(format!("a leader of {}", meta.group_name(id)));
@@ -145,15 +145,15 @@ impl Shared {
 
     /// Returns whether this node is not an initial peer, so that an operator must add it.
     fn needs_join(&self) -> bool {
-        let mut founders = self.config.peers.iter();
-        !founders.any(|peer| peer.id == self.me.get())
+        let mut peers = self.config.peers.iter();
+        !peers.any(|peer| peer.id == self.me.get())
     }
 
     /// Counts the `wanted` nodes that are not caught-up voters of a group that this node leads.
-    fn copies_behind(&self, group: &Group, wanted: &[NodeId]) -> usize {
+    fn count_lagging(&self, group: &Group, wanted: &[NodeId]) -> usize {
         let voters = group.voters();
-        let is_whole = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
-        wanted.iter().filter(|node| !is_whole(node)).count()
+        let is_caught_up = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
+        wanted.iter().filter(|node| !is_caught_up(node)).count()
     }
 
     /// Whether a group has a leader, or had one until a moment ago and is electing the next one.
@@ -174,11 +174,11 @@ impl Shared {
         self.last_unit_at_start
             .get()
             .is_some_and(|last| unit > *last)
-            && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTIONS)
+            && replica.is_none_or(|replica| replica.inner.opened.elapsed() < FIRST_ELECTION_TIMEOUT)
     }
 
     /// Returns a message if this node reaches its peers but none reaches it, as after a change of its IP address.
-    fn not_reached(&self) -> Option<String> {
+    fn describe_no_inbound(&self) -> Option<String> {
         if self.was_called.load(Ordering::Relaxed) {
             return None;
         }
@@ -198,7 +198,7 @@ impl Shared {
     }
 
     /// Returns a message if no majority of the meta group's voters is reachable.
-    fn lost_majority(&self) -> Option<String> {
+    fn describe_lost_majority(&self) -> Option<String> {
         let group = self.meta_group()?;
         let voters: BTreeSet<u64> = group.voters().into_iter().map(NodeId::get).collect();
         let reached = self.reached(voters.iter().copied());
@@ -224,7 +224,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             _ = tick.tick() => {}
         }
         if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
-            && let Some(reason) = shared.not_reached()
+            && let Some(reason) = shared.describe_no_inbound()
         {
             tracing::warn!("waiting for {reason}");
             warned = Some(Instant::now());
@@ -236,8 +236,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 metrics::forget_hub(name, record.placement.len() as u16);
             }
         }
-        let away = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
-        metrics::nodes_down(meta.nodes.keys().filter(away).count());
+        let is_down = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
+        metrics::nodes_down(meta.nodes.keys().filter(is_down).count());
         metrics::background_share(shared.budget.share());
         metrics::lateness(shared.network.lateness().recent(), shared.lateness.recent());
         for (id, record) in &meta.units {
@@ -260,19 +260,19 @@ fn measure_hub(shared: &Shared, unit: &HostedUnit, record: &UnitRecord) {
         let group = &partition.inner.group;
         leads(group) && shared.reaches_majority(group) && shared.stores.hung.borrow().is_none()
     });
-    let behind = led.iter().map(|partition| {
+    let lagging = led.iter().map(|partition| {
         let wanted = record.placement.get(usize::from(partition.id().0));
-        shared.copies_behind(&partition.inner.group, wanted.map_or(&[], Vec::as_slice))
+        shared.count_lagging(&partition.inner.group, wanted.map_or(&[], Vec::as_slice))
     });
     let hub = &record.settings.configuration;
-    metrics::partitions(&hub.name, record.placement.len(), led.len(), behind.sum());
+    metrics::partitions(&hub.name, record.placement.len(), led.len(), lagging.sum());
     let differing = led
         .iter()
         .filter(|partition| !partition.inner.scrub.lock().difference.is_empty());
     metrics::partitions_differing(&hub.name, differing.count());
     let identities = led.iter().map(|partition| {
-        let counted = partition.reader().statistics();
-        counted.total + counted.modules
+        let statistics = partition.reader().statistics();
+        statistics.total + statistics.modules
     });
     metrics::identities(&hub.name, identities.sum(), hub.limits.max_identities);
 }

@@ -24,7 +24,7 @@ pub(crate) struct Findings {
     pub(crate) notes: Vec<String>,
     unhealed_replicas: usize,
     /// Partitions with two replicas in one zone.
-    unspread_partitions: usize,
+    colocated_partitions: usize,
 }
 
 impl Findings {
@@ -60,28 +60,28 @@ impl Findings {
                 healing.after_seconds
             ));
         }
-        let held = meta.placements().map(|(.., replicas)| replicas);
-        let held = Vec::from_iter(held.filter(|replicas| replicas.contains(&node)));
-        if held.is_empty() {
+        let assigned = meta.placements().map(|(.., replicas)| replicas);
+        let assigned = Vec::from_iter(assigned.filter(|replicas| replicas.contains(&node)));
+        if assigned.is_empty() {
             return self.notes.push(format!(
                 "node {node} is evacuated, and other nodes have taken its replicas: bring it back, or run \
                  `roost cluster remove --id {node}`"
             ));
         }
-        self.unhealed_replicas += held.len();
+        self.unhealed_replicas += assigned.len();
         let has_quorum = |replicas: &&[NodeId]| {
             replicas.iter().filter(|other| is_up(**other)).count() * 2 > replicas.len()
         };
         let reason = if !healing.enabled {
             "self-healing is off: run `roost cluster healing on`"
-        } else if held.iter().any(has_quorum) {
+        } else if assigned.iter().any(has_quorum) {
             "no spare node has room for them: add a node that their hub may use, or free disk space"
         } else {
             "their partitions have no quorum: bring nodes back"
         };
         self.problems.push(format!(
             "cannot recreate the replicas of node {node} ({} left), because {reason}",
-            held.len()
+            assigned.len()
         ));
     }
 
@@ -101,8 +101,9 @@ impl Findings {
         let are_shared = zones.values().any(|nodes| nodes.len() > 1);
         for (index, (zone, nodes)) in zones.iter().enumerate() {
             for (other, others) in zones.iter().skip(index + 1) {
-                let is_lonely = are_shared && nodes.len().min(others.len()) == 1;
-                if zone.is_spelled_like(other) || (is_lonely && zone.is_one_typo_from(other)) {
+                let has_single_node = are_shared && nodes.len().min(others.len()) == 1;
+                if zone.is_spelled_like(other) || (has_single_node && zone.is_one_typo_from(other))
+                {
                     self.notes.push(format!(
                         "zones {zone} ({}) and {other} ({}) count as two, and one may be misspelt: check node.zone",
                         list_nodes(nodes.iter().copied()),
@@ -117,16 +118,16 @@ impl Findings {
         let (topology, Some(unit)) = (&meta.topology, meta.units.get(&id)) else {
             return;
         };
-        let is_unspread = |replicas: &&Vec<NodeId>| {
+        let shares_zone = |replicas: &&Vec<NodeId>| {
             replicas
                 .iter()
-                .any(|node| topology.neighbours(*node, replicas) > 0)
+                .any(|node| topology.zone_peers(*node, replicas) > 0)
         };
-        let unspread = Vec::from_iter(unit.placement.iter().filter(is_unspread));
-        if unspread.is_empty() {
+        let colocated = Vec::from_iter(unit.placement.iter().filter(shares_zone));
+        if colocated.is_empty() {
             return;
         }
-        self.unspread_partitions += unspread.len();
+        self.colocated_partitions += colocated.len();
         let usable = meta.nodes_of(id).into_iter();
         let usable = Vec::from_iter(usable.filter(|node| !topology.avoids(*node)));
         let zones = BTreeSet::from_iter(usable.iter().map(|node| topology.zones.get(node)));
@@ -141,15 +142,15 @@ impl Findings {
         } else {
             "the nodes in other zones had no room".to_owned()
         };
-        let is_fragile = |replicas: &&Vec<NodeId>| topology.depends_on_one_zone(replicas);
-        let effect = if unspread.iter().any(is_fragile) {
+        let needs_one_zone = |replicas: &&Vec<NodeId>| topology.depends_on_one_zone(replicas);
+        let effect = if colocated.iter().any(needs_one_zone) {
             "; the loss of one zone can stop them"
         } else {
             ""
         };
         self.notes.push(format!(
             "{} of {} partitions{} have several replicas in one zone, because {cause}{effect}",
-            unspread.len(),
+            colocated.len(),
             unit.placement.len(),
             meta.hub_suffix(id)
         ));
@@ -165,7 +166,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         metrics::redundancy(
             meta.topology.evacuated.len(),
             findings.unhealed_replicas,
-            findings.unspread_partitions,
+            findings.colocated_partitions,
         );
         let before = std::mem::take(&mut seen);
         for finding in findings.problems.into_iter().chain(findings.notes) {

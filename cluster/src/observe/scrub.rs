@@ -33,7 +33,7 @@ const PACE_WINDOW: Duration = Duration::from_millis(50);
 /// How long a replica waits for the compared entry.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks for the checksum of a slice as of an entry. The answer is none if the replica was not seen at that entry.
+/// Asks for the checksum of a slice as of an entry. The response is `None` if the replica was not seen at that entry.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadSlice {
     unit: UnitId,
@@ -46,7 +46,7 @@ impl PeerCall for ReadSlice {
     const KIND: u8 = message_kinds::SCRUB;
     const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(10);
-    type Answer = Option<SliceChecksum>;
+    type Response = Option<SliceChecksum>;
 }
 
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -84,26 +84,37 @@ async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<(
     let before = applied()?;
     sleep(PACE_WINDOW).await;
     let now = applied()?;
-    let question = ReadSlice {
+    let request = ReadSlice {
         unit: partition.unit(),
         partition: partition.id(),
         index: now + now.saturating_sub(before),
         from: partition.inner.scrub.lock().cursor.clone(),
     };
-    let answers = join_all(nodes.iter().map(|node| ask(shared, *node, &question))).await;
+    let responses = join_all(
+        nodes
+            .iter()
+            .map(|node| fetch_checksum(shared, *node, &request)),
+    )
+    .await;
     let mut by_checksum = BTreeMap::<SliceChecksum, Vec<NodeId>>::new();
-    for (node, answer) in nodes.into_iter().zip(answers) {
-        by_checksum.entry(answer?).or_default().push(node);
+    for (node, response) in nodes.into_iter().zip(responses) {
+        by_checksum.entry(response?).or_default().push(node);
     }
     record(shared, partition, by_checksum);
     Some(())
 }
 
-async fn ask(shared: &Shared, node: NodeId, question: &ReadSlice) -> Option<SliceChecksum> {
+async fn fetch_checksum(
+    shared: &Shared,
+    node: NodeId,
+    request: &ReadSlice,
+) -> Option<SliceChecksum> {
     if node == shared.me {
-        answer(shared, question.clone()).await.ok()?
+        handle_request(shared, request.clone()).await.ok()?
     } else {
-        peer_call::ask(&shared.network, node, question).await.ok()?
+        peer_call::call_peer(&shared.network, node, request)
+            .await
+            .ok()?
     }
 }
 
@@ -132,23 +143,22 @@ fn record(
     state.cursor = next.unwrap_or_default();
 }
 
-pub(crate) async fn answer(
+pub(crate) async fn handle_request(
     shared: &Shared,
-    question: ReadSlice,
+    request: ReadSlice,
 ) -> Result<Option<SliceChecksum>, Refused> {
     let replica = shared
-        .unit(question.unit)
-        .and_then(|unit| unit.replica(question.partition));
-    let replica = replica.ok_or_else(|| refused(NOT_READY, "no replica of it is open here"))?;
-    replica.inner.scrub.lock().cursor = question.from.clone();
-    let view = replica.reader().view_at(question.index);
+        .unit(request.unit)
+        .and_then(|unit| unit.replica(request.partition));
+    let replica = replica.ok_or_else(|| refused(NOT_READY, "the partition is not open here"))?;
+    replica.inner.scrub.lock().cursor = request.from.clone();
+    let view = replica.reader().view_at(request.index);
     let Some(view) = view.map_err(|error| refused(NOT_READY, error))? else {
         return Ok(None);
     };
     // On timeout, the view reports that the entry was not reached.
-    let _ = timeout(ENTRY_TIMEOUT, replica.inner.group.applied(question.index)).await;
-    let read =
-        blocking::run_in_background(move || view.checksum(&question.from, SLICE_BYTES)).await;
+    let _ = timeout(ENTRY_TIMEOUT, replica.inner.group.applied(request.index)).await;
+    let read = blocking::run_in_background(move || view.checksum(&request.from, SLICE_BYTES)).await;
     let read = read.map_err(|error| refused(NOT_READY, error))?;
     read.map_err(|error| refused(NOT_READY, error))
 }

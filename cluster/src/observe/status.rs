@@ -1,4 +1,4 @@
-//! The cluster's status as one node knows it, for operators, health checks and the command line.
+//! One node's view of the cluster's status, for operators, health checks and the command line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ use crate::time::TimeSource;
 pub struct ClusterStatus {
     /// The cluster's name.
     pub name: String,
-    /// The node that answers.
+    /// The responding node.
     pub answered_by: u64,
     /// The meta group's leader, if known.
     pub meta_leader: Option<u64>,
@@ -31,17 +31,17 @@ pub struct ClusterStatus {
     pub hub: String,
     /// All partitions of that hub.
     pub partitions: Vec<PartitionStatus>,
-    /// The cluster's time, as the answering node knows it.
+    /// The cluster's time, according to the responding node.
     pub time: String,
     /// See [`TimeSource`].
     pub clock: TimeSource,
     /// The level at which the cluster works.
     pub level: u8,
-    /// The highest level that the answering node's release knows.
+    /// The highest level that the responding node's release supports.
     pub newest_level: u8,
     /// The setting for self-healing.
     pub healing: Healing,
-    /// Empty when every node is there and every partition of every hub has all its replicas.
+    /// Empty when every node is up and every partition of every hub has all its replicas.
     pub problems: Vec<String>,
     /// Warnings that are not yet failures.
     pub notes: Vec<String>,
@@ -57,15 +57,15 @@ pub struct NodeStatus {
     pub address: String,
     /// Its restart count.
     pub incarnation: u64,
-    /// Whether the answering node has a live link to it.
+    /// Whether the responding node has a live link to it.
     pub reachable: bool,
-    /// Partitions that it leads, as far as the answering node knows.
+    /// Partitions that it leads, according to the responding node.
     pub leads: usize,
     /// Partitions of which it should hold a replica.
     pub replicas: usize,
     /// How far its wall clock is ahead of cluster time; null without a recent reading.
     pub clock_offset_seconds: Option<f64>,
-    /// The highest level that its release knows; null when it cannot be reached.
+    /// The highest level that its release supports; null when it cannot be reached.
     pub newest_level: Option<u8>,
     /// Why it cannot be stopped safely now; null if it can.
     pub needed: Option<String>,
@@ -73,9 +73,9 @@ pub struct NodeStatus {
     pub release: Option<String>,
     /// Free space on its data disk; null if not reported.
     pub free_bytes: Option<u64>,
-    /// Its rack or site; null when it names none.
+    /// Its rack or site; null if none is set.
     pub zone: Option<String>,
-    /// Whether it stayed away for the healing delay, and has not been back for as long.
+    /// Whether it stayed down for the healing delay, and has not been back for as long.
     pub evacuated: bool,
 }
 
@@ -87,7 +87,7 @@ pub struct HubStatus {
     pub id: u16,
     /// Its host name.
     pub name: String,
-    /// Further names that clients may write.
+    /// Additional host names.
     pub aliases: Vec<String>,
     /// The number of its partitions.
     pub partitions: u16,
@@ -111,26 +111,26 @@ pub struct HubStatus {
 pub struct PartitionStatus {
     /// Its number.
     pub id: u16,
-    /// Its leader, if the answering node knows it.
+    /// Its leader, if known.
     pub leader: Option<u64>,
     /// Where its replicas should be, the preferred leader first.
     pub replicas: Vec<u64>,
-    /// Its voters, as the answering node knows them; empty when it holds no replica.
+    /// Its voters, according to the responding node; empty when it holds no replica.
     pub voters: Vec<u64>,
-    /// Its voters, as its leader knows them; empty without a leader.
+    /// Its voters, according to its leader; empty without a leader.
     pub copies: Vec<u64>,
     /// The term of its leader.
     pub term: Option<u64>,
-    /// Last log index of the answering node's replica.
+    /// Last log index of the responding node's replica.
     pub last_log_index: Option<u64>,
-    /// Last applied index of the answering node's replica.
+    /// Last applied index of the responding node's replica.
     pub applied_index: Option<u64>,
-    /// Last index purged from the answering node's log. A replica behind it needs a snapshot.
+    /// Last index purged from the responding node's log. A replica behind it needs a snapshot.
     pub purged_index: Option<u64>,
     /// At the leader: up to which index each replica is known to have the log on its disk; null for one
     /// that has not answered this leader yet.
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
-    /// By how much its newest event is dated in the future; null when the answering node holds no replica.
+    /// By how much its newest event is dated in the future; null when the responding node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn describe_difference(partition: &str, sides: &[Vec<NodeId>]) -> Str
         [larger, smaller] if larger.len() > smaller.len() => {
             format!("replace {}", list_nodes(smaller.clone()))
         }
-        _ => "no majority tells which is right".to_owned(),
+        _ => "no majority agrees".to_owned(),
     };
     let sides = Vec::from_iter(sides.into_iter().map(list_nodes)).join(" against ");
     format!("the replicas of {partition} differ ({sides}): {advice}")
@@ -159,13 +159,13 @@ impl ClusterStatus {
         leader: impl Fn(GroupId) -> Option<u64>,
     ) {
         self.meta_leader = leader(META_GROUP);
-        let of = |unit, number| leader(partition_group(unit, PartitionId(number)));
+        let leader_of = |unit, number| leader(partition_group(unit, PartitionId(number)));
         for partition in &mut self.partitions {
-            partition.leader = of(shown, partition.id);
+            partition.leader = leader_of(shown, partition.id);
         }
         for hub in &mut self.hubs {
             hub.led = (0..hub.partitions)
-                .filter_map(|number| of(UnitId(hub.id), number))
+                .filter_map(|number| leader_of(UnitId(hub.id), number))
                 .count() as u16;
         }
         let leaders: Vec<u64> = meta.partition_groups().filter_map(leader).collect();
@@ -178,7 +178,7 @@ impl ClusterStatus {
 // === impl HubStatus ===
 
 impl HubStatus {
-    fn of(meta: &MetaState, id: UnitId, unit: &UnitRecord) -> HubStatus {
+    fn new(meta: &MetaState, id: UnitId, unit: &UnitRecord) -> HubStatus {
         let configuration = &unit.settings.configuration;
         let nodes: BTreeSet<u64> = unit
             .placement
@@ -254,7 +254,7 @@ impl Hub {
             hubs: meta
                 .units
                 .iter()
-                .map(|(id, unit)| HubStatus::of(&meta, *id, unit))
+                .map(|(id, unit)| HubStatus::new(&meta, *id, unit))
                 .collect(),
             hub: self.label(),
             partitions: partitions.collect(),
@@ -295,9 +295,11 @@ impl Hub {
             status.applied_index = metrics.last_applied.map(|at| at.index);
             status.purged_index = metrics.purged.map(|at| at.index);
             let replicated = metrics.replication.as_ref();
-            status.replicated = replicated.map(|known| {
-                let known = known.iter();
-                known.map(|(id, at)| (*id, at.map(|at| at.index))).collect()
+            status.replicated = replicated.map(|progress| {
+                let progress = progress.iter();
+                progress
+                    .map(|(id, at)| (*id, at.map(|at| at.index)))
+                    .collect()
             });
             status.voters = metrics.membership_config.voter_ids().collect();
             let newest = partition.reader().bounds().last_enqueued_at;

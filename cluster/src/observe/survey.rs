@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use roost_engine::GroupId;
 use roost_model::{NodeId, PartitionId, UnitId};
 
-use crate::control::clock_sync::amount;
-use crate::control::removal::{Led, check_dispensable};
+use crate::control::clock_sync::format_magnitude;
+use crate::control::removal::{LeaderReport, check_removable};
 use crate::hub::Hub;
 use crate::ids::partition_group;
 use crate::meta::MetaState;
@@ -31,18 +31,19 @@ impl Hub {
         let shared = self.shared();
         let meta = shared.meta_state();
         let reachable = |node: &NodeId| shared.reaches(*node);
-        let there: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
+        let up_nodes: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
         let mut leaders = BTreeMap::new();
         let mut led = BTreeMap::new();
-        let (answers, addresses, reports, slots) = tokio::join!(
-            shared.ask_leaders(&there),
+        let (responses, addresses, reports, slots) = tokio::join!(
+            shared.query_leaders(&up_nodes),
             self.cluster().addresses(),
-            shared.ask_reports(),
+            shared.query_reports(),
             slot::status::collect(shared, None)
         );
-        // Asked afterwards, so that the stores are checked against all rows that the leaders vouch for.
-        let stores = shared.ask_stores(Check::Current).await;
-        for (node, groups) in answers {
+        // Query the stores last, so that they are checked against all rows that the leaders have reported as
+        // replicated.
+        let stores = shared.query_stores(Check::Current).await;
+        for (node, groups) in responses {
             leaders.extend(groups.iter().map(|led| (led.group, node.get())));
             led.extend(groups.into_iter().map(|led| (led.group, led)));
         }
@@ -56,7 +57,7 @@ impl Hub {
             partition.copies = voters.into_iter().map(NodeId::get).collect();
         }
         for node in status.nodes.iter_mut().filter(|node| node.reachable) {
-            let checked = check_dispensable(NodeId(node.id), &there, &meta, &led, &reports);
+            let checked = check_removable(NodeId(node.id), &up_nodes, &meta, &led, &reports);
             node.needed = checked
                 .err()
                 .map(|error| error.to_string())
@@ -99,27 +100,31 @@ impl Hub {
     }
 }
 
-fn all_voters(led: &Led) -> BTreeSet<NodeId> {
+fn all_voters(led: &LeaderReport) -> BTreeSet<NodeId> {
     led.voters.iter().flatten().copied().collect()
 }
 
-fn problems(status: &ClusterStatus, meta: &MetaState, led: &BTreeMap<u32, Led>) -> Vec<String> {
-    let mut problems: Vec<String> = status.nodes.iter().filter_map(absence).collect();
+fn problems(
+    status: &ClusterStatus,
+    meta: &MetaState,
+    led: &BTreeMap<u32, LeaderReport>,
+) -> Vec<String> {
+    let mut problems: Vec<String> = status.nodes.iter().filter_map(describe_if_down).collect();
     if status.meta_leader.is_none() {
         problems.push("the meta group has no leader: too many nodes are down".to_owned());
     }
-    let of = |group: GroupId| led.get(&group.0);
-    let leaderless = list_partitions(meta, |group, _| of(group).is_none());
+    let report_of = |group: GroupId| led.get(&group.0);
+    let leaderless = list_partitions(meta, |group, _| report_of(group).is_none());
     problems.extend(leaderless.map(|list| format!("no leader: {list}")));
     let moving = list_partitions(meta, |group, wanted| {
-        of(group).is_some_and(|led| all_voters(led) != wanted.iter().copied().collect())
+        report_of(group).is_some_and(|led| all_voters(led) != wanted.iter().copied().collect())
     });
     problems.extend(moving.map(|list| format!("replicas are being created: {list}")));
     for node in status.nodes.iter().filter(|node| node.reachable) {
         let id = NodeId(node.id);
-        let lags = |led: &Led| all_voters(led).contains(&id) && !led.reached.contains(&id);
-        let behind = list_partitions(meta, |group, _| of(group).is_some_and(lags));
-        problems.extend(behind.map(|list| format!("node {id} is behind: {list}")));
+        let lags = |led: &LeaderReport| all_voters(led).contains(&id) && !led.reached.contains(&id);
+        let lagging = list_partitions(meta, |group, _| report_of(group).is_some_and(lags));
+        problems.extend(lagging.map(|list| format!("node {id} is behind: {list}")));
     }
     problems
 }
@@ -144,7 +149,7 @@ fn list_partitions(
     (!parts.is_empty()).then(|| parts.join("; "))
 }
 
-fn absence(node: &NodeStatus) -> Option<String> {
+fn describe_if_down(node: &NodeStatus) -> Option<String> {
     let id = node.id;
     match (node.reachable, node.incarnation) {
         (true, _) => None,
@@ -158,7 +163,7 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
         let offset = node.clock_offset_seconds?;
         (offset.abs() > MAX_SKEW_SECONDS).then(|| {
             let direction = if offset > 0.0 { "ahead" } else { "behind" };
-            let by = amount((offset * 1000.0) as i64);
+            let by = format_magnitude((offset * 1000.0) as i64);
             format!(
                 "the clock of node {} is {by} {direction}: check its NTP",
                 node.id
@@ -168,19 +173,19 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
     let dates = status.partitions.iter().filter_map(|partition| {
         let ahead = partition.dated_ahead_seconds?;
         (ahead > MAX_DATED_AHEAD_SECONDS).then(|| {
-            let by = amount((ahead * 1000.0) as i64);
+            let by = format_magnitude((ahead * 1000.0) as i64);
             format!("partition {} has events dated {by} ahead", partition.id)
         })
     });
     let upgrade = (status.level < status.newest_level).then(|| {
-        "an upgrade is not finished: when all nodes run the new release, and none is to go back, run \
+        "an upgrade is not finished: when all nodes run the new release, and no rollback is needed, run \
          `roost cluster upgrade`"
             .to_owned()
     });
     let moving = status.hubs.iter().filter(|hub| hub.moving.is_some());
     let moving = moving.map(|hub| {
         format!(
-            "{0} is moving: `roost hub move {0}` shows how far it is",
+            "{0} is moving: `roost hub move {0}` shows its progress",
             hub.name
         )
     });
@@ -260,9 +265,9 @@ mod tests {
         }
     }
 
-    fn led(reached: &[u64]) -> BTreeMap<u32, Led> {
+    fn led(reached: &[u64]) -> BTreeMap<u32, LeaderReport> {
         let group = partition_group(FIRST_UNIT, PartitionId(0)).0;
-        let led = Led {
+        let led = LeaderReport {
             group,
             voters: vec![[1, 2, 3].map(NodeId).into()],
             reached: reached.iter().copied().map(NodeId).collect(),
@@ -308,11 +313,11 @@ mod tests {
 
     #[test]
     fn clocks_dates_and_an_unfinished_upgrade_are_noted() {
-        let mut odd = status();
-        odd.nodes[2].clock_offset_seconds = Some(-172_800.0);
-        odd.partitions[0].dated_ahead_seconds = Some(3600.0);
-        odd.level = 1;
-        let notes = notes(&odd);
+        let mut skewed = status();
+        skewed.nodes[2].clock_offset_seconds = Some(-172_800.0);
+        skewed.partitions[0].dated_ahead_seconds = Some(3600.0);
+        skewed.level = 1;
+        let notes = notes(&skewed);
         assert_eq!(
             notes[0],
             "the clock of node 3 is 2days behind: check its NTP"
@@ -330,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_are_cut() {
+    fn long_lists_are_truncated() {
         assert_eq!(list([3].into_iter()), "partition 3");
         let many: Vec<u16> = (0..12).collect();
         assert_eq!(

@@ -18,7 +18,7 @@ use crate::replica::storage::{self, LOG, STATE, switch};
 
 /// The databases under construction. Dropping this before the commit removes them.
 #[derive(Debug)]
-pub(super) struct Founding {
+pub(super) struct ClusterBuilder {
     /// Declared first, so that it is closed before its folder is removed.
     pub(super) state: StateStore,
     work: WorkFolder,
@@ -27,7 +27,7 @@ pub(super) struct Founding {
 
 /// The nodes of the new cluster.
 #[derive(Debug)]
-pub(super) struct Roster {
+pub(super) struct ClusterNodes {
     /// The node that has the data.
     pub(super) me: NodeId,
     /// All nodes with their addresses; the others are sent their replicas when they start.
@@ -39,11 +39,14 @@ pub(super) struct Roster {
 #[derive(Debug)]
 struct WorkFolder(PathBuf);
 
-// === impl Founding ===
+// === impl ClusterBuilder ===
 
-impl Founding {
+impl ClusterBuilder {
     /// Begins with no rows, or with those of `base`, whose files are linked and not copied.
-    pub(super) fn begin(dir: &Path, base: Option<&StateStore>) -> Result<Founding, RecoveryError> {
+    pub(super) fn begin(
+        dir: &Path,
+        base: Option<&StateStore>,
+    ) -> Result<ClusterBuilder, RecoveryError> {
         let work = WorkFolder(dir.join(switch::UNFINISHED));
         let unusable = |error| storage::io_error(dir, error);
         if work.0.exists() {
@@ -54,7 +57,7 @@ impl Founding {
         if let Some(base) = base {
             base.copy_files(&path)?;
         }
-        Ok(Founding {
+        Ok(ClusterBuilder {
             state: StateStore::open(&path, &roost_partition::tables(), StateOptions::default())?,
             work,
             dir: dir.to_owned(),
@@ -71,10 +74,10 @@ impl Founding {
     pub(super) async fn commit(
         self,
         hubs: MetaState,
-        roster: Roster,
+        cluster_nodes: ClusterNodes,
         now: Timestamp,
     ) -> Result<(), RecoveryError> {
-        let me = roster.me;
+        let me = cluster_nodes.me;
         let members = voters_bytes([me.get()].into());
         let first = Position { index: 1, term: 1 };
         let mut positions = vec![(META_GROUP, first)];
@@ -91,7 +94,7 @@ impl Founding {
             watch::Sender::default(),
             Level::NEWEST,
         )?
-        .found(&meta_state(hubs, roster), first, members)?;
+        .initialize(&meta_state(hubs, cluster_nodes), first, members)?;
         storage::clear_diverged(&self.state)?;
         // Records the folder's owner and flushes the state.
         storage::next_incarnation(&self.state, &self.dir, me)?;
@@ -101,15 +104,15 @@ impl Founding {
     }
 }
 
-/// The same hubs and keys in a cluster with another identity and other nodes.
-fn meta_state(hubs: MetaState, roster: Roster) -> MetaState {
-    let nodes = roster.nodes.into_iter();
+/// Returns a meta state with the same hubs and keys, but a new cluster id and new nodes.
+fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
+    let nodes = cluster_nodes.nodes.into_iter();
     let mut state = MetaState {
         cluster: Some(rand::random()),
         nodes: nodes
             .map(|(node, address)| (node, NodeRecord::new(address)))
             .collect(),
-        retired: roster.retired,
+        retired: cluster_nodes.retired,
         // Release 0.1 cannot read a fork.
         level: Level::NEWEST,
         // These refer to nodes of the former cluster. Addresses stay, and get new holders.

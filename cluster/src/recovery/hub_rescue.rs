@@ -4,9 +4,9 @@
 //!  retire the lost nodes ─► find the best surviving replica ─► its node applies its whole log, and forks it
 //! ```
 //!
-//! The retirement fences the old history: the lost nodes are refused, and without them the old voters elect nobody. The
-//! fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected and sends
-//! the others snapshots. Partitions that still have a quorum are not touched. Every step can be repeated.
+//! The retirement fences the old history: the lost nodes are refused, and without them the old voters cannot elect a
+//! leader. The fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected
+//! and sends the others snapshots. Partitions that still have a quorum are not touched. Every step can be repeated.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,7 +40,7 @@ const TERM_JUMP: u64 = 1_000_000;
 /// How long a rescue waits for the new leaders before it answers.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What a rescue of a hub would do, or has done.
+/// The plan or result of a hub's rescue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -82,19 +82,19 @@ impl PeerCall for ForkReplica {
     const KIND: u8 = message_kinds::FORK;
     const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(600);
-    type Answer = ();
+    type Response = ();
 }
 
 impl HubRescue {
-    /// Finds out what a rescue would do. Changes nothing.
+    /// Plans a rescue without changing anything.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when the hub has its quorum or the meta group has none.
+    /// [`HubAdminError`], for example if the hub has its quorum or the meta group has none.
     pub async fn plan(cluster: &Cluster, unit: UnitId) -> Result<HubRescue, HubAdminError> {
         Ok(survey(cluster, unit).await?.0)
     }
 
-    /// Rescues a hub. The operator names exactly what is given up: the `lost` nodes, and in `accepted` the partitions
+    /// Rescues a hub. The operator must confirm the exact loss: the `lost` nodes, and in `accepted` the partitions
     /// of which no voter has survived.
     ///
     /// # Errors
@@ -110,8 +110,8 @@ impl HubRescue {
         let mut plan = HubRescue::plan(cluster, unit).await?;
         // The rescue of another hub, or an interrupted one, may have retired them.
         let retired = shared.meta_state().retired.clone();
-        let named = lost.iter().filter(|node| retired.contains(&NodeId(**node)));
-        plan.lost.extend(named);
+        let already_retired = lost.iter().filter(|node| retired.contains(&NodeId(**node)));
+        plan.lost.extend(already_retired);
         plan.check(lost, accepted)?;
         for node in lost.iter().copied().map(NodeId) {
             let meta = shared.meta_state();
@@ -128,7 +128,7 @@ impl HubRescue {
         rescue.lost.extend(lost);
         rescue.check(lost, accepted)?;
         for partition in &rescue.partitions {
-            order_fork(shared, unit, PartitionId(partition.id), &reports).await?;
+            request_fork(shared, unit, PartitionId(partition.id), &reports).await?;
         }
         shared.await_leaders(unit, LEADERS_TIMEOUT).await;
         Ok(rescue)
@@ -142,8 +142,11 @@ impl HubRescue {
                 list_nodes(self.lost.iter().copied().map(NodeId))
             )));
         }
-        let incomplete = self.partitions.iter().filter(|one| !one.is_complete);
-        let incomplete = Vec::from_iter(incomplete.map(|one| one.id));
+        let incomplete = self
+            .partitions
+            .iter()
+            .filter(|partition| !partition.is_complete);
+        let incomplete = Vec::from_iter(incomplete.map(|partition| partition.id));
         if incomplete.iter().all(|id| accepted.contains(id)) {
             return Ok(());
         }
@@ -159,17 +162,18 @@ async fn survey(cluster: &Cluster, unit: UnitId) -> Result<(HubRescue, Reports),
     let shared = cluster.shared();
     cluster.require_level(Level::DOCUMENTS).await?;
     let nodes = shared.meta_state().nodes.keys().copied().collect();
-    let (leaders, reports) = tokio::join!(shared.ask_leaders(&nodes), shared.ask_reports());
+    let (leaders, reports) = tokio::join!(shared.query_leaders(&nodes), shared.query_reports());
     let led = BTreeSet::from_iter(leaders.iter().flat_map(|(_, led)| led).map(|led| led.group));
     if !led.contains(&META_GROUP.0) {
         let reason = "the meta group has no leader: if most nodes are gone for good, stop the others and run `roost rescue`";
         return Err(Impossible(reason.to_owned()));
     }
     let meta = shared.meta_state();
-    let is_silent = |node: &NodeId| meta.nodes.contains_key(node) && !reports.0.contains_key(node);
-    if let Some(node) = reports.running().into_iter().find(is_silent) {
+    let is_unresponsive =
+        |node: &NodeId| meta.nodes.contains_key(node) && !reports.0.contains_key(node);
+    if let Some(node) = reports.running().into_iter().find(is_unresponsive) {
         return Err(Impossible(format!(
-            "node {node} runs and does not answer this node; try again"
+            "node {node} is running but does not answer this node; try again"
         )));
     }
     let mut losses = QuorumLoss::find(&meta, &reports);
@@ -206,7 +210,7 @@ async fn survey(cluster: &Cluster, unit: UnitId) -> Result<(HubRescue, Reports),
     Ok((rescue, reports))
 }
 
-async fn order_fork(
+async fn request_fork(
     shared: &Shared,
     unit: UnitId,
     partition: PartitionId,
@@ -220,16 +224,18 @@ async fn order_fork(
         .or(placed.first().copied())
         .unwrap_or(shared.me);
     let running = placed.iter().filter(|node| reports.0.contains_key(node));
-    let order = ForkReplica {
+    let request = ForkReplica {
         unit,
         partition,
         last: best.and_then(|(_, best)| best.last),
         voters: running.chain([&node]).map(|node| node.get()).collect(),
     };
     let forked = if node == shared.me {
-        fork(shared, order).await.map_err(|error| error.to_string())
+        fork(shared, request)
+            .await
+            .map_err(|error| error.to_string())
     } else {
-        peer_call::ask(&shared.network, node, &order)
+        peer_call::call_peer(&shared.network, node, &request)
             .await
             .map_err(|error| error.to_string())
     };
@@ -240,20 +246,20 @@ async fn order_fork(
     })
 }
 
-pub(crate) async fn answer(shared: &Shared, order: ForkReplica) -> Result<(), Refused> {
-    fork(shared, order)
+pub(crate) async fn handle_request(shared: &Shared, request: ForkReplica) -> Result<(), Refused> {
+    fork(shared, request)
         .await
         .map_err(|error| refused(STOPPED, error))
 }
 
 /// Forks the local replica and leaves it closed. The hosting task reopens it because it has a log.
-async fn fork(shared: &Shared, order: ForkReplica) -> Result<(), RecoveryError> {
+async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError> {
     let ForkReplica {
         unit,
         partition: id,
         last,
         voters,
-    } = order;
+    } = request;
     let _hosting = shared.hosting.lock().await;
     let hosted = shared.unit(unit).ok_or(MetaRejection::UnknownUnit)?;
     if let Some(replica) = hosted.replica(id) {

@@ -1,7 +1,7 @@
 //! Restores a hub from the rows of a backup while the cluster serves its other hubs.
 //!
 //! ```text
-//!  reserve a number ─► write the rows at this node ─► fork each partition ─► commit the hub to the meta group
+//!  reserve an id ─► write the rows at this node ─► fork each partition ─► commit the hub to the meta group
 //! ```
 //!
 //! The first voters of each partition are this node and those of its placement. Only this node has a log, so it is
@@ -20,7 +20,7 @@ use super::survivor::open_partition;
 use crate::backup::HubRecord;
 use crate::blocking;
 use crate::control::hosting;
-use crate::control::hub_admin::{FIRST_ELECTIONS, HubAdminError};
+use crate::control::hub_admin::{FIRST_ELECTION_TIMEOUT, HubAdminError};
 use crate::ids::partition_group;
 use crate::meta::{MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit};
 use crate::replica::raft::encoding::voters_bytes;
@@ -29,7 +29,7 @@ use crate::shared::{Cluster, Shared};
 /// A restore stops before it leaves the node less free space than this.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
-/// A restore into the running cluster. Dropping it before the commit makes every node erase what was written.
+/// A restore into the running cluster. Dropping it before the commit makes every node erase the restored data.
 #[derive(Debug)]
 pub struct HubRestore {
     cluster: Cluster,
@@ -39,10 +39,10 @@ pub struct HubRestore {
 }
 
 impl HubRestore {
-    /// Reserves a number for the hub, if the cluster can take it as it is.
+    /// Checks that the cluster can host the hub, and reserves an id for it.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when another hub has one of its names or the cluster has no key of its own.
+    /// [`HubAdminError`], for example if another hub has one of its names or the cluster has no key of its own.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
         let shared = cluster.shared();
         let level = hub
@@ -71,7 +71,7 @@ impl HubRestore {
         })
     }
 
-    /// The number that the hub gets.
+    /// Returns the id of the restored hub.
     pub fn unit(&self) -> UnitId {
         self.unit
     }
@@ -136,7 +136,7 @@ impl HubRestore {
         }
         let commit = RestoreCommand::Commit(unit, Box::new(restored));
         cluster.change_hubs(MetaCommand::Restore(commit)).await?;
-        shared.await_leaders(unit, FIRST_ELECTIONS).await;
+        shared.await_leaders(unit, FIRST_ELECTION_TIMEOUT).await;
         Ok(unit)
     }
 }

@@ -11,7 +11,7 @@ use roost_partition::Partition;
 use tokio::time::timeout;
 
 use super::RecoveryError;
-use super::founding::{Founding, Roster};
+use super::founding::{ClusterBuilder, ClusterNodes};
 use super::survivor::{StoredReplica, Survivor, open_for_replay, open_partition};
 use crate::config::ClusterSettings;
 use crate::ids::partition_group;
@@ -29,7 +29,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Rescue {
     config: ClusterSettings,
     dir: PathBuf,
-    /// This node first.
+    /// The surviving nodes, starting with this one.
     survivors: Vec<Survivor>,
     /// The state at the end of the meta group's longest log.
     state: MetaState,
@@ -149,12 +149,13 @@ impl Rescue {
 
     /// The nodes of the cluster whose folders are not here.
     pub fn lost(&self) -> BTreeSet<NodeId> {
-        let is_here = |node: &NodeId| self.survivors.iter().any(|survivor| survivor.node == *node);
+        let has_survived =
+            |node: &NodeId| self.survivors.iter().any(|survivor| survivor.node == *node);
         self.state
             .nodes
             .keys()
             .copied()
-            .filter(|node| !is_here(node))
+            .filter(|node| !has_survived(node))
             .collect()
     }
 
@@ -179,22 +180,22 @@ impl Rescue {
     /// All other ids are retired. Returns the folder in which the node's old databases are kept.
     ///
     /// # Errors
-    /// A database fails, as when the disk is full.
+    /// A database fails, for example if the disk is full.
     pub async fn commit(mut self, now: Timestamp) -> Result<PathBuf, RecoveryError> {
         let before = self.dir.join(switch::BEFORE);
         if before.exists() {
             return Err(RecoveryError::EarlierRescue(before));
         }
         let own = self.survivors.first().map(|own| &own.state);
-        let founding = Founding::begin(&self.dir, own)?;
+        let builder = ClusterBuilder::begin(&self.dir, own)?;
         for ((unit, id, _), replicas) in self.state.placements().zip(&self.partitions) {
             if let Some((index, _)) = replicas.best() {
-                self.take_replica(&founding, unit, id, *index)?;
+                self.take_replica(&builder, unit, id, *index)?;
             }
         }
         let me = self.config.me();
         let others = self.other_nodes().into_iter().map(|(node, _)| node);
-        let roster = Roster {
+        let cluster_nodes = ClusterNodes {
             me,
             nodes: vec![(me, self.config.advertised())],
             retired: others
@@ -206,14 +207,14 @@ impl Rescue {
         self.state.homes.clear();
         // Close the survivors' databases before this node's are moved.
         drop(self.survivors);
-        founding.commit(self.state, roster, now).await?;
+        builder.commit(self.state, cluster_nodes, now).await?;
         Ok(before)
     }
 
     /// Applies the rest of a survivor's log to the new database, first importing its rows unless it is this node.
     fn take_replica(
         &self,
-        founding: &Founding,
+        builder: &ClusterBuilder,
         unit: UnitId,
         id: PartitionId,
         index: usize,
@@ -222,14 +223,14 @@ impl Rescue {
         let group = partition_group(unit, id);
         let is_own = index == 0;
         if !is_own {
-            Partition::destroy(&founding.state, group)?;
+            Partition::destroy(&builder.state, group)?;
         }
-        let mut partition = open_for_replay(&founding.state, &self.state, unit, id)?;
+        let mut partition = open_for_replay(&builder.state, &self.state, unit, id)?;
         if !is_own {
             let mut export = open_partition(&survivor.state, unit, id)?.export()?;
             // Rows that were never flushed are all in the log.
             if export.applied().position.is_some() {
-                let mut import = partition.import(founding.staging())?;
+                let mut import = partition.import(builder.staging())?;
                 while let Some(chunk) = export.next_chunk()? {
                     import.push(chunk)?;
                 }

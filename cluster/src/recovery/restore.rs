@@ -9,7 +9,7 @@ use roost_model::{Level, NodeId, PartitionId, Timestamp, UnitId};
 use roost_partition::{BackupRow, Partition, PartitionBackup, suspend_jobs};
 
 use super::RecoveryError;
-use super::founding::{Founding, Roster};
+use super::founding::{ClusterBuilder, ClusterNodes};
 use super::row_writer::RowWriter;
 use crate::backup::HubRecord;
 use crate::config::ClusterSettings;
@@ -21,7 +21,7 @@ use crate::replica::storage::{LOG, STATE, switch};
 /// A restore in progress. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
 #[derive(Debug)]
 pub struct Restore {
-    founding: Founding,
+    builder: ClusterBuilder,
     writer: RowWriter,
 }
 
@@ -43,13 +43,13 @@ impl Restore {
         switch::complete(dir)?;
         Self::check_empty(dir)?;
         Ok(Restore {
-            founding: Founding::begin(dir, None)?,
+            builder: ClusterBuilder::begin(dir, None)?,
             writer: RowWriter::default(),
         })
     }
 
     /// # Errors
-    /// A row is damaged; the database fails, as when the disk is full.
+    /// A row is damaged; the database fails, for example if the disk is full.
     pub fn write(
         &self,
         unit: UnitId,
@@ -57,7 +57,7 @@ impl Restore {
         rows: &[BackupRow],
     ) -> Result<(), RecoveryError> {
         let group = partition_group(unit, partition);
-        Ok(self.writer.write(&self.founding.state, group, rows)?)
+        Ok(self.writer.write(&self.builder.state, group, rows)?)
     }
 
     /// Deletes the rows written for a partition.
@@ -66,12 +66,12 @@ impl Restore {
     /// As [`Restore::write`].
     pub fn discard(&self, unit: UnitId, partition: PartitionId) -> Result<(), RecoveryError> {
         Ok(Partition::destroy(
-            &self.founding.state,
+            &self.builder.state,
             partition_group(unit, partition),
         )?)
     }
 
-    /// Founds a cluster of this node and the peers in its configuration. The hubs get the units 0, 1, … in their order,
+    /// Creates a cluster of this node and the peers in its configuration. The hubs get the ids 0, 1, … in their order,
     /// and the homes and addresses that their records name.
     ///
     /// # Errors
@@ -84,7 +84,7 @@ impl Restore {
     ) -> Result<(), RecoveryError> {
         let peers = config.peers.iter();
         let peers = peers.map(|peer| (NodeId(peer.id), peer.address.clone()));
-        let roster = Roster {
+        let cluster_nodes = ClusterNodes {
             me: config.me(),
             nodes: peers.chain([(config.me(), config.advertised())]).collect(),
             retired: BTreeSet::new(),
@@ -107,7 +107,7 @@ impl Restore {
             } else {
                 MetaCommand::Form {
                     cluster: hub.cluster,
-                    nodes: roster.nodes.clone(),
+                    nodes: cluster_nodes.nodes.clone(),
                     unit,
                 }
             })?;
@@ -123,7 +123,11 @@ impl Restore {
                 state.homes.insert(id, hub.home);
             }
             for ip in hub.addresses {
-                let holder = state.nodes_of(id).first().copied().unwrap_or(roster.me);
+                let holder = state
+                    .nodes_of(id)
+                    .first()
+                    .copied()
+                    .unwrap_or(cluster_nodes.me);
                 state.try_apply(MetaCommand::Address(
                     ip,
                     AddressCommand::Add { unit: id, holder },
@@ -131,10 +135,10 @@ impl Restore {
             }
             for (number, partition) in (0..).zip(partitions.as_ref()) {
                 let group = partition_group(id, PartitionId(number));
-                partition.finish_restore(&self.founding.state, group)?;
-                suspend_jobs(&self.founding.state, group, &(hub.at..now), Level::NEWEST)?;
+                partition.finish_restore(&self.builder.state, group)?;
+                suspend_jobs(&self.builder.state, group, &(hub.at..now), Level::NEWEST)?;
             }
         }
-        self.founding.commit(state, roster, now).await
+        self.builder.commit(state, cluster_nodes, now).await
     }
 }

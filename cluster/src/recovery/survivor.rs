@@ -46,7 +46,7 @@ pub struct StoredReplica {
 /// The acknowledged writes that a replica may lack, by its last role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completeness {
-    /// The replica was no voter: it was still being filled, or had been dropped. Anything may be missing.
+    /// The replica was not a voter: it was still catching up, or had been dropped. Anything may be missing.
     Partial,
     /// The replica followed; the others may have acknowledged later writes without it.
     Followed,
@@ -85,7 +85,7 @@ impl Survivor {
         Ok(Survivor { node, state, logs })
     }
 
-    /// Its replica of the meta group, and the state at the end of its log.
+    /// Returns the survivor's replica of the meta group, and the state at the end of its log.
     pub(super) fn meta(&self) -> Result<Option<(StoredReplica, MetaState)>, RecoveryError> {
         let published = watch::Sender::default();
         let machine = MetaMachine::open(
@@ -107,7 +107,7 @@ impl Survivor {
         Ok(replica.map(|replica| (replica, state)))
     }
 
-    /// Its replica of a partition, if it has one.
+    /// Returns the survivor's replica of a partition, if it has one.
     pub(super) fn replica(
         &self,
         unit: UnitId,
@@ -183,17 +183,18 @@ impl Survivor {
         let log = LogStore::new(self.logs.group(group)?);
         let me = self.node.get();
         // Meta group learners are permanent, and replicate like voters.
-        let counts = group == META_GROUP || members.voter_ids().any(|voter| voter == me);
-        let completeness = if !counts || Some(last) < log.promised()?.as_ref().map(position) {
-            Completeness::Partial
-        } else if log
-            .vote()?
-            .is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me)
-        {
-            Completeness::Led
-        } else {
-            Completeness::Followed
-        };
+        let is_full_replica = group == META_GROUP || members.voter_ids().any(|voter| voter == me);
+        let completeness =
+            if !is_full_replica || Some(last) < log.prior_log_end()?.as_ref().map(position) {
+                Completeness::Partial
+            } else if log
+                .vote()?
+                .is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me)
+            {
+                Completeness::Led
+            } else {
+                Completeness::Followed
+            };
         Ok(Some(StoredReplica {
             node: self.node,
             last,

@@ -44,7 +44,7 @@ pub struct ClusterConfig {
 // === impl ClusterConfig ===
 
 impl ClusterConfig {
-    /// This node.
+    /// Returns this node's id.
     pub fn me(&self) -> NodeId {
         NodeId(self.node_id)
     }

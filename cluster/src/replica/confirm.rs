@@ -6,7 +6,7 @@
 //! counts only for reads that began before its request was sent, however late it is read.
 //!
 //! ```text
-//!  readers of all groups ─► claims that wait ─► one question at a time ─► the peer's votes
+//!  readers of all groups ─► claims queued    ─► one request at a time ─► the peer's votes
 //!                           for a peer          with all of them
 //! ```
 //!
@@ -41,7 +41,7 @@ pub(crate) struct Claim {
     pub(crate) term: u64,
 }
 
-/// Asks the other nodes about this node's claims.
+/// Confirms this node's claims with its peers.
 #[derive(Debug)]
 pub(crate) struct Confirmer {
     network: Network,
@@ -57,7 +57,7 @@ struct Peer {
     id: NodeId,
     network: Network,
     /// Allows one request in flight at a time.
-    turn: tokio::sync::Mutex<()>,
+    request_lock: tokio::sync::Mutex<()>,
     /// The claims batched for the next request.
     next: Mutex<Option<PendingBatch>>,
 }
@@ -84,12 +84,12 @@ impl Confirmer {
     pub(crate) async fn is_confirmed(&self, claim: Claim, voters: &[BTreeSet<u64>]) -> bool {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().collect();
         let others = others.into_iter().filter(|id| *id != self.me.get());
-        let mut asking: FuturesUnordered<_> = others
+        let mut pending: FuturesUnordered<_> = others
             .map(async |id| (id, self.peer(NodeId(id)).confirms(claim).await))
             .collect();
         let mut confirmed = BTreeSet::from([self.me.get()]);
         while !is_majority(voters, &confirmed) {
-            match asking.next().await {
+            match pending.next().await {
                 None => return false,
                 Some((id, true)) => drop(confirmed.insert(id)),
                 Some((_, false)) => {}
@@ -104,7 +104,7 @@ impl Confirmer {
             Arc::new(Peer {
                 id,
                 network: self.network.clone(),
-                turn: tokio::sync::Mutex::default(),
+                request_lock: tokio::sync::Mutex::default(),
                 next: Mutex::default(),
             })
         });
@@ -120,7 +120,7 @@ impl Peer {
             let mut next = self.next.lock();
             let batch = next.get_or_insert_with(|| PendingBatch {
                 claims: BTreeSet::new(),
-                round: self.begin(),
+                round: self.spawn_request(),
             });
             batch.claims.insert(claim);
             batch.round.clone()
@@ -129,64 +129,64 @@ impl Peer {
     }
 
     /// Sends the request from a separate task, so that a dropped or unpolled reader does not block the others.
-    fn begin(self: &Arc<Self>) -> Round {
-        let asking = tokio::spawn(Arc::clone(self).ask());
-        async move { Arc::new(asking.await.unwrap_or_default()) }
+    fn spawn_request(self: &Arc<Self>) -> Round {
+        let pending = tokio::spawn(Arc::clone(self).send_batch());
+        async move { Arc::new(pending.await.unwrap_or_default()) }
             .boxed()
             .shared()
     }
 
-    async fn ask(self: Arc<Self>) -> BTreeSet<Claim> {
-        let _turn = self.turn.lock().await;
+    async fn send_batch(self: Arc<Self>) -> BTreeSet<Claim> {
+        let _guard = self.request_lock.lock().await;
         // Later claims must wait for the next request.
         let batch = self.next.lock().take();
         let claims = batch.map(|batch| batch.claims);
         let claims = claims.unwrap_or_default();
-        let question = question(&claims);
-        let answer = self.network.call(
+        let request = encode_claims(&claims);
+        let response = self.network.call(
             self.id,
             message_kinds::CONFIRM,
-            question,
+            request,
             CONFIRMATION_TIMEOUT,
         );
-        let answer = answer.await.unwrap_or_default();
-        let answered = claims.into_iter().zip(answer);
-        answered
+        let response = response.await.unwrap_or_default();
+        let results = claims.into_iter().zip(response);
+        results
             .filter_map(|(claim, confirmation)| (confirmation == 1).then_some(claim))
             .collect()
     }
 }
 
-fn question(claims: &BTreeSet<Claim>) -> Bytes {
-    let mut question = BytesMut::with_capacity(claims.len() * CLAIM_BYTES);
+fn encode_claims(claims: &BTreeSet<Claim>) -> Bytes {
+    let mut request = BytesMut::with_capacity(claims.len() * CLAIM_BYTES);
     for claim in claims {
-        question.put_u32_le(claim.group.0);
-        question.put_u64_le(claim.term);
+        request.put_u32_le(claim.group.0);
+        request.put_u64_le(claim.term);
     }
-    question.freeze()
+    request.freeze()
 }
 
 /// Answers a leader: for each of its claims 1 if this node has voted in no later term, else 0.
-pub(crate) fn answer_claims(
+pub(crate) fn handle_claims(
     server: &RaftServer,
     leader: NodeId,
-    mut question: Bytes,
+    mut request: Bytes,
 ) -> Result<Bytes, Malformed> {
-    let mut answer = BytesMut::with_capacity(question.len() / CLAIM_BYTES);
-    while question.has_remaining() {
-        let group = GroupId(question.try_get_u32_le()?);
-        let term = question.try_get_u64_le()?;
-        answer.put_u8(u8::from(server.confirms(group, leader, term)));
+    let mut response = BytesMut::with_capacity(request.len() / CLAIM_BYTES);
+    while request.has_remaining() {
+        let group = GroupId(request.try_get_u32_le()?);
+        let term = request.try_get_u64_le()?;
+        response.put_u8(u8::from(server.confirms(group, leader, term)));
     }
-    Ok(answer.freeze())
+    Ok(response.freeze())
 }
 
-/// Returns whether `some` contains a majority of every voter set.
-pub(crate) fn is_majority(voters: &[BTreeSet<u64>], some: &BTreeSet<u64>) -> bool {
+/// Returns whether `nodes` contains a majority of every voter set.
+pub(crate) fn is_majority(voters: &[BTreeSet<u64>], nodes: &BTreeSet<u64>) -> bool {
     !voters.is_empty()
         && voters
             .iter()
-            .all(|voters| voters.intersection(some).count() * 2 > voters.len())
+            .all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
 }
 
 #[cfg(test)]
@@ -212,41 +212,44 @@ mod tests {
         };
         let first = confirmation(1);
         let in_flight = b.next_call().await;
-        assert_eq!(in_flight.payload, question(&BTreeSet::from([claim(1)])));
+        assert_eq!(
+            in_flight.payload,
+            encode_claims(&BTreeSet::from([claim(1)]))
+        );
         let others = [2, 3, 4, 3].map(confirmation);
-        let together: BTreeSet<Claim> = [2, 3, 4].map(claim).into();
+        let expected: BTreeSet<Claim> = [2, 3, 4].map(claim).into();
         let peer = confirmer.peer(B);
-        let waits = || peer.next.lock().as_ref().map(|next| next.claims.clone());
-        while waits() != Some(together.clone()) {
+        let queued = || peer.next.lock().as_ref().map(|next| next.claims.clone());
+        while queued() != Some(expected.clone()) {
             tokio::task::yield_now().await;
         }
         in_flight.reply.send(Ok(Bytes::from_static(&[1])));
         assert!(first.await.unwrap());
         let next = b.next_call().await;
-        assert_eq!(next.payload, question(&together));
+        assert_eq!(next.payload, encode_claims(&expected));
         next.reply.send(Ok(Bytes::from_static(&[1, 0, 1])));
-        let answers = others.map(async |one| one.await.unwrap());
-        let answers = futures::future::join_all(answers).await;
-        assert_eq!(answers, [true, false, true, false]);
+        let responses = others.map(async |task| task.await.unwrap());
+        let responses = futures::future::join_all(responses).await;
+        assert_eq!(responses, [true, false, true, false]);
     }
 
     #[test]
     fn while_voters_change_a_majority_of_both_is_needed() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
-        let of = |voters: &[&[u64]], some: &[u64]| {
+        let has_majority = |voters: &[&[u64]], nodes: &[u64]| {
             let voters: Vec<_> = voters.iter().map(|ids| set(ids)).collect();
-            is_majority(&voters, &set(some))
+            is_majority(&voters, &set(nodes))
         };
-        assert!(of(&[&[1]], &[1]));
-        assert!(of(&[&[1, 2, 3]], &[1, 3]));
-        assert!(!of(&[&[1, 2, 3]], &[1]));
-        assert!(!of(&[&[1, 2]], &[1]), "half is no majority");
+        assert!(has_majority(&[&[1]], &[1]));
+        assert!(has_majority(&[&[1, 2, 3]], &[1, 3]));
+        assert!(!has_majority(&[&[1, 2, 3]], &[1]));
+        assert!(!has_majority(&[&[1, 2]], &[1]), "half is no majority");
         assert!(
-            !of(&[&[1, 2, 3]], &[1, 4]),
-            "who does not vote does not count"
+            !has_majority(&[&[1, 2, 3]], &[1, 4]),
+            "non-voters do not count"
         );
-        assert!(!of(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2]));
-        assert!(of(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2, 5]));
-        assert!(!of(&[], &[1]), "nobody votes yet");
+        assert!(!has_majority(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2]));
+        assert!(has_majority(&[&[1, 2, 3], &[1, 4, 5]], &[1, 2, 5]));
+        assert!(!has_majority(&[], &[1]), "there are no voters");
     }
 }

@@ -36,7 +36,7 @@ const ROLE_RECHECK_DELAY: Duration = Duration::from_millis(20);
 pub enum Role {
     /// Follows, or takes part in an election when no leader is known.
     Follower {
-        /// The leader, as far as this replica knows.
+        /// The last known leader.
         leader: Option<NodeId>,
     },
     /// Leads, and has applied everything that was committed before its term.
@@ -54,7 +54,7 @@ pub(crate) struct Group {
     pub(crate) role: watch::Receiver<Role>,
     /// Last log id of this replica's deleted predecessor. Until the new log reaches it, the replica stands for no
     /// election.
-    pub(crate) promised: Option<LogId>,
+    pub(crate) prior_log_end: Option<LogId>,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
     pub(crate) deferral: Arc<Deferral>,
@@ -127,9 +127,9 @@ impl Group {
         let mut config = raft_config(&host.config.raft).map_err(io::Error::other)?;
         let storage = host.storage;
         let log = LogStore::for_raft(&storage.log, id)?;
-        let promised = log.promised()?;
-        let is_whole = log.last_log_id()? >= promised;
-        config.enable_elect = is_whole;
+        let prior_log_end = log.prior_log_end()?;
+        let is_complete = log.last_log_id()? >= prior_log_end;
+        config.enable_elect = is_complete;
         // A failing disk may lose acknowledged entries, and without this its replicas could never catch up. Stale
         // copies of a data folder are refused at startup.
         config.allow_log_reversion = Some(!host.config.trusts_disks);
@@ -159,8 +159,8 @@ impl Group {
         )
         .await
         .map_err(io::Error::other)?;
-        if !is_whole {
-            tokio::spawn(elect_once_whole(raft.clone(), promised));
+        if !is_complete {
+            tokio::spawn(enable_elections_when_complete(raft.clone(), prior_log_end));
         }
         let stop = CancellationToken::new();
         let (publish, role) = watch::channel(Role::Follower { leader: None });
@@ -169,7 +169,7 @@ impl Group {
             id,
             raft,
             role,
-            promised,
+            prior_log_end,
             is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
             log,
             guard,
@@ -225,8 +225,8 @@ impl Group {
     /// Returns this replica's view of its leadership, or `None` if it does not consider itself the leader.
     pub(crate) async fn leadership_view(&self) -> Option<LeadershipView> {
         let me = self.me.get();
-        let look = move |state: &RaftState<TypeConfig>| LeadershipView::of(state, me);
-        self.raft.with_raft_state(look).await.ok()?
+        let inspect = move |state: &RaftState<TypeConfig>| LeadershipView::of(state, me);
+        self.raft.with_raft_state(inspect).await.ok()?
     }
 
     /// Waits until the log is applied up to `position`. Returns `None` if the replica has stopped.
@@ -266,8 +266,8 @@ impl Group {
     ///
     /// Until then the replica must not campaign: a resent log starts with old memberships, in which this node alone may
     /// be a majority.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.raft.data_metrics().borrow_watched().last_log >= self.promised
+    pub(crate) fn is_complete(&self) -> bool {
+        self.raft.data_metrics().borrow_watched().last_log >= self.prior_log_end
     }
 
     /// Returns whether the replica has stopped unexpectedly.
@@ -283,14 +283,14 @@ impl Group {
     /// The sets of voters of its newest membership: two while they change. Asks the core, because a replica that was
     /// just opened has published nothing yet.
     pub(crate) async fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
-        let look = |state: &RaftState<TypeConfig>| {
+        let inspect = |state: &RaftState<TypeConfig>| {
             state
                 .membership_state
                 .effective()
                 .get_joint_config()
                 .clone()
         };
-        self.raft.with_raft_state(look).await.unwrap_or_default()
+        self.raft.with_raft_state(inspect).await.unwrap_or_default()
     }
 
     pub(crate) fn may_serve(&self) -> bool {
@@ -316,10 +316,10 @@ pub struct NotLeading {
     pub leader: Option<NodeId>,
 }
 
-/// Lets a replica stand for election once it [is whole](Group::is_whole).
-async fn elect_once_whole(raft: Raft, promised: Option<LogId>) {
+/// Lets a replica stand for election once it [is complete](Group::is_complete).
+async fn enable_elections_when_complete(raft: Raft, prior_log_end: Option<LogId>) {
     let mut metrics = raft.data_metrics();
-    while metrics.borrow_watched().last_log < promised {
+    while metrics.borrow_watched().last_log < prior_log_end {
         if metrics.changed().await.is_err() {
             return;
         }
@@ -352,8 +352,8 @@ async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: Cancellati
             publish.send_if_modified(|role| std::mem::replace(role, follower) != follower);
             tokio::select! {
                 () = stop.cancelled() => return,
-                begun = has_begun(&raft, term) => {
-                    if !begun {
+                is_applied = wait_for_first_apply(&raft, term) => {
+                    if !is_applied {
                         // These metrics may not show yet that leadership was lost.
                         tokio::time::sleep(ROLE_RECHECK_DELAY).await;
                         continue;
@@ -376,7 +376,7 @@ async fn follow_role(raft: Raft, publish: &watch::Sender<Role>, stop: Cancellati
 
 /// Waits until a leader has applied the entry with which its term begins. False when the leadership ends
 /// before that.
-async fn has_begun(raft: &Raft, term: u64) -> bool {
+async fn wait_for_first_apply(raft: &Raft, term: u64) -> bool {
     let mut metrics = raft.metrics();
     loop {
         {
@@ -407,7 +407,7 @@ fn raft_config(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
         quorum_loss_probe_interval: Some(2 * timings.election_max.as_millis() as u64),
         install_snapshot_timeout: 600_000,
         max_payload_entries: 256,
-        // `maintenance.rs` purges: it knows which nodes are away.
+        // `maintenance.rs` purges the log, because it tracks which nodes are down.
         max_in_snapshot_log_to_keep: u64::MAX,
         // Snapshots are taken by the node's flush schedule, one flush for all groups.
         snapshot_policy: openraft::SnapshotPolicy::Never,

@@ -13,9 +13,9 @@ const MAX_APPLY_LAG: Duration = Duration::from_secs(1);
 /// A replica's contact with its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LeaderContact {
-    Leads,
-    /// It follows a leader that this node has a link to.
-    Hears,
+    IsLeader,
+    /// The replica follows a leader that this node has a link to.
+    Connected,
     None,
 }
 
@@ -37,47 +37,47 @@ pub(crate) struct ReplicaHealth {
 #[derive(Debug, Default)]
 struct Staleness {
     /// Since when every check has found no leader contact.
-    silent: Option<Instant>,
+    disconnected_since: Option<Instant>,
     /// When the replica was seen lagging, and the index that it must apply to clear that.
-    behind: Option<(Instant, u64)>,
+    lagging_since: Option<(Instant, u64)>,
 }
 
 // === impl ReplicaHealth ===
 
 impl ReplicaHealth {
     /// Returns whether the replica has had recent leader contact and does not lag.
-    pub(crate) fn is_fit(&self, progress: Progress, now: Instant) -> bool {
-        self.staleness.lock().is_fit(progress, now)
+    pub(crate) fn is_fresh(&self, progress: Progress, now: Instant) -> bool {
+        self.staleness.lock().is_fresh(progress, now)
     }
 }
 
-// === impl Doubts ===
+// === impl Staleness ===
 
 impl Staleness {
-    fn is_fit(&mut self, progress: Progress, now: Instant) -> bool {
-        if progress.contact == LeaderContact::Leads {
+    fn is_fresh(&mut self, progress: Progress, now: Instant) -> bool {
+        if progress.contact == LeaderContact::IsLeader {
             *self = Staleness::default();
             return true;
         }
-        self.silent = match progress.contact {
-            LeaderContact::None => self.silent.or(Some(now)),
+        self.disconnected_since = match progress.contact {
+            LeaderContact::None => self.disconnected_since.or(Some(now)),
             _ => None,
         };
-        self.behind = if progress.applied >= progress.committed {
+        self.lagging_since = if progress.applied >= progress.committed {
             None
         } else {
-            self.behind
+            self.lagging_since
                 .filter(|(_, target)| progress.applied < *target)
                 .or(Some((now, progress.committed)))
         };
         let since = |begin: Instant| now.saturating_duration_since(begin);
-        let is_silent = self
-            .silent
+        let is_disconnected = self
+            .disconnected_since
             .is_some_and(|begin| since(begin) > LEADER_CONTACT_TIMEOUT);
         let lags = self
-            .behind
+            .lagging_since
             .is_some_and(|(begin, _)| since(begin) > MAX_APPLY_LAG);
-        !is_silent && !lags
+        !is_disconnected && !lags
     }
 }
 
@@ -96,18 +96,18 @@ mod tests {
                 applied,
             };
             let now = begin + Duration::from_millis(at);
-            assert_eq!(health.is_fit(progress, now), fit, "after {at} ms");
+            assert_eq!(health.is_fresh(progress, now), fit, "after {at} ms");
         }
     }
 
     #[test]
     fn a_replica_stays_fit_through_an_election_but_not_a_long_silence() {
         assert_fitness(&[
-            (0, LeaderContact::Hears, 5, 5, true),
+            (0, LeaderContact::Connected, 5, 5, true),
             (100, LeaderContact::None, 5, 5, true),
             (1_500, LeaderContact::None, 5, 5, true),
             (2_200, LeaderContact::None, 5, 5, false),
-            (2_300, LeaderContact::Hears, 5, 5, true),
+            (2_300, LeaderContact::Connected, 5, 5, true),
             (2_400, LeaderContact::None, 5, 5, true),
         ]);
     }
@@ -115,20 +115,20 @@ mod tests {
     #[test]
     fn a_replica_that_keeps_up_is_fit_however_much_is_written() {
         assert_fitness(&[
-            (0, LeaderContact::Hears, 10, 9, true),
-            (900, LeaderContact::Hears, 200, 150, true),
-            (1_800, LeaderContact::Hears, 400, 390, true),
+            (0, LeaderContact::Connected, 10, 9, true),
+            (900, LeaderContact::Connected, 200, 150, true),
+            (1_800, LeaderContact::Connected, 400, 390, true),
         ]);
     }
 
     #[test]
     fn a_lagging_replica_is_unfit_until_it_has_caught_up() {
         assert_fitness(&[
-            (0, LeaderContact::Hears, 1_000, 10, true),
-            (1_100, LeaderContact::Hears, 2_000, 500, false),
-            (1_200, LeaderContact::Hears, 2_000, 1_200, true),
-            (2_300, LeaderContact::Hears, 3_000, 1_300, false),
-            (2_400, LeaderContact::Hears, 3_000, 3_000, true),
+            (0, LeaderContact::Connected, 1_000, 10, true),
+            (1_100, LeaderContact::Connected, 2_000, 500, false),
+            (1_200, LeaderContact::Connected, 2_000, 1_200, true),
+            (2_300, LeaderContact::Connected, 3_000, 1_300, false),
+            (2_400, LeaderContact::Connected, 3_000, 3_000, true),
         ]);
     }
 
@@ -136,7 +136,7 @@ mod tests {
     fn a_leader_is_always_fit() {
         assert_fitness(&[
             (0, LeaderContact::None, 9, 1, true),
-            (5_000, LeaderContact::Leads, 9, 1, true),
+            (5_000, LeaderContact::IsLeader, 9, 1, true),
             (5_100, LeaderContact::None, 9, 9, true),
         ]);
     }

@@ -16,18 +16,18 @@ use crate::replica::proposer::{Exceptions, ProposeError, Proposer};
 /// A hosted replica of a partition. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct PartitionHandle {
-    pub(crate) inner: Arc<Hosted>,
+    pub(crate) inner: Arc<PartitionReplica>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Hosted {
+pub(crate) struct PartitionReplica {
     pub(crate) unit: UnitId,
     pub(crate) id: PartitionId,
     pub(crate) group: Group,
     pub(crate) reader: Reader,
     pub(crate) proposer: Proposer,
     pub(crate) appended: watch::Receiver<SequenceNumber>,
-    /// Whether a reader has subscribed to `appended` since the leader was last told.
+    /// Whether a reader has subscribed to `appended` since the leader was last notified.
     pub(crate) was_read: AtomicBool,
     pub(crate) health: ReplicaHealth,
     pub(crate) scrub: Mutex<ScrubState>,
@@ -53,7 +53,7 @@ impl PartitionHandle {
         self.inner.id
     }
 
-    /// The scale unit that it belongs to.
+    /// Returns the id of the partition's hub.
     pub fn unit(&self) -> UnitId {
         self.inner.unit
     }
@@ -95,12 +95,12 @@ impl PartitionHandle {
     /// Proposes a command in `term`, and returns its outcome once it is durable on a majority.
     ///
     /// # Errors
-    /// [`ProposeError`], telling whether the command may have been written.
+    /// [`ProposeError`], which indicates whether the command may have been written.
     pub async fn propose(&self, term: u64, command: Command) -> Result<Outcome, ProposeError> {
         self.inner.proposer.propose(term, command).await
     }
 
-    /// Queues a command in `term`, in the order of calls, waiting for room. The receiver gets its
+    /// Queues a command in `term`, in the order of calls, waiting for capacity. The receiver gets its
     /// outcome once it is durable on a majority.
     ///
     /// # Errors
@@ -117,7 +117,7 @@ impl PartitionHandle {
     /// durable on a majority.
     ///
     /// # Errors
-    /// [`ProposeError`], telling whether the commands may have been written.
+    /// [`ProposeError`], which indicates whether the commands may have been written.
     pub async fn propose_many(
         &self,
         term: u64,
@@ -126,7 +126,7 @@ impl PartitionHandle {
         self.inner.proposer.propose_many(term, commands).await
     }
 
-    /// Queues events in `term`, in the order of calls, waiting for room. The receiver gets the
+    /// Queues events in `term`, in the order of calls, waiting for capacity. The receiver gets the
     /// refused ones once the rest is durable on a majority.
     ///
     /// # Errors

@@ -64,7 +64,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn futures_run_concurrently_and_are_returned_in_either_order() {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut pipeline = Pipeline::new();
         for seconds in [3, 2, 1] {
             pipeline.push(async move {
@@ -76,6 +76,6 @@ mod tests {
         assert_eq!(pipeline.next_in_order().await, Some(3));
         assert_eq!(pipeline.next_in_order().await, Some(2));
         assert_eq!(pipeline.next_in_order().await, None);
-        assert_eq!(begun.elapsed(), Duration::from_secs(3));
+        assert_eq!(started.elapsed(), Duration::from_secs(3));
     }
 }

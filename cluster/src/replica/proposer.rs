@@ -6,7 +6,7 @@
 //!  appends  ─┘   (full: wait)     └─ …
 //! ```
 //!
-//! The next entry takes all that is queued, so batches grow with load. [`batching`] decides when it begins.
+//! The next entry takes all queued proposals, so batches grow with load. [`batching`] decides when it begins.
 
 mod batching;
 
@@ -47,7 +47,7 @@ pub enum ProposeError {
     #[error("not the leader")]
     NotLeader { leader: Option<NodeId> },
     /// Leadership was lost while the entry was in flight: it may or may not have been written.
-    #[error("leadership was lost while the write was under way")]
+    #[error("leadership was lost while the write was in flight")]
     Unknown,
     /// The replica has stopped. Nothing was written.
     #[error("the replica has stopped")]
@@ -100,10 +100,10 @@ struct Entry {
     /// Approximate size of the commands, in bytes.
     size: usize,
     writes: usize,
-    waiting: Vec<Waiting>,
+    waiting: Vec<Waiter>,
 }
 
-enum Waiting {
+enum Waiter {
     Command(oneshot::Sender<Result<Outcome, ProposeError>>),
     Commands(usize, oneshot::Sender<Result<Vec<Outcome>, ProposeError>>),
     Appends(Vec<(u32, oneshot::Sender<Result<Exceptions, ProposeError>>)>),
@@ -135,7 +135,7 @@ impl Proposer {
         outcome.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Queues a command in the order of calls, waiting for room; the receiver gets its outcome.
+    /// Queues a command in the order of calls, waiting for capacity; the receiver gets its outcome.
     pub(crate) async fn submit(
         &self,
         term: u64,
@@ -165,7 +165,7 @@ impl Proposer {
         outcomes.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Queues records in the order of calls, waiting for room; the receiver gets the refused
+    /// Queues records in the order of calls, waiting for capacity; the receiver gets the refused
     /// ones once the rest is durable on a majority.
     pub(crate) async fn append(
         &self,
@@ -200,7 +200,7 @@ impl Proposer {
     }
 }
 
-/// Refuses what a replica could not receive or apply. `records` is the length of appended events.
+/// Refuses a proposal that a replica could not receive or apply. `records` is the length of appended events.
 fn check(
     commands: &[Command],
     records: usize,
@@ -233,11 +233,11 @@ async fn run(
         let queued = items.len();
         tokio::select! {
             biased;
-            Some((writes, took, is_for_device)) = in_flight.next_finished() => {
+            Some((writes, elapsed, is_for_device)) = in_flight.next_finished() => {
                 if is_for_device {
-                    budget.record_latency(LatencySource::Leader, took);
+                    budget.record_latency(LatencySource::Leader, elapsed);
                 }
-                batching.note_finished(writes, took, Instant::now());
+                batching.note_finished(writes, elapsed, Instant::now());
             }
             count = queue.recv_many(&mut items, QUEUE - queued), if is_open && queued < QUEUE && batching.has_capacity() => {
                 is_open = count > 0;
@@ -247,13 +247,13 @@ async fn run(
                 }
             }
             () = wait_until(deadline) => {
-                for entry in pack(items.drain(..)) {
-                    let begun = Instant::now();
+                for entry in build_entries(items.drain(..)) {
+                    let started = Instant::now();
                     let writes = entry.writes;
                     let is_for_device = has_device_write(&entry.commands);
                     batching.note_proposed(writes);
-                    let answered = submit(&raft, unit, clock.as_ref(), &meta, entry).await;
-                    in_flight.push(answered.map(move |()| (writes, begun.elapsed(), is_for_device)));
+                    let delivered = submit(&raft, unit, clock.as_ref(), &meta, entry).await;
+                    in_flight.push(delivered.map(move |()| (writes, started.elapsed(), is_for_device)));
                 }
             }
         }
@@ -270,8 +270,8 @@ async fn wait_until(deadline: Option<Instant>) {
     }
 }
 
-/// Packs waiting work into as few entries as terms and sizes allow, keeping its order.
-fn pack(items: impl Iterator<Item = Item>) -> Vec<Entry> {
+/// Batches queued proposals into as few entries as terms and sizes allow, keeping its order.
+fn build_entries(items: impl Iterator<Item = Item>) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     for item in items {
         let fits = entries
@@ -309,7 +309,7 @@ async fn submit(
     };
     let bytes = envelope.encode_at(meta.borrow().level);
     metrics::entry_proposed(bytes.len(), entry.waiting.len());
-    let (responder, answer) = OneshotResponder::<TypeConfig, _>::new_pair();
+    let (responder, receiver) = OneshotResponder::<TypeConfig, _>::new_pair();
     let mut write = raft.write(Proposal(bytes)).responder(responder);
     if !SeededBug::UnfencedProposal.is_in() {
         write = write.with_leader(log_id(entry.term, 0).leader_id);
@@ -320,7 +320,7 @@ async fn submit(
         if submitted.is_err() {
             return fail(waiting, &ProposeError::Stopped);
         }
-        match answer.await {
+        match receiver.await {
             Ok(Ok(response)) => match response.data {
                 Reply::Partition(outcomes) => deliver(waiting, outcomes),
                 _ => fail(waiting, &ProposeError::Unknown),
@@ -359,18 +359,18 @@ fn propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {
 }
 
 // Send errors are ignored: a write takes effect even if its caller has stopped waiting.
-fn deliver(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
+fn deliver(waiting: Vec<Waiter>, outcomes: Vec<Outcome>) {
     let mut outcomes = outcomes.into_iter();
     for waiting in waiting {
         let outcome = outcomes.next();
         match (waiting, outcome) {
-            (Waiting::Command(done), Some(outcome)) => drop(done.send(Ok(outcome))),
-            (Waiting::Commands(count, done), Some(first)) => {
+            (Waiter::Command(done), Some(outcome)) => drop(done.send(Ok(outcome))),
+            (Waiter::Commands(count, done), Some(first)) => {
                 let rest = outcomes.by_ref().take(count.saturating_sub(1));
                 let own = std::iter::once(first).chain(rest).collect();
                 drop(done.send(Ok(own)));
             }
-            (Waiting::Appends(appends), Some(Outcome::Appended(appended))) => {
+            (Waiter::Appends(appends), Some(Outcome::Appended(appended))) => {
                 deliver_appends(appends, appended.exceptions);
             }
             (waiting, _) => fail(vec![waiting], &ProposeError::Unknown),
@@ -397,12 +397,12 @@ fn deliver_appends(
     debug_assert!(exceptions.next().is_none(), "a rejection has no caller");
 }
 
-fn fail(waiting: Vec<Waiting>, error: &ProposeError) {
+fn fail(waiting: Vec<Waiter>, error: &ProposeError) {
     for waiting in waiting {
         match waiting {
-            Waiting::Command(done) => drop(done.send(Err(error.clone()))),
-            Waiting::Commands(_, done) => drop(done.send(Err(error.clone()))),
-            Waiting::Appends(appends) => {
+            Waiter::Command(done) => drop(done.send(Err(error.clone()))),
+            Waiter::Commands(_, done) => drop(done.send(Err(error.clone()))),
+            Waiter::Appends(appends) => {
                 for (_, done) in appends {
                     let _ = done.send(Err(error.clone()));
                 }
@@ -455,23 +455,23 @@ impl Entry {
             Proposed::Command(command, done) => {
                 self.close_append();
                 self.commands.push(command);
-                self.waiting.push(Waiting::Command(done));
+                self.waiting.push(Waiter::Command(done));
             }
             Proposed::Commands(commands, done) => {
                 // Outcomes are matched by position, so an empty proposal would take the next caller's.
                 debug_assert!(!commands.is_empty());
                 self.close_append();
-                self.waiting.push(Waiting::Commands(commands.len(), done));
+                self.waiting.push(Waiter::Commands(commands.len(), done));
                 self.commands.extend(commands);
             }
             Proposed::Append(append, done) => {
                 debug_assert!(append.count > 0);
                 if self.count == 0 {
-                    self.waiting.push(Waiting::Appends(Vec::new()));
+                    self.waiting.push(Waiter::Appends(Vec::new()));
                 }
                 self.count += append.count;
                 self.records.extend_from_slice(&append.records);
-                if let Some(Waiting::Appends(appends)) = self.waiting.last_mut() {
+                if let Some(Waiter::Appends(appends)) = self.waiting.last_mut() {
                     appends.push((append.count, done));
                 }
             }
@@ -515,10 +515,10 @@ mod tests {
 
     #[test]
     fn a_command_above_the_level_of_the_cluster_or_too_long_for_a_frame_is_refused() {
-        let of_routes = [Command::DeleteLane(DeleteLane(LaneId::default()))];
-        let early = check(&of_routes, 0, || Level::MOVES);
+        let commands = [Command::DeleteLane(DeleteLane(LaneId::default()))];
+        let early = check(&commands, 0, || Level::MOVES);
         assert_eq!(early, Err(ProposeError::UpgradeUnfinished));
-        assert_eq!(check(&of_routes, 0, || Level::ROUTES), Ok(()));
+        assert_eq!(check(&commands, 0, || Level::ROUTES), Ok(()));
         assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FIRST), Ok(()));
         let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FIRST);
         assert_eq!(long, Err(ProposeError::TooLarge(MAX_PROPOSAL_BYTES + 1)));

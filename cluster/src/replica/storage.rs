@@ -29,9 +29,9 @@ const STAGING: &str = "staging";
 pub struct Storage {
     pub(crate) log: LogStore,
     pub(crate) state: StateStore,
-    /// Where snapshots are put together before they are adopted.
+    /// Where snapshots are assembled before they are adopted.
     pub(crate) staging: PathBuf,
-    /// The current start of the node.
+    /// The incarnation and start marks of this process.
     pub(crate) start: Start,
 }
 
@@ -44,7 +44,7 @@ struct NodeRow {
 // === impl Storage ===
 
 impl Storage {
-    /// Opens or creates a data directory, and counts the start of the node.
+    /// Opens or creates a data directory, and increments the node's incarnation.
     ///
     /// # Errors
     /// [`StorageError`] when it cannot be used.
@@ -124,7 +124,7 @@ impl Storage {
         let state = StateStore::open(&dir.join(STATE), &roost_partition::tables(), options)?;
         // Short entries are applied on the runtime's threads. If all of them stalled, peers would consider the node
         // dead.
-        state.wrap_stalled_writes(|write| crate::blocking::here(write));
+        state.wrap_stalled_writes(|write| crate::blocking::block_in_place(write));
         check_release(&state, dir)?;
         check_not_diverged(&state)?;
         let incarnation = next_incarnation(&state, dir, me)?;
@@ -179,7 +179,7 @@ pub(crate) fn mark_diverged(state: &StateStore, finding: &str) -> Result<(), Eng
     state.flush()
 }
 
-/// Clears the mark of divergence in a database that founds a cluster of its own.
+/// Clears the mark of divergence in a database from which a new cluster is created.
 pub(crate) fn clear_diverged(state: &StateStore) -> Result<(), EngineError> {
     let mut batch = Batch::default();
     batch.delete(roost_partition::META_TABLE, DIVERGED_ROW);

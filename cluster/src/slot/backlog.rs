@@ -1,4 +1,4 @@
-//! Measures what slots retain on this node, marks those over the limit as lost, and publishes their metrics.
+//! Measures the data that slots retain on this node, marks those over the limit as lost, and publishes their metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,9 +16,10 @@ use crate::replica::partition::PartitionHandle;
 use crate::shared::{Cluster, Shared};
 use crate::store::Space;
 
-/// What a slot may retain while a disk is nearly full.
+/// The number of bytes that a slot may retain while a disk is nearly full.
 const LOW_DISK_BYTES: u64 = 16 << 20;
-/// How long a slot may then stand still. This frees the deleted files and abandoned uploads that it is not charged for.
+/// How long a slot may then go without advancing. This frees the deleted files and abandoned uploads that it is not
+/// charged for.
 const LOW_DISK_STALL: Duration = Duration::from_secs(300);
 /// Smaller spans are merged, which bounds their number.
 const MIN_SPAN_BYTES: u64 = 16 << 10;
@@ -35,7 +36,7 @@ struct Backlog {
     lowest: Option<(u64, Instant)>,
 }
 
-/// What one slot retains on this node.
+/// The data that one slot retains on this node.
 #[derive(Debug, Default)]
 struct Retained {
     bytes: u64,
@@ -59,7 +60,7 @@ pub(crate) async fn run(cluster: Cluster) {
     let mut published: BTreeSet<(String, String)> = BTreeSet::new();
     loop {
         tokio::time::sleep(cluster.shared().config.raft.flush_interval).await;
-        let mut earlier = std::mem::take(&mut backlogs);
+        let mut previous_backlogs = std::mem::take(&mut backlogs);
         let stale = std::mem::take(&mut published);
         for hub in cluster.hubs() {
             let partitions = Vec::from_iter(hub.partitions().iter().filter_map(PartitionSlots::of));
@@ -76,7 +77,7 @@ pub(crate) async fn run(cluster: Cluster) {
                 );
                 published.insert((hub.label(), slot.name));
             }
-            let mut own = earlier.remove(&hub.id()).unwrap_or_default();
+            let mut own = previous_backlogs.remove(&hub.id()).unwrap_or_default();
             let retained = measure(&hub, &partitions, &mut own).await;
             enforce_limit(&hub, &partitions, retained).await;
             backlogs.insert(hub.id(), own);
@@ -87,27 +88,31 @@ pub(crate) async fn run(cluster: Cluster) {
     }
 }
 
-/// Returns what each slot retains on this node.
+/// Returns the data that each slot retains on this node.
 async fn measure(
     hub: &Hub,
     partitions: &[PartitionSlots],
     backlogs: &mut Backlogs,
 ) -> BTreeMap<String, Retained> {
     let mut retained: BTreeMap<String, Retained> = BTreeMap::new();
-    let mut earlier = std::mem::take(backlogs);
-    for one in partitions {
-        let Some((replica, lowest)) = hub.partition(one.partition).zip(one.slots.lowest_index())
+    let mut previous_backlogs = std::mem::take(backlogs);
+    for state in partitions {
+        let Some((replica, lowest)) = hub
+            .partition(state.partition)
+            .zip(state.slots.lowest_index())
         else {
             continue;
         };
-        let mut backlog = earlier.remove(&one.partition).unwrap_or_default();
-        backlog.update(&replica, lowest, one.applied).await;
+        let mut backlog = previous_backlogs
+            .remove(&state.partition)
+            .unwrap_or_default();
+        backlog.update(&replica, lowest, state.applied).await;
         let stall = backlog.measure_stall(lowest, Instant::now());
         let existing = replica
             .reader()
             .file_totals()
             .map_or(0, |totals| totals.local_bytes);
-        for (name, slot) in one
+        for (name, slot) in state
             .slots
             .by_name
             .iter()
@@ -117,7 +122,7 @@ async fn measure(
             total.bytes += backlog.bytes_after(slot.index, existing);
             total.is_stalled |= slot.index == lowest && stall > LOW_DISK_STALL;
         }
-        backlogs.insert(one.partition, backlog);
+        backlogs.insert(state.partition, backlog);
     }
     retained
 }
@@ -138,10 +143,10 @@ async fn enforce_limit(
             continue;
         };
         let mut changes = Vec::new();
-        for one in partitions {
-            if let Some(slot) = one.slots.by_name.get(&name) {
+        for state in partitions {
+            if let Some(slot) = state.slots.by_name.get(&name) {
                 changes.push((
-                    one.partition,
+                    state.partition,
                     SlotChange::Lose {
                         index: slot.index,
                         cause: cause.clone(),

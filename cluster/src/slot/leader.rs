@@ -37,7 +37,7 @@ pub(crate) struct SlotCall {
 }
 
 #[derive(Debug, Encode, Decode)]
-pub(crate) enum SlotAnswer {
+pub(crate) enum SlotResponse {
     Done(PartitionSlots),
     Refused(SlotRefusal),
     /// The call should be repeated, at this leader if one is known.
@@ -48,7 +48,7 @@ impl PeerCall for SlotCall {
     const KIND: u8 = message_kinds::SLOT;
     const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(2);
-    type Answer = SlotAnswer;
+    type Response = SlotResponse;
 }
 
 impl PartitionSlots {
@@ -66,7 +66,7 @@ impl PartitionSlots {
 }
 
 /// Returns a partition's slots after an optional change.
-pub(super) async fn ask(
+pub(super) async fn send(
     hub: &Hub,
     partition: PartitionId,
     change: Option<(String, SlotChange)>,
@@ -76,43 +76,48 @@ pub(super) async fn ask(
         partition,
         change,
     };
-    let answered = timeout(LEADER_TIMEOUT, Box::pin(ask_until_answered(hub, call))).await;
-    answered.unwrap_or(Err(SlotError::NoLeader(partition)))
+    let result = timeout(LEADER_TIMEOUT, Box::pin(send_with_retries(hub, call))).await;
+    result.unwrap_or(Err(SlotError::NoLeader(partition)))
 }
 
-async fn ask_until_answered(hub: &Hub, call: SlotCall) -> Result<PartitionSlots, SlotError> {
+async fn send_with_retries(hub: &Hub, call: SlotCall) -> Result<PartitionSlots, SlotError> {
     let shared = hub.shared();
     loop {
         if let Some(node) = hub.route(call.partition) {
-            let answered = if node == shared.me {
-                answer(shared, call.clone()).await.ok()
+            let result = if node == shared.me {
+                handle_request(shared, call.clone()).await.ok()
             } else {
-                peer_call::ask(&shared.network, node, &call).await.ok()
+                peer_call::call_peer(&shared.network, node, &call)
+                    .await
+                    .ok()
             };
-            match answered.unwrap_or(SlotAnswer::Retry(None)) {
-                SlotAnswer::Done(slots) => return Ok(slots),
-                SlotAnswer::Refused(refusal) => return Err(refusal.into()),
-                SlotAnswer::Retry(leader) => hub.misrouted(call.partition, node, leader),
+            match result.unwrap_or(SlotResponse::Retry(None)) {
+                SlotResponse::Done(slots) => return Ok(slots),
+                SlotResponse::Refused(refusal) => return Err(refusal.into()),
+                SlotResponse::Retry(leader) => hub.misrouted(call.partition, node, leader),
             }
         }
         sleep(RETRY_DELAY).await;
     }
 }
 
-pub(crate) async fn answer(shared: &Shared, call: SlotCall) -> Result<SlotAnswer, Refused> {
-    let answered = timeout(SlotCall::TIMEOUT, Box::pin(try_answer(shared, call))).await;
-    Ok(answered.ok().flatten().unwrap_or(SlotAnswer::Retry(None)))
+pub(crate) async fn handle_request(
+    shared: &Shared,
+    call: SlotCall,
+) -> Result<SlotResponse, Refused> {
+    let result = timeout(SlotCall::TIMEOUT, Box::pin(try_handle(shared, call))).await;
+    Ok(result.ok().flatten().unwrap_or(SlotResponse::Retry(None)))
 }
 
-async fn try_answer(shared: &Shared, call: SlotCall) -> Option<SlotAnswer> {
+async fn try_handle(shared: &Shared, call: SlotCall) -> Option<SlotResponse> {
     let replica = shared.unit(call.unit)?.replica(call.partition)?;
     let role = *replica.role().borrow();
     let Role::Leader { term } = role else {
-        return Some(SlotAnswer::Retry(role.leader(shared.me)));
+        return Some(SlotResponse::Retry(role.leader(shared.me)));
     };
     let Some((name, change)) = call.change else {
         replica.read_barrier().await.ok()?;
-        return PartitionSlots::of(&replica).map(SlotAnswer::Done);
+        return PartitionSlots::of(&replica).map(SlotResponse::Done);
     };
     let command = EntryCommand::ChangeSlot {
         name: name.clone(),
@@ -121,11 +126,11 @@ async fn try_answer(shared: &Shared, call: SlotCall) -> Option<SlotAnswer> {
     let outcome = replica.propose(term, command.into()).await.ok()?;
     let after = PartitionSlots::of(&replica)?;
     if matches!(outcome, Outcome::EntriesWritten(_)) {
-        return Some(SlotAnswer::Done(after));
+        return Some(SlotResponse::Done(after));
     }
     // The outcome does not carry the cause, so evaluate the change again.
     let repeated = after
         .slots
         .changed(&name, change, after.applied, shared.time.now());
-    repeated.err().map(SlotAnswer::Refused)
+    repeated.err().map(SlotResponse::Refused)
 }

@@ -35,7 +35,7 @@ struct LogRequest {
 }
 
 #[derive(Debug, Encode, Decode)]
-enum LogAnswer {
+enum LogResponse {
     Page(LogPage),
     Refused(SlotRefusal),
     /// The replica's log begins later, as after a snapshot.
@@ -46,7 +46,7 @@ impl Hub {
     /// Returns a partition's applied entries, beginning at `from`. Waits up to `wait` for the first.
     ///
     /// # Errors
-    /// [`SlotError`], as when the slot is lost. It becomes lost if no replica has the entries.
+    /// [`SlotError`], for example if the slot is lost. It becomes lost if no replica has the entries.
     pub async fn read_log(
         &self,
         partition: PartitionId,
@@ -68,21 +68,21 @@ impl Hub {
         nodes.extend(self.other_replicas(partition));
         let mut purged = Vec::new();
         for node in nodes {
-            let answer = if node == shared.me {
+            let response = if node == shared.me {
                 Box::pin(read_local(self, &request)).await
             } else {
                 let remote = Box::pin(read_remote(self, node, &request));
                 timeout(wait + PEER_TIMEOUT, remote).await.ok().flatten()
             };
-            match answer {
-                Some(LogAnswer::Page(mut page)) => {
+            match response {
+                Some(LogResponse::Page(mut page)) => {
                     page.revision = Box::pin(record_revision(self))
                         .await
                         .ok_or(SlotError::NoMetaLeader)?;
                     return Ok(page);
                 }
-                Some(LogAnswer::Refused(refusal)) => return Err(refusal.into()),
-                Some(LogAnswer::Purged) => purged.push(node),
+                Some(LogResponse::Refused(refusal)) => return Err(refusal.into()),
+                Some(LogResponse::Purged) => purged.push(node),
                 None => {}
             }
         }
@@ -116,7 +116,7 @@ async fn record_revision(hub: &Hub) -> Option<u64> {
 }
 
 /// Returns `None` if this node has no replica that is up to date.
-async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogAnswer> {
+async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogResponse> {
     let replica = hub.partition(request.partition)?;
     if !request.wait.is_zero() {
         let _ = timeout(request.wait, replica.inner.group.applied(request.from)).await;
@@ -128,11 +128,11 @@ async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogAnswer> {
         .pop()?;
     let state = PartitionSlots::of(&replica)?;
     if let Err(refusal) = state.slots.live(&request.slot, request.timeline) {
-        return Some(LogAnswer::Refused(refusal));
+        return Some(LogResponse::Refused(refusal));
     }
     let end = state.applied + 1;
     if request.from > end {
-        return Some(LogAnswer::Refused(SlotRefusal::PastEnd(state.applied)));
+        return Some(LogResponse::Refused(SlotRefusal::PastEnd(state.applied)));
     }
     let mut page = read_page(&replica, request.from..end).await?;
     if page
@@ -141,12 +141,12 @@ async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogAnswer> {
         .map_or(end, |entry| entry.position.index)
         != request.from
     {
-        return Some(LogAnswer::Purged);
+        return Some(LogResponse::Purged);
     }
     if request.from + page.entries.len() as u64 == end {
         page.replicated_at = Some(before_barrier);
     }
-    Some(LogAnswer::Page(page))
+    Some(LogResponse::Page(page))
 }
 
 /// Reads the first entries of `range` that the replica has, a few megabytes at most. Logs a failure.
@@ -172,7 +172,7 @@ pub(super) async fn read_page(replica: &PartitionHandle, range: Range<u64>) -> O
         .ok()
 }
 
-async fn read_remote(hub: &Hub, node: NodeId, request: &LogRequest) -> Option<LogAnswer> {
+async fn read_remote(hub: &Hub, node: NodeId, request: &LogRequest) -> Option<LogResponse> {
     let (kind, header) = hub.envelope(
         message_kinds::LOG_PAGE,
         codec::encode(VERSION, request).into(),
@@ -186,15 +186,15 @@ async fn read_remote(hub: &Hub, node: NodeId, request: &LogRequest) -> Option<Lo
     let bytes = stream.recv().await.ok()??;
     codec::decode(VERSION, &bytes)
         .ok()
-        .map(|(_, answer)| answer)
+        .map(|(_, response)| response)
 }
 
 /// Serves [`message_kinds::LOG_PAGE`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
     let (_, request) = codec::decode::<LogRequest>(VERSION, &header).ok()?;
-    let answer = Box::pin(read_local(&hub, &request)).await?;
+    let response = Box::pin(read_local(&hub, &request)).await?;
     stream
-        .send(Bytes::from(codec::encode(VERSION, &answer)))
+        .send(Bytes::from(codec::encode(VERSION, &response)))
         .await
         .ok()?;
     stream.finish().await.ok().map(drop)

@@ -13,7 +13,7 @@ const MAX_MOVE_WAIT: Duration = Duration::from_secs(600);
 /// The progress of one move's wait.
 #[derive(Debug, Default)]
 pub(crate) struct MoveWait {
-    began: Option<Instant>,
+    started: Option<Instant>,
     /// The end of each partition's log when the wait began.
     ends: Vec<u64>,
 }
@@ -25,20 +25,20 @@ impl MoveWait {
             Ok(partitions) => partitions,
             Err(error) => return error == SlotError::UpgradeUnfinished,
         };
-        if self.began.is_none() {
-            self.ends = partitions.iter().map(|one| one.applied).collect();
+        if self.started.is_none() {
+            self.ends = partitions.iter().map(|state| state.applied).collect();
         }
         let mut pairs = partitions.iter().zip(&self.ends);
-        if pairs.all(|(one, end)| one.slots.lowest_index().is_none_or(|index| index >= *end)) {
+        if pairs.all(|(state, end)| state.slots.lowest_index().is_none_or(|index| index >= *end)) {
             return true;
         }
-        let began = self.began.get_or_insert_with(|| {
+        let started = self.started.get_or_insert_with(|| {
             tracing::info!(
                 hub = hub.label(),
                 "the move waits for the hub's backup slots"
             );
             Instant::now()
         });
-        began.elapsed() >= MAX_MOVE_WAIT
+        started.elapsed() >= MAX_MOVE_WAIT
     }
 }

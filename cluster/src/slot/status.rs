@@ -37,15 +37,15 @@ pub struct SlotStatus {
 
 /// Asks for the slots of the partitions that a node leads, in one hub or in all.
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct AskForSlots(Option<UnitId>);
+pub(crate) struct SlotsRequest(Option<UnitId>);
 
 type Report = Vec<(UnitId, PartitionSlots)>;
 
-impl PeerCall for AskForSlots {
+impl PeerCall for SlotsRequest {
     const KIND: u8 = message_kinds::LED_SLOTS;
     const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(1);
-    type Answer = Report;
+    type Response = Report;
 }
 
 impl SlotStatus {
@@ -92,7 +92,7 @@ pub(crate) async fn collect(
     }
     let mut calls = Vec::new();
     for node in meta.nodes.keys() {
-        calls.push(ask(shared, *node, AskForSlots(unit)));
+        calls.push(fetch_report(shared, *node, SlotsRequest(unit)));
     }
     let reports = join_all(calls).await;
     let mut hubs: BTreeMap<UnitId, Vec<PartitionSlots>> = BTreeMap::new();
@@ -105,31 +105,31 @@ pub(crate) async fn collect(
         .collect()
 }
 
-async fn ask(shared: &Shared, node: NodeId, call: AskForSlots) -> Report {
+async fn fetch_report(shared: &Shared, node: NodeId, call: SlotsRequest) -> Report {
     if node == shared.me {
-        answer(shared, call).await.unwrap_or_default()
+        handle_request(shared, call).await.unwrap_or_default()
     } else {
-        peer_call::ask(&shared.network, node, &call)
+        peer_call::call_peer(&shared.network, node, &call)
             .await
             .unwrap_or_default()
     }
 }
 
-pub(crate) async fn answer(shared: &Shared, call: AskForSlots) -> Result<Report, Refused> {
+pub(crate) async fn handle_request(shared: &Shared, call: SlotsRequest) -> Result<Report, Refused> {
     let replicas = shared.partitions().into_iter();
-    let led =
-        replicas.filter(|one| one.is_elected() && call.0.is_none_or(|unit| unit == one.unit()));
+    let led = replicas
+        .filter(|replica| replica.is_elected() && call.0.is_none_or(|unit| unit == replica.unit()));
     Ok(led
-        .filter_map(|one| Some((one.unit(), PartitionSlots::of(&one)?)))
+        .filter_map(|replica| Some((replica.unit(), PartitionSlots::of(&replica)?)))
         .collect())
 }
 
 /// Returns each slot's worst state in any of the partitions.
 pub(super) fn summarize(partitions: &[PartitionSlots], now: Timestamp) -> Vec<SlotStatus> {
     let mut all = BTreeMap::new();
-    for one in partitions {
-        for (name, slot) in &one.slots.by_name {
-            all.entry(name).or_insert((one.slots.timeline, slot));
+    for state in partitions {
+        for (name, slot) in &state.slots.by_name {
+            all.entry(name).or_insert((state.slots.timeline, slot));
         }
     }
     let statuses = all.into_iter().map(|(name, (timeline, first))| {
@@ -141,8 +141,8 @@ pub(super) fn summarize(partitions: &[PartitionSlots], now: Timestamp) -> Vec<Sl
             is_in_use: first.is_in_use(now),
             ..SlotStatus::default()
         };
-        for one in partitions {
-            let slot = one.slots.by_name.get(name);
+        for state in partitions {
+            let slot = state.slots.by_name.get(name);
             status.positions.push(slot.map_or(0, |slot| slot.index));
             if let Some(slot) = slot {
                 status.replicated_at = status.replicated_at.min(slot.replicated_at);
@@ -150,7 +150,7 @@ pub(super) fn summarize(partitions: &[PartitionSlots], now: Timestamp) -> Vec<Sl
             } else if now.since(first.created_at) >= CREATION_PERIOD {
                 status.lost = Some(format!(
                     "partition {} lacks it, as after a rescue",
-                    one.partition
+                    state.partition
                 ));
             }
         }

@@ -13,7 +13,7 @@ use crate::meta::{AddressCommand, AddressRecord, MetaCommand, MetaRejection};
 use crate::shared::Cluster;
 
 /// How long to wait for the new holder to take an address. After that, its status reports the problem.
-const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(6);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A floating IP, as its holder reports it.
@@ -33,7 +33,7 @@ pub struct AddressStatus {
 }
 
 impl Cluster {
-    /// The addresses of all hubs.
+    /// Returns the addresses of all hubs.
     pub async fn addresses(&self) -> Vec<AddressStatus> {
         let meta = self.shared.meta_state();
         let states = self.shared.holders_states(&meta).await;
@@ -54,16 +54,19 @@ impl Cluster {
     /// Adds an address to a hub and assigns it to the most suitable of the hub's nodes.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when none of its nodes may hold the address, or another machine answers for it.
+    /// [`HubAdminError`], for example if none of its nodes may hold the address, or another machine answers for it.
     pub async fn add_address(&self, unit: UnitId, ip: IpAddr) -> Result<(), HubAdminError> {
         self.require_level(Level::MOVES).await?;
         let meta = self.shared.meta_state();
         meta.check_new_address(ip, unit)?;
-        let able = self.shared.able_holders(ip, &meta.nodes_of(unit)).await?;
+        let eligible = self
+            .shared
+            .eligible_holders(ip, &meta.nodes_of(unit))
+            .await?;
         let holder = meta
-            .best_holder(ip, unit, &able)
+            .best_holder(ip, unit, &eligible)
             .ok_or(MetaRejection::UnknownUnit)?;
-        let objection = match self.shared.ask_probe(holder, ip).await {
+        let problem = match self.shared.request_probe(holder, ip).await {
             Ok(None) => None,
             Ok(Some(conflicting_host)) => Some(format!(
                 "{ip} is in use: the machine with {conflicting_host} answers for it"
@@ -72,22 +75,22 @@ impl Cluster {
                 "node {holder} cannot tell whether {ip} is in use: {error}"
             )),
         };
-        if let Some(objection) = objection {
-            return Err(HubAdminError::Impossible(objection));
+        if let Some(problem) = problem {
+            return Err(HubAdminError::Impossible(problem));
         }
         self.change_hubs(MetaCommand::Address(
             ip,
             AddressCommand::Add { unit, holder },
         ))
         .await?;
-        self.await_arrival(ip).await;
+        self.wait_until_held(ip).await;
         Ok(())
     }
 
     /// Removes an address from a hub and closes the connections to it.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when the hub does not have it.
+    /// [`HubAdminError`], for example if the hub does not have it.
     pub async fn remove_address(&self, unit: UnitId, ip: IpAddr) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::Address(ip, AddressCommand::Remove { unit }))
             .await
@@ -96,7 +99,7 @@ impl Cluster {
     /// Moves an address to `to`, or by default to the most suitable other node of its hub.
     ///
     /// # Errors
-    /// [`HubAdminError`], as when that node has it already, or cannot hold it.
+    /// [`HubAdminError`], for example if that node has it already, or cannot hold it.
     pub async fn move_address(
         &self,
         unit: UnitId,
@@ -112,13 +115,13 @@ impl Cluster {
             return Err(HubAdminError::Impossible(match to {
                 Some(to) if to == record.holder => format!("node {to} holds {ip} already"),
                 Some(to) => format!("the hub does not live on node {to}"),
-                None => "the hub lives on no other node".to_owned(),
+                None => "the hub has no other node".to_owned(),
             }));
         }
         self.shared
-            .move_to_best(ip, record, &nodes, "an operator moves it")
+            .move_to_best(ip, record, &nodes, "requested by an operator")
             .await?;
-        self.await_arrival(ip).await;
+        self.wait_until_held(ip).await;
         Ok(())
     }
 
@@ -131,17 +134,17 @@ impl Cluster {
         for (ip, record) in &meta.addresses {
             let nodes = meta.nodes_of(record.unit);
             self.shared
-                .move_to_best(*ip, *record, &nodes, "an operator spreads the addresses")
+                .move_to_best(*ip, *record, &nodes, "rebalanced by an operator")
                 .await?;
-            self.await_arrival(*ip).await;
+            self.wait_until_held(*ip).await;
         }
         Ok(())
     }
 
-    async fn await_arrival(&self, ip: IpAddr) {
-        let arrived = async {
+    async fn wait_until_held(&self, ip: IpAddr) {
+        let taken = async {
             while let Some(record) = self.shared.meta_state().addresses.get(&ip) {
-                let states = self.shared.ask_states(record.holder, vec![ip]).await;
+                let states = self.shared.query_states(record.holder, vec![ip]).await;
                 if states
                     .get(&ip)
                     .is_some_and(|state| state.is_held() || state.has_conflict())
@@ -151,6 +154,6 @@ impl Cluster {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        let _ = timeout(ARRIVAL_TIMEOUT, arrived).await;
+        let _ = timeout(TAKEOVER_TIMEOUT, taken).await;
     }
 }

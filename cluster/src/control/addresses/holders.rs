@@ -31,7 +31,7 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 // === impl Cluster ===
 
 impl Cluster {
-    /// Gives this node's addresses to other nodes, as far as they can take them. Call it before the listeners close, so
+    /// Gives this node's addresses to other nodes, where possible. Call it before the listeners close, so
     /// that no new connection is refused.
     pub async fn hand_over_addresses(&self) {
         let shared = self.shared();
@@ -67,27 +67,27 @@ impl Shared {
     ///
     /// # Errors
     /// No node can. The error includes each node's reason.
-    pub(crate) async fn able_holders(
+    pub(crate) async fn eligible_holders(
         &self,
         ip: IpAddr,
         nodes: &BTreeSet<NodeId>,
     ) -> Result<BTreeSet<NodeId>, HubAdminError> {
-        let answers = join_all(nodes.iter().map(|node| self.ask_states(*node, vec![ip]))).await;
-        let mut able = BTreeSet::new();
+        let responses = join_all(nodes.iter().map(|node| self.query_states(*node, vec![ip]))).await;
+        let mut eligible = BTreeSet::new();
         let mut reasons = BTreeMap::<String, Vec<String>>::new();
-        for (node, mut answer) in nodes.iter().zip(answers) {
-            let reason = match answer.remove(&ip) {
-                Some(AddressState::Unable(reason)) => reason,
+        for (node, mut response) in nodes.iter().zip(responses) {
+            let reason = match response.remove(&ip) {
+                Some(AddressState::Ineligible(reason)) => reason,
                 None => "no answer".to_owned(),
                 Some(_) => {
-                    able.insert(*node);
+                    eligible.insert(*node);
                     continue;
                 }
             };
             reasons.entry(reason).or_default().push(node.to_string());
         }
-        if !able.is_empty() {
-            return Ok(able);
+        if !eligible.is_empty() {
+            return Ok(eligible);
         }
         let reasons = reasons
             .iter()
@@ -105,13 +105,13 @@ impl Shared {
             .values()
             .map(|record| record.holder)
             .collect();
-        let ask = |holder| {
-            self.ask_states(
+        let query = |holder| {
+            self.query_states(
                 holder,
                 meta.addresses_at(holder).map(|(ip, _)| ip).collect(),
             )
         };
-        join_all(holders.into_iter().map(ask))
+        join_all(holders.into_iter().map(query))
             .await
             .into_iter()
             .flatten()
@@ -123,11 +123,11 @@ impl Shared {
         &self,
         ip: IpAddr,
         record: AddressRecord,
-        why: &str,
+        cause: &str,
     ) -> Result<(), HubAdminError> {
         let mut others: BTreeSet<NodeId> = self.meta_state().nodes.keys().copied().collect();
         others.remove(&record.holder);
-        self.move_to_best(ip, record, &others, why).await
+        self.move_to_best(ip, record, &others, cause).await
     }
 
     /// Assigns the address to the most suitable of `nodes`, which may be the current holder.
@@ -136,12 +136,12 @@ impl Shared {
         ip: IpAddr,
         record: AddressRecord,
         nodes: &BTreeSet<NodeId>,
-        why: &str,
+        cause: &str,
     ) -> Result<(), HubAdminError> {
-        let able = self.able_holders(ip, nodes).await?;
+        let eligible = self.eligible_holders(ip, nodes).await?;
         let meta = self.meta_state();
         let Some(to) = meta
-            .best_holder(ip, record.unit, &able)
+            .best_holder(ip, record.unit, &eligible)
             .filter(|to| *to != record.holder)
         else {
             return Ok(());
@@ -157,13 +157,13 @@ impl Shared {
         }
         let hub = meta.hub_label(record.unit);
         let from = record.holder;
-        tracing::info!(hub, address = %ip, "a floating IP moves from node {from} to node {to}: {why}");
+        tracing::info!(hub, address = %ip, "a floating IP moves from node {from} to node {to}: {cause}");
         Ok(())
     }
 
     /// Moves a hub's addresses to its nodes, one per call and only after the previous one was taken. Returns true when
     /// all have moved.
-    pub(crate) async fn bring_addresses_home(&self, unit: UnitId) -> bool {
+    pub(crate) async fn migrate_addresses(&self, unit: UnitId) -> bool {
         let meta = self.meta_state();
         let home = meta.nodes_of(unit);
         let states = self.holders_states(&meta).await;
@@ -177,7 +177,7 @@ impl Shared {
             }
             if matches!(
                 states.get(&ip),
-                Some(AddressState::Able | AddressState::Taking)
+                Some(AddressState::Eligible | AddressState::Taking)
             ) {
                 return false;
             }
@@ -230,13 +230,13 @@ async fn replace_once(shared: &Shared, group: &Group, meta: &MetaState) {
         if !shared.reaches(holder) && !lost.contains_key(&holder) {
             lost.insert(holder, is_lost_by_majority(shared, group, holder).await);
         }
-        let why = match states.get(ip) {
-            Some(AddressState::Unable(reason)) => reason,
+        let cause = match states.get(ip) {
+            Some(AddressState::Ineligible(reason)) => reason,
             _ if lost.get(&holder) == Some(&true) => "a majority cannot reach it",
             _ => continue,
         };
         // The next round retries. Until then, `roost cluster status` reports the address.
-        if let Err(error) = shared.replace_holder(*ip, *record, why).await {
+        if let Err(error) = shared.replace_holder(*ip, *record, cause).await {
             tracing::debug!(address = %ip, %error, "cannot assign another holder to a floating IP");
         }
     }

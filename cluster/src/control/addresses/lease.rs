@@ -79,12 +79,12 @@ impl Holder {
             tracing::info!(hub = self.hub, address = %self.ip, "this node has released a floating IP");
         }
         // Keep the lease registered while its epoch is current, so that it is not restarted.
-        self.no_longer_named().await;
+        self.wait_for_epoch_change().await;
         let mut leases = self.shared.addresses.leases.lock();
         leases.retain(|_, lease| !Arc::ptr_eq(lease, &self.lease));
     }
 
-    async fn no_longer_named(&self) {
+    async fn wait_for_epoch_change(&self) {
         let mut meta = self.shared.meta_state.clone();
         let epoch = Some(self.lease.epoch);
         // The channel closes only when the node shuts down.
@@ -94,7 +94,7 @@ impl Holder {
     }
 
     async fn superseded(&self) {
-        self.no_longer_named().await;
+        self.wait_for_epoch_change().await;
         if self.shared.meta_state().addresses.contains_key(&self.ip) {
             sleep(HAND_OVER_TIMEOUT).await;
         }
@@ -105,12 +105,12 @@ impl Holder {
         loop {
             self.await_grant().await;
             let KeeperError(reason) = match self.take().await {
-                Ok(was_handed_over) => self.keep(was_handed_over).await,
+                Ok(was_handed_over) => self.hold_until_error(was_handed_over).await,
                 Err(error) => error,
             };
             // If the release fails too, the address expires with its lease.
             let _ = self.daemon.release(self.ip).await;
-            self.set_state(AddressState::Unable(reason));
+            self.set_state(AddressState::Ineligible(reason));
             sleep(RENEWAL_INTERVAL).await;
         }
     }
@@ -126,7 +126,7 @@ impl Holder {
         let mut expiry = self.lease.expiry.subscribe();
         while self.valid_until().is_err() {
             if timeout(GRANT_TIMEOUT, expiry.changed()).await.is_err() {
-                self.set_state(AddressState::Unable(no_quorum().0));
+                self.set_state(AddressState::Ineligible(no_quorum().0));
             }
         }
     }
@@ -135,15 +135,15 @@ impl Holder {
     async fn take(&self) -> Result<bool, KeeperError> {
         self.daemon.check(self.ip).await?;
         self.set_state(AddressState::Taking);
-        let begun = Instant::now();
+        let started = Instant::now();
         let was_handed_over = loop {
             self.valid_until()?;
-            if self.ask_former_holder().await {
+            if self.request_hand_over().await {
                 break true;
             }
             match self.daemon.probe(self.ip).await? {
                 None => break false,
-                Some(_) if begun.elapsed() < FORMER_LEASE_EXPIRY => {
+                Some(_) if started.elapsed() < FORMER_LEASE_EXPIRY => {
                     sleep(TAKEOVER_PROBE_INTERVAL).await
                 }
                 Some(conflicting_host) => {
@@ -159,7 +159,7 @@ impl Holder {
     }
 
     /// Asks every peer to release the address, since it may have been reassigned several times since it was last held.
-    async fn ask_former_holder(&self) -> bool {
+    async fn request_hand_over(&self) -> bool {
         let peers: Vec<_> = self
             .shared
             .network
@@ -168,14 +168,14 @@ impl Holder {
             .keys()
             .copied()
             .collect();
-        let ask = |peer| self.shared.ask_release(peer, self.ip, self.lease.epoch);
-        let answers: FuturesUnordered<_> = peers.into_iter().map(ask).collect();
-        answers.any(std::future::ready).await
+        let request = |peer| self.shared.request_release(peer, self.ip, self.lease.epoch);
+        let responses: FuturesUnordered<_> = peers.into_iter().map(request).collect();
+        responses.any(std::future::ready).await
     }
 
     /// Holds the address until renewal fails, and returns the error.
-    async fn keep(&self, was_handed_over: bool) -> KeeperError {
-        let beside = async {
+    async fn hold_until_error(&self, was_handed_over: bool) -> KeeperError {
+        let background = async {
             let shared = &self.shared;
             let daemon = &*self.daemon;
             let connections = async {
@@ -189,7 +189,7 @@ impl Holder {
         tokio::select! {
             biased;
             error = self.renew() => error,
-            never = beside => never,
+            never = background => never,
         }
     }
 
@@ -197,8 +197,8 @@ impl Holder {
         let mut expiry = self.lease.expiry.subscribe();
         let mut has_failed = false;
         loop {
-            let left = expiry.borrow().saturating_sub(self.shared.time.uptime());
-            if timeout(left, expiry.changed()).await.is_err() {
+            let remaining = expiry.borrow().saturating_sub(self.shared.time.uptime());
+            if timeout(remaining, expiry.changed()).await.is_err() {
                 return no_quorum();
             }
             let renewed = async { self.daemon.hold(self.ip, self.valid_until()?).await };
@@ -231,9 +231,9 @@ impl Holder {
         let hub = &self.hub;
         let address = self.ip;
         match &state {
-            AddressState::Able | AddressState::Taking => {}
+            AddressState::Eligible | AddressState::Taking => {}
             AddressState::Held => tracing::info!(hub, %address, "this node holds a floating IP"),
-            AddressState::Unable(reason) => {
+            AddressState::Ineligible(reason) => {
                 tracing::warn!(hub, %address, "this node cannot hold a floating IP: {reason}")
             }
             AddressState::Occupied(conflicting_host)

@@ -30,7 +30,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_millis(100);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Encode, Decode)]
-enum Question {
+enum Request {
     Grants,
     Release { ip: IpAddr, before: u64 },
     States(Vec<IpAddr>),
@@ -50,57 +50,59 @@ pub(super) struct Grants {
 
 impl Shared {
     /// Returns the leases that `voter` grants to this node.
-    pub(super) async fn ask_grants(&self, voter: NodeId) -> Option<Grants> {
-        self.ask(voter, Question::Grants, QUERY_TIMEOUT).await
+    pub(super) async fn request_grants(&self, voter: NodeId) -> Option<Grants> {
+        self.call_node(voter, Request::Grants, QUERY_TIMEOUT).await
     }
 
     /// Asks `node` to release `ip` if its epoch is lower than `before`. Returns true if the node held it.
-    pub(super) async fn ask_release(&self, node: NodeId, ip: IpAddr, before: u64) -> bool {
-        self.ask(node, Question::Release { ip, before }, RELEASE_TIMEOUT)
+    pub(super) async fn request_release(&self, node: NodeId, ip: IpAddr, before: u64) -> bool {
+        self.call_node(node, Request::Release { ip, before }, RELEASE_TIMEOUT)
             .await
             == Some(true)
     }
 
     /// Returns the state of each address at `node`, or an empty map if it does not respond.
-    pub(super) async fn ask_states(
+    pub(super) async fn query_states(
         &self,
         node: NodeId,
         ips: Vec<IpAddr>,
     ) -> BTreeMap<IpAddr, AddressState> {
-        self.ask(node, Question::States(ips), QUERY_TIMEOUT)
+        self.call_node(node, Request::States(ips), QUERY_TIMEOUT)
             .await
             .unwrap_or_default()
     }
 
     /// Asks `node` to probe for another machine that answers for `ip`.
-    pub(super) async fn ask_probe(
+    pub(super) async fn request_probe(
         &self,
         node: NodeId,
         ip: IpAddr,
     ) -> Result<Option<String>, KeeperError> {
-        let answer = self.ask(node, Question::Probe(ip), PROBE_TIMEOUT).await;
-        answer.unwrap_or_else(|| Err(KeeperError("it does not answer".to_owned())))
+        let response = self
+            .call_node(node, Request::Probe(ip), PROBE_TIMEOUT)
+            .await;
+        response.unwrap_or_else(|| Err(KeeperError("it does not answer".to_owned())))
     }
 
-    async fn ask<T: Decode<()>>(
+    async fn call_node<T: Decode<()>>(
         &self,
         node: NodeId,
-        question: Question,
+        request: Request,
         deadline: Duration,
     ) -> Option<T> {
-        let question = Bytes::from(codec::encode(VERSION, &question));
-        let answer = if node == self.me {
-            timeout(deadline, answer(self, node, question))
+        let request = Bytes::from(codec::encode(VERSION, &request));
+        let response = if node == self.me {
+            timeout(deadline, handle_request(self, node, request))
                 .await
                 .ok()?
                 .ok()?
         } else {
             self.network
-                .call(node, message_kinds::ADDRESSES, question, deadline)
+                .call(node, message_kinds::ADDRESSES, request, deadline)
                 .await
                 .ok()?
         };
-        Some(codec::decode(VERSION, &answer).ok()?.1)
+        Some(codec::decode(VERSION, &response).ok()?.1)
     }
 
     /// Returns the term and index of the latest local membership entry of the meta group, and its voter sets.
@@ -136,36 +138,36 @@ impl Shared {
             let daemon = self.daemon()?;
             match self.addresses.state(ip) {
                 Some(state) => Ok(state),
-                None => daemon.check(ip).await.map(|()| AddressState::Able),
+                None => daemon.check(ip).await.map(|()| AddressState::Eligible),
             }
         };
         state
             .await
-            .unwrap_or_else(|KeeperError(reason)| AddressState::Unable(reason))
+            .unwrap_or_else(|KeeperError(reason)| AddressState::Ineligible(reason))
     }
 }
 
 /// Handles [`message_kinds::ADDRESSES`].
-pub(crate) async fn answer(
+pub(crate) async fn handle_request(
     shared: &Shared,
     from: NodeId,
-    question: Bytes,
+    request: Bytes,
 ) -> Result<Bytes, Refused> {
-    let (_, question) =
-        codec::decode(VERSION, &question).map_err(|error| refused(MALFORMED, error))?;
-    let answer = match question {
+    let (_, request) =
+        codec::decode(VERSION, &request).map_err(|error| refused(MALFORMED, error))?;
+    let response = match request {
         // Grant no lease until the log is replayed: older state could name a former holder.
-        Question::Grants if !announced(shared) => {
+        Request::Grants if !announced(shared) => {
             return Err(refused(NOT_READY, "the node is starting"));
         }
-        Question::Grants => {
+        Request::Grants => {
             let grants = Grants {
                 addresses: shared.meta_state().addresses_at(from).collect(),
                 membership: shared.meta_membership().0,
             };
             codec::encode(VERSION, &grants)
         }
-        Question::Release { ip, before } => {
+        Request::Release { ip, before } => {
             let released = match shared.addresses.lease(ip) {
                 Some(lease) if lease.epoch < before && !lease.stop.is_cancelled() => {
                     lease.end().await
@@ -174,14 +176,14 @@ pub(crate) async fn answer(
             };
             codec::encode(VERSION, &released)
         }
-        Question::States(ips) => {
+        Request::States(ips) => {
             let states = join_all(ips.iter().map(|ip| shared.address_state(*ip))).await;
             codec::encode(VERSION, &BTreeMap::from_iter(ips.into_iter().zip(states)))
         }
-        Question::Probe(ip) => {
+        Request::Probe(ip) => {
             let probed = async { shared.daemon()?.probe(ip).await };
             codec::encode(VERSION, &probed.await)
         }
     };
-    Ok(answer.into())
+    Ok(response.into())
 }

@@ -1,4 +1,4 @@
-//! Begins and ends a node's leases as the meta state says, and renews them with the voters.
+//! Starts and ends a node's leases to match the meta state, and renews them with the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -34,23 +34,23 @@ impl Cluster {
 
 async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
     let mut meta = shared.meta_state.clone();
-    let mut last_begun = Instant::now();
+    let mut last_started = Instant::now();
     loop {
         let state = meta.borrow_and_update().clone();
         // The meta state may be stale until this node's announcement is applied.
-        let named = state.addresses_at(shared.me).filter(|_| announced(&shared));
-        let named: BTreeMap<IpAddr, u64> = named.collect();
+        let assigned = state.addresses_at(shared.me).filter(|_| announced(&shared));
+        let assigned: BTreeMap<IpAddr, u64> = assigned.collect();
         shared
             .addresses
             .connections
             .lock()
             .retain(|ip, _| state.addresses.contains_key(ip));
         let mut leases = BTreeMap::new();
-        for (ip, epoch) in named {
+        for (ip, epoch) in assigned {
             let lease = match shared.addresses.lease(ip) {
                 Some(lease) if lease.epoch == epoch => lease,
                 _ => {
-                    last_begun = Instant::now();
+                    last_started = Instant::now();
                     lease::begin(&shared, &daemon, ip, epoch)
                 }
             };
@@ -60,7 +60,7 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
             meta.changed().await
         } else {
             let is_all_granted = renew(&shared, leases).await;
-            let interval = if is_all_granted || last_begun.elapsed() > INITIAL_RETRY_PERIOD {
+            let interval = if is_all_granted || last_started.elapsed() > INITIAL_RETRY_PERIOD {
                 RENEWAL_INTERVAL
             } else {
                 INITIAL_RETRY_DELAY
@@ -78,15 +78,15 @@ async fn renew(shared: &Shared, mut leases: BTreeMap<IpAddr, Arc<Lease>>) -> boo
     let until = shared.time.uptime() + ADDRESS_RIGHT;
     let (membership, voters) = shared.meta_membership();
     let all: BTreeSet<u64> = voters.iter().flatten().copied().collect();
-    let ask = async |voter: u64| (voter, shared.ask_grants(NodeId(voter)).await);
-    let mut answers: FuturesUnordered<_> = all.into_iter().map(ask).collect();
+    let request = async |voter: u64| (voter, shared.request_grants(NodeId(voter)).await);
+    let mut responses: FuturesUnordered<_> = all.into_iter().map(request).collect();
     let mut tally = Tally {
         membership,
         voters,
-        yes: BTreeMap::new(),
+        granted_by: BTreeMap::new(),
     };
     while !leases.is_empty()
-        && let Some((voter, grants)) = answers.next().await
+        && let Some((voter, grants)) = responses.next().await
     {
         if let Some(grants) = grants {
             tally.count(voter, grants);
@@ -103,23 +103,23 @@ struct Tally {
     /// Term and index of the membership entry that `voters` comes from.
     membership: (u64, u64),
     voters: Vec<BTreeSet<u64>>,
-    yes: BTreeMap<(IpAddr, u64), BTreeSet<u64>>,
+    granted_by: BTreeMap<(IpAddr, u64), BTreeSet<u64>>,
 }
 
 impl Tally {
-    /// Counts a voter's grants, unless it knows a newer membership: majorities of the old and the new voters could
+    /// Counts a voter's grants, unless it has a newer membership: majorities of the old and the new voters could
     /// grant the address to different holders.
     fn count(&mut self, voter: u64, grants: Grants) {
         if grants.membership <= self.membership {
             for address in grants.addresses {
-                self.yes.entry(address).or_default().insert(voter);
+                self.granted_by.entry(address).or_default().insert(voter);
             }
         }
     }
 
     fn is_granted(&self, ip: IpAddr, epoch: u64) -> bool {
-        let yes = self.yes.get(&(ip, epoch));
-        yes.is_some_and(|yes| is_majority(&self.voters, yes))
+        let granted_by = self.granted_by.get(&(ip, epoch));
+        granted_by.is_some_and(|granted_by| is_majority(&self.voters, granted_by))
     }
 }
 
@@ -127,8 +127,8 @@ impl Tally {
 mod tests {
     use super::*;
 
-    /// Answers are (voter, index of its membership, epoch); the asker has index 5 and asks for epoch 7.
-    fn is_granted(voters: &[&[u64]], answers: &[(u64, u64, u64)]) -> bool {
+    /// Each response is (voter, membership index, epoch). The holder has index 5 and requests epoch 7.
+    fn is_granted(voters: &[&[u64]], responses: &[(u64, u64, u64)]) -> bool {
         let ip = IpAddr::from([192, 0, 2, 1]);
         let mut tally = Tally {
             membership: (1, 5),
@@ -136,9 +136,9 @@ mod tests {
                 .iter()
                 .map(|set| set.iter().copied().collect())
                 .collect(),
-            yes: BTreeMap::new(),
+            granted_by: BTreeMap::new(),
         };
-        for (voter, index, epoch) in answers {
+        for (voter, index, epoch) in responses {
             let membership = (1, *index);
             let addresses = vec![(ip, *epoch)];
             tally.count(

@@ -2,21 +2,21 @@
 
 use std::ops::RangeInclusive;
 
-/// Returns the range of acceptable times, given the readings in `heard` out of `voters` clocks. Returns `None` without
-/// readings from a majority, in which case the time is not adjusted.
+/// Returns the range of acceptable times, given the readings in `readings` out of `voters` clocks. Returns `None`
+/// without readings from a majority, in which case the time is not adjusted.
 ///
 /// Regardless of the missing readings, a majority of all clocks is at or above the lower bound, and a majority at or
 /// below the upper bound. With three readings out of three, both bounds are the median.
-pub(super) fn range(voters: usize, mut heard: Vec<i64>) -> Option<RangeInclusive<i64>> {
-    heard.sort_unstable();
-    let away = voters.checked_sub(heard.len())?;
-    let lower = (voters.checked_sub(1)? / 2).checked_sub(away)?;
-    Some(*heard.get(lower)?..=*heard.get(voters / 2)?)
+pub(super) fn range(voters: usize, mut readings: Vec<i64>) -> Option<RangeInclusive<i64>> {
+    readings.sort_unstable();
+    let missing = voters.checked_sub(readings.len())?;
+    let lower = (voters.checked_sub(1)? / 2).checked_sub(missing)?;
+    Some(*readings.get(lower)?..=*readings.get(voters / 2)?)
 }
 
 /// Clamps the current time to `range`.
-pub(super) fn follow(held: i64, range: &RangeInclusive<i64>) -> i64 {
-    held.clamp(*range.start(), *range.end())
+pub(super) fn clamp(current: i64, range: &RangeInclusive<i64>) -> i64 {
+    current.clamp(*range.start(), *range.end())
 }
 
 #[cfg(test)]
@@ -50,33 +50,33 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_minority_never_moves_the_time((voters, clocks) in clocks(), away in 0usize..8) {
+        fn a_minority_never_moves_the_time((voters, clocks) in clocks(), missing in 0usize..8) {
             // Worst case: only correct clocks are missing, and wrong plus missing clocks are still a minority.
             let wrong = clocks.iter().filter(|clock| **clock != 0).count();
-            let away = away.min((voters - 1) / 2 - wrong);
-            let heard = clocks[..voters - away].to_vec();
-            let range = range(voters, heard).unwrap();
-            prop_assert_eq!(follow(0, &range), 0);
+            let missing = missing.min((voters - 1) / 2 - wrong);
+            let readings = clocks[..voters - missing].to_vec();
+            let range = range(voters, readings).unwrap();
+            prop_assert_eq!(clamp(0, &range), 0);
         }
 
         #[test]
         fn the_time_moves_only_to_where_a_majority_is(
-            heard in prop::collection::vec(-1000i64..1000, 1..8),
-            away in 0usize..8,
-            held in -2000i64..2000,
+            readings in prop::collection::vec(-1000i64..1000, 1..8),
+            missing in 0usize..8,
+            current in -2000i64..2000,
         ) {
-            let voters = heard.len() + away;
-            let Some(range) = range(voters, heard.clone()) else {
-                prop_assert!(heard.len() * 2 <= voters);
+            let voters = readings.len() + missing;
+            let Some(range) = range(voters, readings.clone()) else {
+                prop_assert!(readings.len() * 2 <= voters);
                 return Ok(());
             };
-            prop_assert!(heard.len() * 2 > voters);
-            let moved = follow(held, &range);
-            let beyond = heard.iter().filter(|clock| match moved.cmp(&held) {
+            prop_assert!(readings.len() * 2 > voters);
+            let moved = clamp(current, &range);
+            let beyond = readings.iter().filter(|clock| match moved.cmp(&current) {
                 std::cmp::Ordering::Greater => **clock >= moved,
                 _ => **clock <= moved,
             });
-            prop_assert!(moved == held || beyond.count() * 2 > voters);
+            prop_assert!(moved == current || beyond.count() * 2 > voters);
         }
     }
 }

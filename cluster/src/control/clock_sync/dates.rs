@@ -15,13 +15,13 @@ const TOLERATED_SKEW: Duration = Duration::from_secs(10);
 
 /// The partitions for which an error has been logged.
 #[derive(Debug, Default)]
-pub(super) struct Dates {
+pub(super) struct FutureTimestamps {
     reported: BTreeSet<GroupId>,
 }
 
-// === impl Dates ===
+// === impl FutureTimestamps ===
 
-impl Dates {
+impl FutureTimestamps {
     /// Logs an error for each replica whose newest event is ahead of cluster time.
     pub(super) fn check(&mut self, shared: &Shared) {
         let now = shared.clock.now();
@@ -39,7 +39,7 @@ impl Dates {
             } else if self.reported.insert(id) {
                 tracing::error!(
                     "{} has events dated {} ahead; new ones get that date until then, and are kept \
-                     for so much longer",
+                     that much longer",
                     meta.group_name(id),
                     format_duration(Duration::from_secs(ahead.as_secs()))
                 );

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reading_survives_its_encoding() {
+    fn a_reading_round_trips() {
         for agreed in [None, Some(Timestamp(7))] {
             let reading = Reading {
                 uptime: Duration::from_millis(5),

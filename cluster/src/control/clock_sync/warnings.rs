@@ -14,10 +14,10 @@ const SERIOUS_SKEW_MS: u64 = 10_000;
 const WARNING_DELAY: Duration = Duration::from_secs(30);
 const WARNING_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The clocks that are off.
+/// Tracks the skewed clocks.
 #[derive(Debug, Default)]
 pub(super) struct ClockSkewWarnings {
-    off: BTreeMap<NodeId, Skew>,
+    skewed: BTreeMap<NodeId, Skew>,
 }
 
 #[derive(Debug)]
@@ -38,7 +38,7 @@ enum Warning {
 impl ClockSkewWarnings {
     /// Records each node's clock offset and logs the warnings that are due.
     pub(super) fn observe(&mut self, offsets: &BTreeMap<NodeId, i64>, now: Duration) {
-        self.off.retain(|node, _| offsets.contains_key(node));
+        self.skewed.retain(|node, _| offsets.contains_key(node));
         for (node, offset) in offsets {
             match self.next_warning(*node, *offset, now) {
                 Some(Warning::Skewed) => warn(*node, *offset),
@@ -52,16 +52,16 @@ impl ClockSkewWarnings {
 
     fn next_warning(&mut self, node: NodeId, offset: i64, now: Duration) -> Option<Warning> {
         if offset.unsigned_abs() <= TOLERATED_SKEW_MS {
-            let over = self.off.remove(&node)?;
-            return over.warned_at.map(|_| Warning::Recovered);
+            let ended = self.skewed.remove(&node)?;
+            return ended.warned_at.map(|_| Warning::Recovered);
         }
-        let skew = self.off.entry(node).or_insert(Skew {
+        let skew = self.skewed.entry(node).or_insert(Skew {
             since: now,
             warned_at: None,
         });
         let due = match skew.warned_at {
             None => skew.since + WARNING_DELAY,
-            Some(told) => told + WARNING_REPEAT_INTERVAL,
+            Some(last_warning) => last_warning + WARNING_REPEAT_INTERVAL,
         };
         (now >= due).then(|| {
             skew.warned_at = Some(now);
@@ -71,7 +71,7 @@ impl ClockSkewWarnings {
 }
 
 fn warn(node: NodeId, offset: i64) {
-    let by = distance(offset);
+    let by = format_offset(offset);
     const ADVICE: &str = "no timestamp is taken from it; check its NTP";
     if offset.unsigned_abs() > SERIOUS_SKEW_MS {
         tracing::error!("the clock of node {node} is {by} the cluster's time: {ADVICE}")
@@ -81,13 +81,13 @@ fn warn(node: NodeId, offset: i64) {
 }
 
 /// Formats an offset as `2days ahead of` or `3s behind`.
-fn distance(offset: i64) -> String {
+fn format_offset(offset: i64) -> String {
     let direction = if offset > 0 { "ahead of" } else { "behind" };
-    format!("{} {direction}", amount(offset))
+    format!("{} {direction}", format_magnitude(offset))
 }
 
 /// Formats the magnitude of a millisecond offset in whole seconds.
-pub(crate) fn amount(offset: i64) -> String {
+pub(crate) fn format_magnitude(offset: i64) -> String {
     let seconds = Duration::from_secs(offset.unsigned_abs() / 1000);
     format_duration(seconds).to_string()
 }
@@ -99,24 +99,24 @@ mod tests {
     #[test]
     fn a_clock_is_reported_after_a_while_and_then_every_ten_minutes() {
         let mut warnings = ClockSkewWarnings::default();
-        let mut said =
+        let mut warning =
             |offset, at| warnings.next_warning(NodeId(3), offset, Duration::from_secs(at));
-        assert_eq!(said(900, 0), None);
-        assert_eq!(said(-172_800_000, 5), None);
-        assert_eq!(said(-172_800_000, 34), None);
-        assert_eq!(said(-172_800_000, 35), Some(Warning::Skewed));
-        assert_eq!(said(-172_800_000, 634), None);
-        assert_eq!(said(-172_800_000, 635), Some(Warning::Skewed));
-        assert_eq!(said(3, 640), Some(Warning::Recovered));
-        assert_eq!(said(3, 641), None);
+        assert_eq!(warning(900, 0), None);
+        assert_eq!(warning(-172_800_000, 5), None);
+        assert_eq!(warning(-172_800_000, 34), None);
+        assert_eq!(warning(-172_800_000, 35), Some(Warning::Skewed));
+        assert_eq!(warning(-172_800_000, 634), None);
+        assert_eq!(warning(-172_800_000, 635), Some(Warning::Skewed));
+        assert_eq!(warning(3, 640), Some(Warning::Recovered));
+        assert_eq!(warning(3, 641), None);
         // A brief skew logs neither a warning nor a recovery.
-        assert_eq!(said(5_000, 700), None);
-        assert_eq!(said(0, 710), None);
+        assert_eq!(warning(5_000, 700), None);
+        assert_eq!(warning(0, 710), None);
     }
 
     #[test]
-    fn distances_read_well() {
-        assert_eq!(distance(172_800_400), "2days ahead of");
-        assert_eq!(distance(-3_020), "3s behind");
+    fn offsets_are_formatted_with_their_direction() {
+        assert_eq!(format_offset(172_800_400), "2days ahead of");
+        assert_eq!(format_offset(-3_020), "3s behind");
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use roost_model::{NodeId, PartitionId};
 use serde::{Deserialize, Serialize};
 
-use crate::control::usage::{Lead, NodeUsage, ReplicaUsage};
+use crate::control::usage::{LeaderProgress, NodeUsage, ReplicaUsage};
 use crate::meta::{MetaState, Move, MovePhase};
 
 type Reports = BTreeMap<NodeId, NodeUsage>;
@@ -51,8 +51,8 @@ impl MoveProgress {
                 meta.replicas(moving.unit, PartitionId(number))
             };
             let wanted: BTreeSet<NodeId> = wanted.iter().copied().collect();
-            let away = wanted.iter().filter(|node| !reports.contains_key(node));
-            waiting_for.extend(away.map(|node| format!("node {node}, which does not answer")));
+            let down = wanted.iter().filter(|node| !reports.contains_key(node));
+            waiting_for.extend(down.map(|node| format!("node {node}, which does not answer")));
             let Some((leader, lead)) = leader_of(number, reports) else {
                 waiting_for.insert(format!("a leader of partition {number}"));
                 continue;
@@ -70,9 +70,9 @@ impl MoveProgress {
         };
         if moving.phase == MovePhase::Addresses {
             let home = meta.nodes_of(moving.unit);
-            let behind = meta.addresses_of(moving.unit);
-            let behind = behind.filter(|(_, record)| !home.contains(&record.holder));
-            waiting_for.extend(behind.map(|(ip, _)| format!("a new node to take {ip}")));
+            let unmoved = meta.addresses_of(moving.unit);
+            let unmoved = unmoved.filter(|(_, record)| !home.contains(&record.holder));
+            waiting_for.extend(unmoved.map(|(ip, _)| format!("a new node to take {ip}")));
         }
         MoveProgress {
             to: moving.to.iter().map(|node| node.get()).collect(),
@@ -125,7 +125,7 @@ fn replicas(partition: u16, reports: &Reports) -> impl Iterator<Item = (NodeId, 
 }
 
 /// Returns the partition's leader if exactly one node claims to lead. A deposed leader may still do so.
-fn leader_of(partition: u16, reports: &Reports) -> Option<(NodeId, &Lead)> {
+fn leader_of(partition: u16, reports: &Reports) -> Option<(NodeId, &LeaderProgress)> {
     let mut leaders = replicas(partition, reports)
         .filter_map(|(node, replica)| Some((node, replica.lead.as_ref()?)));
     leaders.next().filter(|_| leaders.next().is_none())

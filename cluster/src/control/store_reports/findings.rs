@@ -26,12 +26,12 @@ impl StoreReports {
             Space::NearlyFull if store.name == "log" || !store.is_on_log_disk => Some(format!(
                 "{} is nearly full: {}",
                 disk_name(node, store),
-                free(store)
+                format_free_space(store)
             )),
             Space::FullButUnused => Some(format!(
                 "node {node} has no room for {}: {}",
                 store.name,
-                free(store)
+                format_free_space(store)
             )),
             _ => None,
         };
@@ -72,18 +72,19 @@ impl StoreReports {
     /// Returns why some partition would lack a quorum of healthy replicas without the running node `node`.
     pub(crate) fn reason_to_keep(&self, node: NodeId, meta: &MetaState) -> Option<String> {
         meta.placements().find_map(|(hub, partition, replicas)| {
-            let is_here = |defect: &Defect| (defect.hub, defect.partition) == (hub, partition);
+            let is_in_partition =
+                |defect: &Defect| (defect.hub, defect.partition) == (hub, partition);
             let fault_of = |other: NodeId| {
                 let Some(stores) = self.0.get(&other) else {
                     return Some(format!("node {other} does not report its health"));
                 };
                 stores.iter().find_map(|store| {
-                    // A node that cannot write to a store either is no help there.
-                    let helps = self.all().any(|(id, own)| {
+                    // A peer's disk fault counts only if `node` itself can write to that store.
+                    let is_writable = self.all().any(|(id, own)| {
                         id == node && own.name == store.name && own.accepts_writes()
                     });
-                    describe_lag(other, store, is_here)
-                        .or(describe_disk(other, store).filter(|_| helps))
+                    describe_lag(other, store, is_in_partition)
+                        .or(describe_disk(other, store).filter(|_| is_writable))
                 })
             };
             let others = Vec::from_iter(replicas.iter().copied().filter(|other| *other != node));
@@ -94,7 +95,7 @@ impl StoreReports {
             } else {
                 // A former replica keeps its data until the new ones have it.
                 let mut defects = self.all().flat_map(|(_, store)| &store.defects);
-                healthy == 0 && defects.any(|defect| is_here(defect) && defect.is_behind())
+                healthy == 0 && defects.any(|defect| is_in_partition(defect) && defect.is_behind())
             };
             is_needed.then(|| {
                 let group = meta.group_name(partition_group(hub, partition));
@@ -124,7 +125,10 @@ fn describe_disk(node: NodeId, store: &StoreHealth) -> Option<String> {
         }
         _ => return None,
     };
-    Some(format!("{disk} is full: {}, {effect}", free(store)))
+    Some(format!(
+        "{disk} is full: {}, {effect}",
+        format_free_space(store)
+    ))
 }
 
 fn describe_lag(
@@ -132,15 +136,15 @@ fn describe_lag(
     store: &StoreHealth,
     is_relevant: impl Fn(&Defect) -> bool,
 ) -> Option<String> {
-    let behind = Vec::from_iter(
+    let lagging = Vec::from_iter(
         store
             .defects
             .iter()
             .filter(|defect| defect.is_behind() && is_relevant(defect)),
     );
     let name = &store.name;
-    match behind.iter().map(|defect| defect.repairable).sum::<u64>() {
-        _ if behind.is_empty() => None,
+    match lagging.iter().map(|defect| defect.repairable).sum::<u64>() {
+        _ if lagging.is_empty() => None,
         0 => Some(format!("node {node} has not fetched all {name} yet")),
         count => Some(format!("node {node} lacks {count} of its {name}")),
     }
@@ -154,7 +158,7 @@ fn disk_name(node: NodeId, store: &StoreHealth) -> String {
     }
 }
 
-fn free(store: &StoreHealth) -> String {
+fn format_free_space(store: &StoreHealth) -> String {
     format!("{:.0} MB are free", store.free_bytes / 1e6)
 }
 

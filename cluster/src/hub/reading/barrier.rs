@@ -1,7 +1,7 @@
 //! Linearizable reads at a replica that does not lead.
 //!
 //! ```text
-//!  reader ─► leaders: how far must a replica be? ─► my own vote ─► apply until there ─► read here
+//!  reader ─► fetch the read index ─► check the local vote ─► apply up to the index ─► read locally
 //! ```
 //!
 //! The leader's response alone is not enough, since it may have been deposed without knowing. But the caller is a voter
@@ -107,13 +107,13 @@ impl Shared {
         deadline: Instant,
     ) -> Option<()> {
         let ids: Vec<u32> = groups.iter().map(|group| group.id.0).collect();
-        let question = codec::encode(VERSION, &ids).into();
+        let request = codec::encode(VERSION, &ids).into();
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let answer = self
+        let response = self
             .network
-            .call(leader, message_kinds::COMMIT_INDEXES, question, timeout);
-        let answer = answer.await.ok()?;
-        let (_, commits) = codec::decode::<Vec<Option<CommitIndex>>>(VERSION, &answer).ok()?;
+            .call(leader, message_kinds::COMMIT_INDEXES, request, timeout);
+        let response = response.await.ok()?;
+        let (_, commits) = codec::decode::<Vec<Option<CommitIndex>>>(VERSION, &response).ok()?;
         if commits.len() != groups.len() {
             return None;
         }
@@ -131,11 +131,11 @@ impl Shared {
         Some(())
     }
 
-    /// Returns the read index for `asker`, or `None` if this node does not lead or cannot confirm its leadership.
-    async fn commit_index(&self, group: &Group, asker: NodeId) -> Option<CommitIndex> {
-        group.deferral.note_reader(asker);
+    /// Returns the read index for `caller`, or `None` if this node does not lead or cannot confirm its leadership.
+    async fn commit_index(&self, group: &Group, caller: NodeId) -> Option<CommitIndex> {
+        group.deferral.note_reader(caller);
         let view = group.leadership_view().await?;
-        let both = BTreeSet::from([self.me.get(), asker.get()]);
+        let both = BTreeSet::from([self.me.get(), caller.get()]);
         let index = view.position?;
         if !is_majority(&view.voters, &both) && !group.is_confirmed(&view).await {
             return None;
@@ -148,15 +148,15 @@ impl Shared {
 }
 
 /// Handles [`message_kinds::COMMIT_INDEXES`].
-pub(crate) async fn answer_commit_indexes(
+pub(crate) async fn handle_commit_indexes(
     shared: &Shared,
-    asker: NodeId,
-    question: Bytes,
+    caller: NodeId,
+    request: Bytes,
 ) -> Result<Bytes, CodecError> {
-    let (_, ids) = codec::decode::<Vec<u32>>(VERSION, &question)?;
+    let (_, ids) = codec::decode::<Vec<u32>>(VERSION, &request)?;
     let commits = ids.into_iter().map(async |id| {
         let group = shared.group(GroupId(id))?;
-        shared.commit_index(&group, asker).await
+        shared.commit_index(&group, caller).await
     });
     Ok(codec::encode(VERSION, &join_all(commits).await).into())
 }

@@ -49,7 +49,7 @@ pub(super) fn read(store: &StateStore, group: GroupId, state: &mut MetaState) ->
     Ok(())
 }
 
-/// Writes what has changed since `before`. Without one, it replaces all rows.
+/// Writes the rows that differ from `before`, or replaces all rows if it is `None`.
 pub(super) fn write(
     batch: &mut Batch,
     group: GroupId,
@@ -61,7 +61,7 @@ pub(super) fn write(
         batch.delete_range(META_TABLE, &from, &to);
     }
     let empty = MetaState::default();
-    let none = Arc::<Documents>::default();
+    let no_documents = Arc::<Documents>::default();
     let before = before.unwrap_or(&empty);
     let mut rows = Rows {
         batch,
@@ -70,12 +70,13 @@ pub(super) fn write(
     };
     rows.update(&before.units, &after.units, |unit| Key::Hub(*unit));
     rows.update(&before.routing, &after.routing, |unit| Key::Routing(*unit));
-    let gone = before
+    let removed = before
         .documents
         .keys()
         .filter(|unit| !after.documents.contains_key(unit));
-    for unit in after.documents.keys().chain(gone) {
-        let [old, new] = [before, after].map(|state| state.documents.get(unit).unwrap_or(&none));
+    for unit in after.documents.keys().chain(removed) {
+        let [old, new] =
+            [before, after].map(|state| state.documents.get(unit).unwrap_or(&no_documents));
         if !Arc::ptr_eq(old, new) {
             rows.update(&old.0, &new.0, |key| Key::Document(*unit, key.clone()));
         }
@@ -150,12 +151,15 @@ mod tests {
         )
     }
 
-    fn founded(
+    fn open_with_state(
         store: &StateStore,
         state: &MetaState,
     ) -> (MetaMachine, watch::Receiver<Arc<MetaState>>) {
         let first = Position { index: 1, term: 1 };
-        open(store).0.found(state, first, Bytes::new()).unwrap();
+        open(store)
+            .0
+            .initialize(state, first, Bytes::new())
+            .unwrap();
         open(store)
     }
 
@@ -178,7 +182,7 @@ mod tests {
         let (store, _folder) = store();
         let mut old = with_hubs(&[1, 1]);
         old.level = Level::ROUTES;
-        let (mut machine, state) = founded(&store, &old);
+        let (mut machine, state) = open_with_state(&store, &old);
         assert_eq!(rows(&store), 0);
         let level = Level::DOCUMENTS;
         let asked = old.nodes.keys().copied().collect();
@@ -209,12 +213,12 @@ mod tests {
             large.level = level;
             large.cluster_key.take_if(|_| level == Level::FIRST);
             let ((sender, _folder), (receiver, _other)) = (store(), store());
-            let (machine, state) = founded(&sender, &large);
+            let (machine, state) = open_with_state(&sender, &large);
             assert!(**state.borrow() == large, "level {level}");
 
             let mut outdated = with_hubs(&[1, 1]);
             outdated.level = level;
-            founded(&receiver, &outdated)
+            open_with_state(&receiver, &outdated)
                 .0
                 .adopt(&machine.encode())
                 .unwrap();

@@ -125,7 +125,7 @@ fn row_bytes(version: u8, settings: Vec<u8>) -> Vec<u8> {
     if version >= 3 {
         bytes.extend([5, 4]); // its marks
     }
-    bytes.push(4); // when it came
+    bytes.push(4); // announcement time
     bytes.extend([1, 2]); // retired
     bytes.extend([1, 0, 3, 1, 1, 1, 1, 1, 1]); // the unit up to its settings
     bytes.extend(settings);
@@ -190,20 +190,20 @@ fn rows_and_commands_keep_their_bytes() {
     let bytes = form_bytes(3, settings_of_version_2(&limits));
     assert_eq!(encode_command(&form(settings())), bytes);
 
-    let mut few = settings();
-    few.configuration.limits.max_twin_depth = 12;
+    let mut customized = settings();
+    customized.configuration.limits.max_twin_depth = 12;
     let settings = settings_of_version_2(r#"{"max_twin_depth":12}"#);
     let read = decode(Level::NEWEST, &row_bytes(2, settings.clone())).unwrap();
-    assert_eq!(read.state, unmarked_row(few.clone()).state);
+    assert_eq!(read.state, unmarked_row(customized.clone()).state);
     let mut bytes = vec![2, 7, 0]; // configures unit 0
     bytes.extend(&settings[..settings.len() - access_bytes().len() - 1]);
     bytes.push(4);
-    assert_eq!(read_command(&bytes), configure(few.configuration));
+    assert_eq!(read_command(&bytes), configure(customized.configuration));
 }
 
 /// Until its level is raised, a cluster writes the format of release 0.1.
 #[test]
-fn the_level_is_written_from_the_second_one_on() {
+fn the_level_is_encoded_from_level_2() {
     let mut raised = row(settings());
     let before = codec::encode(version_of(Level::FIRST), &raised);
     assert_eq!(decode(Level::FIRST, &before).unwrap().state, raised.state);

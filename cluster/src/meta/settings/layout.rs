@@ -16,7 +16,7 @@ use super::HubSettings;
 
 /// The layout of version 1, in which limits were configured per node.
 #[derive(Decode)]
-struct First {
+struct SettingsV1 {
     hub: HubName,
     aliases: Vec<HubName>,
     policies: BTreeMap<String, SharedAccessPolicy>,
@@ -31,7 +31,7 @@ struct First {
 impl Decode<Version> for HubSettings {
     fn decode<D: Decoder<Context = Version>>(decoder: &mut D) -> Result<HubSettings, DecodeError> {
         if *decoder.context() == Version(1) {
-            return First::decode(decoder).map(HubSettings::from);
+            return SettingsV1::decode(decoder).map(HubSettings::from);
         }
         Ok(HubSettings {
             configuration: Decode::decode(decoder)?,
@@ -46,24 +46,24 @@ impl Decode<Version> for HubSettings {
 
 bincode::impl_borrow_decode_with_context!(HubSettings, Version);
 
-impl From<First> for HubSettings {
-    fn from(first: First) -> HubSettings {
+impl From<SettingsV1> for HubSettings {
+    fn from(v1: SettingsV1) -> HubSettings {
         HubSettings {
             configuration: HubConfiguration {
-                name: first.hub,
-                aliases: first.aliases,
-                events: first.events,
+                name: v1.hub,
+                aliases: v1.aliases,
+                events: v1.events,
                 retention: Retention {
-                    age: Duration::from_millis(first.retention_ms),
-                    partition_size: ByteSize::new(first.retention_bytes),
+                    age: Duration::from_millis(v1.retention_ms),
+                    partition_size: ByteSize::new(v1.retention_bytes),
                 },
                 limits: Limits::default(),
             },
             etag: ETag::default(),
-            policies: first.policies,
-            authorities: first.authorities,
-            revision: first.revision,
-            consumer_groups: first.consumer_groups,
+            policies: v1.policies,
+            authorities: v1.authorities,
+            revision: v1.revision,
+            consumer_groups: v1.consumer_groups,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The rules for floating IPs: each belongs to one hub, and names one holder at a time.
+//! The rules for floating IPs: each belongs to one hub, and has one holder at a time.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -33,26 +33,26 @@ impl MetaState {
         all.filter(move |(_, record)| record.unit == unit)
     }
 
-    /// The addresses that name this node as their holder, each with its epoch.
+    /// Returns the addresses assigned to `node`, each with its epoch.
     pub(crate) fn addresses_at(&self, node: NodeId) -> impl Iterator<Item = (IpAddr, u64)> {
-        let named = self
+        let assigned = self
             .addresses
             .iter()
             .filter(move |(_, record)| record.holder == node);
-        named.map(|(ip, record)| (*ip, record.epoch))
+        assigned.map(|(ip, record)| (*ip, record.epoch))
     }
 
-    /// Picks a holder from `able`. Prefers the hub's own nodes, then the fewest other addresses of that hub, then the
-    /// fewest overall, then the current holder.
+    /// Picks a holder from `eligible`. Prefers the hub's own nodes, then the fewest other addresses of that hub, then
+    /// the fewest overall, then the current holder.
     pub(crate) fn best_holder(
         &self,
         ip: IpAddr,
         unit: UnitId,
-        able: &BTreeSet<NodeId>,
+        eligible: &BTreeSet<NodeId>,
     ) -> Option<NodeId> {
         let home = self.nodes_of(unit);
-        let present = self.addresses.get(&ip).map(|record| record.holder);
-        able.iter().copied().min_by_key(|node| {
+        let current = self.addresses.get(&ip).map(|record| record.holder);
+        eligible.iter().copied().min_by_key(|node| {
             let others = self.addresses.iter();
             let others = others.filter(|(other, record)| **other != ip && record.holder == *node);
             let of_hub = others.clone().filter(|(_, record)| record.unit == unit);
@@ -60,7 +60,7 @@ impl MetaState {
                 is_outside_hub: !home.contains(node),
                 addresses_of_hub: of_hub.count(),
                 addresses: others.count(),
-                is_new: Some(*node) != present,
+                is_new: Some(*node) != current,
             }
         })
     }
@@ -70,28 +70,28 @@ impl MetaState {
         ip: IpAddr,
         change: AddressCommand,
     ) -> Result<MetaOutcome, MetaRejection> {
-        let present = self.addresses.get(&ip).copied();
+        let current = self.addresses.get(&ip).copied();
         match change {
             AddressCommand::Add { unit, holder } => {
                 self.check_new_address(ip, unit)?;
                 self.check_is_node(holder)?;
                 self.set_alias(unit, ip, true)?;
-                self.name_holder(ip, unit, holder);
+                self.assign_holder(ip, unit, holder);
             }
             AddressCommand::Remove { unit } => {
-                if present.is_none_or(|record| record.unit != unit) {
+                if current.is_none_or(|record| record.unit != unit) {
                     return Err(MetaRejection::UnknownAddress(ip));
                 }
                 self.set_alias(unit, ip, false)?;
                 self.addresses.remove(&ip);
             }
             AddressCommand::Move { epoch, to } => {
-                let record = present.ok_or(MetaRejection::UnknownAddress(ip))?;
+                let record = current.ok_or(MetaRejection::UnknownAddress(ip))?;
                 if record.epoch != epoch {
                     return Err(MetaRejection::AddressHasMoved(ip));
                 }
                 self.check_is_node(to)?;
-                self.name_holder(ip, record.unit, to);
+                self.assign_holder(ip, record.unit, to);
             }
         }
         Ok(self.next_revision())
@@ -110,8 +110,8 @@ impl MetaState {
         {
             return Err(MetaRejection::AddressTaken(ip, name.to_string()));
         }
-        let is_at = |address: &str| address.parse().is_ok_and(|at: SocketAddr| at.ip() == ip);
-        if let Some((node, _)) = self.nodes.iter().find(|(_, node)| is_at(&node.address)) {
+        let has_ip = |address: &str| address.parse().is_ok_and(|at: SocketAddr| at.ip() == ip);
+        if let Some((node, _)) = self.nodes.iter().find(|(_, node)| has_ip(&node.address)) {
             return Err(MetaRejection::AddressOfNode(ip, *node));
         }
         if self
@@ -131,10 +131,10 @@ impl MetaState {
         unit: UnitId,
         configuration: &HubConfiguration,
     ) -> Result<(), MetaRejection> {
-        let is_lost = |alias: HubName| configuration.hosts().all(|host| *host != alias);
+        let is_missing = |alias: HubName| configuration.hosts().all(|host| *host != alias);
         match self
             .addresses_of(unit)
-            .find(|(ip, _)| alias(*ip).is_some_and(is_lost))
+            .find(|(ip, _)| alias(*ip).is_some_and(is_missing))
         {
             Some((ip, _)) => Err(MetaRejection::AddressIsAlias(ip)),
             None => Ok(()),
@@ -148,7 +148,7 @@ impl MetaState {
             .ok_or(MetaRejection::UnknownNode(node))
     }
 
-    fn name_holder(&mut self, ip: IpAddr, unit: UnitId, holder: NodeId) {
+    fn assign_holder(&mut self, ip: IpAddr, unit: UnitId, holder: NodeId) {
         let epoch = self.revision + 1;
         self.addresses.insert(
             ip,

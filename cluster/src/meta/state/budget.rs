@@ -10,7 +10,7 @@ use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::version::version_of;
 
 impl MetaState {
-    /// Applies a command within its hub's budget. Earlier releases know no budget, and all replicas must decide alike,
+    /// Applies a command within its hub's budget. Earlier releases have no budget, and all replicas must decide alike,
     /// so below level 6 the proposer calls [`MetaState::check_growth_before_upgrade`] instead.
     pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
         match growing_hub(&command).filter(|_| self.level >= Level::DOCUMENTS) {
@@ -19,7 +19,8 @@ impl MetaState {
         }
     }
 
-    /// Until the upgrade to level 6 is finished, refuses growth past the budget or past what earlier releases can read.
+    /// Until the upgrade to level 6 is finished, refuses growth past the budget or past the size that earlier releases
+    /// can read.
     pub(crate) fn check_growth_before_upgrade(
         &self,
         command: &MetaCommand,

@@ -86,7 +86,7 @@ mod tests {
     use crate::meta::samples::{put_document, with_hubs};
 
     #[test]
-    fn a_document_replaces_only_the_version_that_it_was_made_from_and_goes_with_its_hub() {
+    fn a_document_needs_a_matching_etag_and_is_deleted_with_its_hub() {
         let mut state = with_hubs(&[1, 1]);
         let unit = UnitId(1);
         let mut put = |id, bytes, read: Option<u64>| {

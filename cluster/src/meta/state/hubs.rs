@@ -20,7 +20,7 @@ const MAX_HUBS: usize = 100;
 const MAX_CLUSTER_PARTITIONS: usize = 1024;
 
 impl MetaState {
-    /// The hub with this name or alias, as a client writes it: in any case, with or without a port.
+    /// Returns the hub with this name or alias, ignoring case and any port.
     pub fn hub_named(&self, host: &str) -> Option<UnitId> {
         let is_named = |unit: &UnitRecord| unit.settings.hosts().any(|name| name.matches(host));
         let mut units = self.units.iter();

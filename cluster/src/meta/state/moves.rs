@@ -1,4 +1,4 @@
-//! The rules for where hubs live, and for moving one: copy, switch, addresses, drop.
+//! The rules for placing and moving hubs.
 
 use std::collections::BTreeSet;
 
@@ -23,18 +23,18 @@ impl MetaState {
             .move_of(unit)
             .and_then(|moving| moving.learners.get(usize::from(partition.get())));
         let learners = learners.into_iter().flatten();
-        let further = learners.filter(|node| !replicas.contains(node));
-        replicas.iter().chain(further).copied().collect()
+        let extra = learners.filter(|node| !replicas.contains(node));
+        replicas.iter().chain(extra).copied().collect()
     }
 
-    /// The nodes on which a hub lives: those of its home, and any that stand in for removed ones.
+    /// Returns a hub's nodes: those of its home, and any substitutes for removed ones.
     pub(crate) fn nodes_of(&self, unit: UnitId) -> BTreeSet<NodeId> {
         let placed = self.units.get(&unit).map(|unit| &unit.placement);
         let placed: BTreeSet<_> = placed.into_iter().flatten().flatten().collect();
         let home = self.homes.get(&unit);
-        let lives_on =
+        let hosts_hub =
             |node: &&NodeId| home.is_none_or(|home| home.contains(node)) || placed.contains(node);
-        self.nodes.keys().filter(lives_on).copied().collect()
+        self.nodes.keys().filter(hosts_hub).copied().collect()
     }
 
     /// Returns whether a move to `to` would only change the hub's home, because it is already on exactly these nodes.
@@ -95,12 +95,12 @@ impl MetaState {
             return Err(MetaRejection::AnotherMove(name.to_string()));
         }
         self.check_home(&to, record.replication)?;
-        let is_there = if to.is_empty() {
+        let is_unchanged = if to.is_empty() {
             !self.homes.contains_key(&unit)
         } else {
             to == self.nodes_of(unit)
         };
-        if is_there {
+        if is_unchanged {
             return Err(MetaRejection::AlreadyThere);
         }
         let others = self.load_without(Some(unit));
@@ -172,21 +172,22 @@ impl MetaState {
 
     /// Returns the load on each node from all hubs except `unit`.
     pub(super) fn load_without(&self, unit: Option<UnitId>) -> Load {
-        let mut load = self.no_load();
+        let mut load = self.empty_load();
         for (id, other) in self.units.iter().filter(|(id, _)| Some(**id) != unit) {
             load.add(&other.placement, self.usage.weight(*id));
         }
         load
     }
 
-    fn no_load(&self) -> Load {
-        Load::new(self.nodes.keys().copied(), self.usage.full.clone()).within(self.topology.clone())
+    fn empty_load(&self) -> Load {
+        Load::new(self.nodes.keys().copied(), self.usage.full.clone())
+            .with_topology(self.topology.clone())
     }
 
     /// Replans every hub for the current nodes, counting the load of the hubs planned before it. Confined hubs go
     /// first, since they have fewer options.
     pub(crate) fn place(&mut self) {
-        let mut load = self.no_load();
+        let mut load = self.empty_load();
         let anywhere = BTreeSet::new();
         let mut units = Vec::from_iter(&mut self.units);
         units.sort_by_key(|(id, _)| !self.homes.contains_key(id));

@@ -1,6 +1,6 @@
-//! The rules for restoring a hub into the running cluster: reserve a number, stage the documents, commit.
+//! The rules for restoring a hub into the running cluster: reserve an id, stage the documents, commit.
 //!
-//! A number that is neither reserved nor a hub's counts as deleted, so every node erases what it holds under it.
+//! An id that is neither reserved nor in use counts as deleted, so every node erases the data stored under it.
 
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{NodeId, UnitId};
@@ -11,7 +11,7 @@ use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::records::Reservation;
 
 impl MetaState {
-    /// The number that a restore has reserved.
+    /// Returns the hub id that a restore has reserved.
     pub(crate) fn reserved_for(&self, restore: Reservation) -> Option<UnitId> {
         let mut all = self.restores.iter();
         all.find_map(|(unit, other)| (*other == restore).then_some(*unit))
@@ -21,8 +21,8 @@ impl MetaState {
     pub(crate) fn check_restored(&self, hub: &RestoredUnit) -> Result<(), MetaRejection> {
         self.check_new_unit(&hub.unit, &hub.home)?;
         let mut placed = hub.placement.iter().flatten();
-        if let Some(gone) = placed.find(|node| !self.nodes.contains_key(node)) {
-            return Err(MetaRejection::UnknownNode(*gone));
+        if let Some(unknown) = placed.find(|node| !self.nodes.contains_key(node)) {
+            return Err(MetaRejection::UnknownNode(*unknown));
         }
         match hub.unit.settings.budgeted_bytes() {
             ..=MAX_HUB_SETTINGS_BYTES => Ok(()),
@@ -51,7 +51,10 @@ impl MetaState {
 
     /// Cancels the restores of a node that has restarted or was removed.
     pub(super) fn abandon_restores(&mut self, node: NodeId) {
-        let own = self.restores.iter().filter(|(_, one)| one.node == node);
+        let own = self
+            .restores
+            .iter()
+            .filter(|(_, restore)| restore.node == node);
         for unit in Vec::from_iter(own.map(|(unit, _)| *unit)) {
             self.release(unit);
             self.revision += 1;

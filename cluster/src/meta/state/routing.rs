@@ -8,7 +8,8 @@ use roost_model::{Level, UnitId};
 use super::MetaState;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 
-/// Before level 6 the settings of all hubs are one row, which must stay far below what those releases can decode.
+/// Before level 6 the settings of all hubs are one row, which must stay far below the size that those releases can
+/// decode.
 const MAX_CLUSTER_ROUTING_BYTES: usize = 4 << 20;
 
 impl MetaState {
@@ -25,9 +26,9 @@ impl MetaState {
                 return Err(MetaRejection::PreconditionFailed);
             }
             let others = self.routing.iter().filter(|(id, _)| **id != unit);
-            let taken: usize = others.map(|(_, other)| other.stored_bytes()).sum();
+            let used_bytes: usize = others.map(|(_, other)| other.stored_bytes()).sum();
             if self.level < Level::DOCUMENTS
-                && taken + routing.stored_bytes() > MAX_CLUSTER_ROUTING_BYTES
+                && used_bytes + routing.stored_bytes() > MAX_CLUSTER_ROUTING_BYTES
             {
                 return Err(MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES));
             }
@@ -47,7 +48,7 @@ mod tests {
     use crate::meta::MetaCommand;
     use crate::meta::samples::with_hubs;
 
-    fn after(stored: &HubRouting, token_bytes: usize) -> Arc<HubRouting> {
+    fn next_version(stored: &HubRouting, token_bytes: usize) -> Arc<HubRouting> {
         let token = "t".repeat(token_bytes);
         let text = format!(
             r#"{{"endpoints":{{"http":[{{"name":"e","url":"http://a","token":"{token}"}}]}}}}"#
@@ -57,20 +58,20 @@ mod tests {
     }
 
     #[test]
-    fn a_routing_replaces_only_the_version_that_it_was_made_from() {
+    fn a_routing_change_needs_a_matching_etag() {
         let mut state = with_hubs(&[1, 1]);
         let unit = state.last_unit;
-        let first = after(&HubRouting::default(), 1);
+        let first = next_version(&HubRouting::default(), 1);
         let mut set = |routing: &Arc<HubRouting>| {
             state.try_apply(MetaCommand::SetRouting(unit, Arc::clone(routing)))
         };
         assert_eq!(set(&first), Ok(MetaOutcome::Revised(1)));
         assert_eq!(set(&first), Ok(MetaOutcome::Revised(1)));
         assert_eq!(
-            set(&after(&HubRouting::default(), 2)),
+            set(&next_version(&HubRouting::default(), 2)),
             Err(MetaRejection::PreconditionFailed)
         );
-        assert_eq!(set(&after(&first, 2)), Ok(MetaOutcome::Revised(2)));
+        assert_eq!(set(&next_version(&first, 2)), Ok(MetaOutcome::Revised(2)));
         assert!(!MetaCommand::SetRouting(unit, first).is_allowed_at(Level::MOVES));
 
         state.try_apply(MetaCommand::DeleteUnit(unit)).unwrap();
@@ -81,7 +82,7 @@ mod tests {
     fn all_hubs_together_have_a_limit_until_each_has_a_row_of_its_own() {
         let mut state = with_hubs(&[1; 17]);
         state.level = Level::ROUTES;
-        let large = after(&HubRouting::default(), MAX_CLUSTER_ROUTING_BYTES / 16 - 200);
+        let large = next_version(&HubRouting::default(), MAX_CLUSTER_ROUTING_BYTES / 16 - 200);
         let units: Vec<UnitId> = state.units.keys().copied().collect();
         let set = |unit| state.try_apply(MetaCommand::SetRouting(unit, Arc::clone(&large)));
         let refused: Vec<_> = units.into_iter().map(set).filter_map(Result::err).collect();

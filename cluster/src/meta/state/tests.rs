@@ -52,7 +52,7 @@ fn rejected(outcome: MetaOutcome) -> MetaRejection {
     }
 }
 
-fn leave(node: u64, after: u32) -> MetaCommand {
+fn remove_node(node: u64, after: u32) -> MetaCommand {
     MetaCommand::Remove {
         node: NodeId(node),
         after,
@@ -86,7 +86,7 @@ fn nothing_can_be_done_before_the_cluster_is_formed() {
 }
 
 #[test]
-fn an_incarnation_that_does_not_grow_is_a_node_from_the_past() {
+fn a_repeated_incarnation_is_stale() {
     let mut state = formed(&[1, 2, 3]);
     assert_eq!(state.apply(announce(2, 5)), MetaOutcome::Done);
     let stale = rejected(state.apply(announce(2, 5)));
@@ -96,7 +96,7 @@ fn an_incarnation_that_does_not_grow_is_a_node_from_the_past() {
 #[test]
 fn an_older_copy_is_refused_however_often_it_was_started() {
     let mut state = formed(&[1, 2, 3]);
-    let mut come = |incarnation, mark, after| {
+    let mut restart = |incarnation, mark, after| {
         let start = Start {
             incarnation: Incarnation(incarnation),
             mark,
@@ -109,17 +109,17 @@ fn an_older_copy_is_refused_however_often_it_was_started() {
             at: Timestamp(1),
         })
     };
-    assert_eq!(come(1, 10, 0), MetaOutcome::Done);
+    assert_eq!(restart(1, 10, 0), MetaOutcome::Done);
     // The node exited before it learned of its admission.
-    assert_eq!(come(2, 10, 0), MetaOutcome::Done);
-    assert_eq!(come(3, 11, 10), MetaOutcome::Done);
-    assert_eq!(come(4, 12, 11), MetaOutcome::Done);
+    assert_eq!(restart(2, 10, 0), MetaOutcome::Done);
+    assert_eq!(restart(3, 11, 10), MetaOutcome::Done);
+    assert_eq!(restart(4, 12, 11), MetaOutcome::Done);
     // A copy taken between the last two starts and restarted repeatedly, then an empty folder.
     for (incarnation, mark, after) in [(4, 13, 11), (5, 13, 11), (50, 13, 11), (50, 14, 0)] {
-        let stale = rejected(come(incarnation, mark, after));
+        let stale = rejected(restart(incarnation, mark, after));
         assert_eq!(stale, MetaRejection::StaleIncarnation(NodeId(2)));
     }
-    assert_eq!(come(5, 15, 12), MetaOutcome::Done);
+    assert_eq!(restart(5, 15, 12), MetaOutcome::Done);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn the_address_of_a_node_that_never_started_can_be_corrected() {
 #[test]
 fn a_removed_node_is_replaced_and_its_id_never_used_again() {
     let mut state = formed(&[1, 2, 3]);
-    assert_eq!(state.apply(leave(3, 0)), MetaOutcome::Done);
+    assert_eq!(state.apply(remove_node(3, 0)), MetaOutcome::Done);
     assert!(
         state.units[&UnitId(0)]
             .placement
@@ -148,12 +148,12 @@ fn a_removed_node_is_replaced_and_its_id_never_used_again() {
             .flatten()
             .all(|node| *node != NodeId(3))
     );
-    let back = MetaCommand::Join {
+    let rejoin = MetaCommand::Join {
         node: NodeId(3),
         address: "127.0.0.9:7600".into(),
     };
     assert_eq!(
-        rejected(state.apply(back)),
+        rejected(state.apply(rejoin)),
         MetaRejection::NodeIdUsed(NodeId(3))
     );
     let fresh = MetaCommand::Join {
@@ -180,18 +180,18 @@ fn a_removed_node_is_replaced_and_its_id_never_used_again() {
 #[test]
 fn a_concurrent_removal_is_rejected() {
     let mut state = formed(&[1, 2, 3, 4]);
-    assert_eq!(state.apply(leave(1, 0)), MetaOutcome::Done);
+    assert_eq!(state.apply(remove_node(1, 0)), MetaOutcome::Done);
     let before = state.clone();
     assert_eq!(
-        rejected(state.apply(leave(2, 0))),
+        rejected(state.apply(remove_node(2, 0))),
         MetaRejection::AnotherRemoval
     );
     assert_eq!(
-        rejected(state.apply(leave(1, 1))),
+        rejected(state.apply(remove_node(1, 1))),
         MetaRejection::UnknownNode(NodeId(1))
     );
     assert_eq!(state, before);
-    assert_eq!(state.apply(leave(2, 1)), MetaOutcome::Done);
+    assert_eq!(state.apply(remove_node(2, 1)), MetaOutcome::Done);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn joining_twice_under_the_same_address_is_joining_once() {
 fn the_last_node_cannot_leave() {
     let mut state = formed(&[1]);
     assert_eq!(
-        rejected(state.apply(leave(1, 0))),
+        rejected(state.apply(remove_node(1, 0))),
         MetaRejection::LastNode(NodeId(1))
     );
 }
@@ -258,7 +258,7 @@ fn the_consumer_group_limit_includes_the_default_group() {
     }
     let one_more = rejected(state.apply(create("one-more".into())));
     assert_eq!(one_more, MetaRejection::TooManyConsumerGroups(limit));
-    // Names are compared without case, so this one is there.
+    // Names are compared case-insensitively, so this group exists.
     let again = rejected(state.apply(create("GROUP1".into())));
     assert_eq!(again, MetaRejection::ConsumerGroupExists);
 }

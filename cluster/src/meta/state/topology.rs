@@ -77,7 +77,7 @@ impl MetaState {
         Ok(())
     }
 
-    /// The nodes that placement uses and that name no zone.
+    /// The nodes that placement uses and that have no zone.
     pub(crate) fn nodes_without_zone(&self) -> Vec<NodeId> {
         let topology = &self.topology;
         let lacks_zone =
@@ -122,7 +122,7 @@ impl MetaState {
 
     /// Selects the meta group's voters: the leader, then nodes in the zones with the fewest voters, preferring current
     /// voters. Uses three of four nodes, since a fourth voter adds no fault tolerance.
-    pub(crate) fn meta_voters(&self, leader: NodeId, present: &[NodeId]) -> Vec<NodeId> {
+    pub(crate) fn meta_voters(&self, leader: NodeId, current: &[NodeId]) -> Vec<NodeId> {
         let topology = &self.topology;
         let count = match self.nodes.len().min(MAX_META_VOTERS) {
             4 => MIN_META_VOTERS,
@@ -134,8 +134,8 @@ impl MetaState {
             let next = others.copied().min_by_key(|node| VoterRank {
                 is_follower: *node != leader,
                 is_avoided: topology.avoids(*node),
-                voters_in_zone: topology.neighbours(*node, &voters),
-                is_new: !present.contains(node),
+                voters_in_zone: topology.zone_peers(*node, &voters),
+                is_new: !current.contains(node),
                 node: *node,
             });
             voters.extend(next);

@@ -32,10 +32,10 @@ pub trait Acceptor: Send + Sync + 'static {
 
 /// Answers one call, from any thread and at any time. Dropped unused, it refuses the call with [`Refused::UNANSWERED`].
 pub struct Responder {
-    to: Option<To>,
+    to: Option<Destination>,
 }
 
-enum To {
+enum Destination {
     Peer {
         connection: Arc<Connection>,
         id: u64,
@@ -49,7 +49,7 @@ enum To {
 impl Responder {
     pub(crate) fn to_peer(connection: Arc<Connection>, id: u64, slot: Slot) -> Responder {
         Responder {
-            to: Some(To::Peer {
+            to: Some(Destination::Peer {
                 connection,
                 id,
                 slot,
@@ -62,40 +62,40 @@ impl Responder {
         let (sender, receiver) = oneshot::channel();
         (
             Responder {
-                to: Some(To::Local(sender)),
+                to: Some(Destination::Local(sender)),
             },
             receiver,
         )
     }
 
-    /// Sends the answer; does nothing if the caller is gone.
-    pub fn send(mut self, answer: Result<Bytes, Refused>) {
-        self.deliver(answer);
+    /// Sends the response; does nothing if the caller is gone.
+    pub fn send(mut self, response: Result<Bytes, Refused>) {
+        self.deliver(response);
     }
 
-    fn deliver(&mut self, answer: Result<Bytes, Refused>) {
+    fn deliver(&mut self, response: Result<Bytes, Refused>) {
         match self.to.take() {
-            Some(To::Peer {
+            Some(Destination::Peer {
                 connection,
                 id,
                 slot,
             }) => {
-                connection.reply(id, check_size(answer), slot);
+                connection.reply(id, check_size(response), slot);
             }
             // The caller may have stopped waiting.
-            Some(To::Local(sender)) => drop(sender.send(answer)),
+            Some(Destination::Local(sender)) => drop(sender.send(response)),
             None => {}
         }
     }
 }
 
-fn check_size(answer: Result<Bytes, Refused>) -> Result<Bytes, Refused> {
-    match answer {
+fn check_size(response: Result<Bytes, Refused>) -> Result<Bytes, Refused> {
+    match response {
         Ok(bytes) if bytes.len() > MAX_PAYLOAD => {
-            let message = format!("the answer has {} bytes", bytes.len());
+            let message = format!("the response has {} bytes", bytes.len());
             Err(Refused::new(Refused::ANSWER_TOO_LARGE, message))
         }
-        answer => answer,
+        response => response,
     }
 }
 
@@ -104,7 +104,7 @@ impl Drop for Responder {
         if self.to.is_some() {
             self.deliver(Err(Refused::new(
                 Refused::UNANSWERED,
-                "dropped without an answer",
+                "dropped without a response",
             )));
         }
     }

@@ -23,27 +23,27 @@ pub enum LinkEvent {
 
 /// The active link to a node. Its id keeps a replaced link from reporting its successor as down.
 #[derive(Debug, Clone, Copy)]
-struct Owner {
+struct ActiveLink {
     link: u64,
     since: Instant,
-    /// The highest level that the node's release knows.
+    /// The highest level that the node's release supports.
     newest_level: Level,
 }
 
 /// The state of all links.
 #[derive(Debug)]
-pub(crate) struct Board {
-    owners: Mutex<BTreeMap<NodeId, Owner>>,
+pub(crate) struct LinkRegistry {
+    active: Mutex<BTreeMap<NodeId, ActiveLink>>,
     up: watch::Sender<BTreeMap<NodeId, Incarnation>>,
     events: broadcast::Sender<LinkEvent>,
 }
 
-// === impl Board ===
+// === impl LinkRegistry ===
 
-impl Board {
-    pub(crate) fn new() -> Board {
-        Board {
-            owners: Mutex::default(),
+impl LinkRegistry {
+    pub(crate) fn new() -> LinkRegistry {
+        LinkRegistry {
+            active: Mutex::default(),
             up: watch::Sender::new(BTreeMap::new()),
             events: broadcast::Sender::new(BACKLOG),
         }
@@ -55,13 +55,13 @@ impl Board {
 
     /// Returns when the link to `node` came up, or `None` if it is down.
     pub(crate) fn up_since(&self, node: NodeId) -> Option<Instant> {
-        self.owners.lock().get(&node).map(|owner| owner.since)
+        self.active.lock().get(&node).map(|entry| entry.since)
     }
 
-    /// The highest level that the node's release knows, if the node can be reached.
+    /// The highest level that the node's release supports, if the node can be reached.
     pub(crate) fn newest_level(&self, node: NodeId) -> Option<Level> {
-        let owners = self.owners.lock();
-        owners.get(&node).map(|owner| owner.newest_level)
+        let active = self.active.lock();
+        active.get(&node).map(|entry| entry.newest_level)
     }
 
     pub(crate) fn links(&self) -> watch::Receiver<BTreeMap<NodeId, Incarnation>> {
@@ -70,7 +70,7 @@ impl Board {
 
     pub(crate) fn events(&self) -> broadcast::Receiver<LinkEvent> {
         // Subscribe under the lock, so that a change that is already visible produces no event.
-        let _owners = self.owners.lock();
+        let _active = self.active.lock();
         self.events.subscribe()
     }
 
@@ -81,13 +81,13 @@ impl Board {
         incarnation: Incarnation,
         newest_level: Level,
     ) {
-        let mut owners = self.owners.lock();
-        let owner = Owner {
+        let mut active = self.active.lock();
+        let entry = ActiveLink {
             link,
             since: Instant::now(),
             newest_level,
         };
-        owners.insert(node, owner);
+        active.insert(node, entry);
         self.up.send_modify(|up| {
             up.insert(node, incarnation);
         });
@@ -97,11 +97,11 @@ impl Board {
 
     /// Marks `node` as down if `link` is its active link.
     pub(crate) fn down(&self, node: NodeId, link: u64) {
-        let mut owners = self.owners.lock();
-        if owners.get(&node).is_none_or(|owner| owner.link != link) {
+        let mut active = self.active.lock();
+        if active.get(&node).is_none_or(|entry| entry.link != link) {
             return;
         }
-        owners.remove(&node);
+        active.remove(&node);
         self.up.send_modify(|up| {
             up.remove(&node);
         });
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_replaced_link_does_not_report_its_successors_end() {
-        let board = Board::new();
+        let board = LinkRegistry::new();
         let mut events = board.events();
         let node = NodeId(2);
         board.up(node, 1, Incarnation(1), Level::FIRST);

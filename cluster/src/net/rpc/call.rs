@@ -46,7 +46,7 @@ pub struct Refused {
 impl Refused {
     /// The peer has too many unanswered calls of this node. Not acted on: may be retried.
     pub const OVERLOADED: u16 = 0xff01;
-    /// The peer dropped the call without an answer.
+    /// The peer dropped the call without a response.
     pub const UNANSWERED: u16 = 0xff02;
     /// The answer does not fit a frame.
     pub const ANSWER_TOO_LARGE: u16 = 0xff03;
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_survives_its_encoding_and_a_long_text_is_cut() {
+    fn a_refusal_round_trips_and_a_long_message_is_truncated() {
         let refused = Refused::new(404, "no such group");
         assert_eq!(Refused::decode(refused.encode()), Some(refused));
         let long = Refused::new(1, "ä".repeat(5000));

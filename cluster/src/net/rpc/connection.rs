@@ -18,12 +18,12 @@ use super::frame::{Frame, FrameKind};
 use super::hello::{Hello, LinkLane};
 use super::metrics::Traffic;
 use super::options::NetworkOptions;
-use super::outbox::{Hold, Outbox, PushError};
+use super::outbox::{Outbox, PushError, Reservation};
 use super::slots::{Slot, Slots, call_cost};
 use super::stream::{Stream, StreamState};
 use super::violation::Violation;
 
-type Answer = Result<Bytes, Refused>;
+type Response = Result<Bytes, Refused>;
 
 /// A connection with one peer on one lane. The node that dialed it makes the calls and opens the
 /// streams, the other one has an acceptor for them.
@@ -32,10 +32,10 @@ pub(crate) struct Connection {
     incarnation: Incarnation,
     lane: LinkLane,
     outbox: Outbox,
-    calls: Mutex<Table<oneshot::Sender<Answer>>>,
+    calls: Mutex<Table<oneshot::Sender<Response>>>,
     streams: Mutex<Table<Arc<StreamState>>>,
     next_call: AtomicU64,
-    /// Credit for calls that wait for their answers.
+    /// Credit for calls that wait for their responses.
     unanswered: Semaphore,
     urgent_unanswered: Semaphore,
     call_window: u32,
@@ -133,10 +133,10 @@ impl Connection {
     ) -> Result<Bytes, CallError> {
         // Both waits are first come first served. tokio's cooperative budget would break that:
         // it suspends futures that need not wait, and wakes them in reverse.
-        let (pending, answer) = unconstrained(self.queue_call(kind, payload, is_urgent)).await?;
-        let answer = answer.await;
+        let (pending, response) = unconstrained(self.queue_call(kind, payload, is_urgent)).await?;
+        let response = response.await;
         drop(pending);
-        Ok(answer.map_err(|_| CallError::Closed)??)
+        Ok(response.map_err(|_| CallError::Closed)??)
     }
 
     async fn queue_call(
@@ -144,7 +144,7 @@ impl Connection {
         kind: u8,
         payload: Bytes,
         is_urgent: bool,
-    ) -> Result<(Pending<'_>, oneshot::Receiver<Answer>), CallError> {
+    ) -> Result<(Pending<'_>, oneshot::Receiver<Response>), CallError> {
         let cost = call_cost(payload.len(), self.call_window);
         let window = if is_urgent {
             &self.urgent_unanswered
@@ -153,27 +153,27 @@ impl Connection {
         };
         let credit = window.acquire_many(cost).await;
         let credit = credit.map_err(|_| CallError::Unreachable)?;
-        let room = self
+        let reservation = self
             .outbox
-            .room(payload.len(), is_urgent)
+            .reserve(payload.len(), is_urgent)
             .await
             .map_err(|_| CallError::Unreachable)?;
         let id = self.next_call.fetch_add(1, Ordering::Relaxed);
-        let (pending, answer) = self
-            .expect_answer(id, credit)
+        let (pending, response) = self
+            .register_call(id, credit)
             .ok_or(CallError::Unreachable)?;
         let frame = Frame::new(FrameKind::Call, kind, id, payload);
         self.outbox
-            .push(frame, room)
+            .push(frame, reservation)
             .map_err(|_| CallError::Unreachable)?;
-        Ok((pending, answer))
+        Ok((pending, response))
     }
 
-    fn expect_answer<'a>(
+    fn register_call<'a>(
         &'a self,
         id: u64,
         credit: SemaphorePermit<'a>,
-    ) -> Option<(Pending<'a>, oneshot::Receiver<Answer>)> {
+    ) -> Option<(Pending<'a>, oneshot::Receiver<Response>)> {
         let (sender, receiver) = oneshot::channel();
         let mut calls = self.calls.lock();
         if calls.closed {
@@ -191,24 +191,24 @@ impl Connection {
     }
 
     /// Delivers a response to its caller, if it is still waiting.
-    pub(super) fn answered(&self, id: u64, answer: Answer) {
+    pub(super) fn complete_call(&self, id: u64, response: Response) {
         let waiting = self.calls.lock().entries.remove(&id);
         if let Some(waiting) = waiting {
-            let _ = waiting.send(answer);
+            let _ = waiting.send(response);
         }
     }
 
     /// Answers a call of the peer.
-    pub(super) fn reply(&self, id: u64, answer: Answer, mut slot: Slot) {
-        let frame = match answer {
+    pub(super) fn reply(&self, id: u64, response: Response, mut slot: Slot) {
+        let frame = match response {
             Ok(payload) => Frame::new(FrameKind::Reply, 0, id, payload),
             Err(refused) => Frame::new(FrameKind::Reply, 1, id, refused.encode()),
         };
         slot.grow(frame.payload.len());
-        let is_urgent = slot.is_of(&self.urgent_slots);
+        let is_urgent = slot.belongs_to(&self.urgent_slots);
         self.queue(
             frame,
-            Hold::Answer {
+            Reservation::Response {
                 _slot: slot,
                 is_urgent,
             },
@@ -222,9 +222,9 @@ impl Connection {
         kind: u8,
         header: Bytes,
     ) -> Result<Stream, CallError> {
-        let room = self
+        let reservation = self
             .outbox
-            .room(header.len(), true)
+            .reserve(header.len(), true)
             .await
             .map_err(|_| CallError::Unreachable)?;
         let mut streams = self.streams.lock();
@@ -238,7 +238,7 @@ impl Connection {
         let id = streams.last + 1;
         let frame = Frame::new(FrameKind::Open, kind, id, header);
         self.outbox
-            .push(frame, room)
+            .push(frame, reservation)
             .map_err(|_| CallError::Unreachable)?;
         Ok(self.insert_stream(&mut streams, id))
     }
@@ -247,7 +247,7 @@ impl Connection {
     pub(super) fn opened(self: &Arc<Self>, id: u64) -> Result<Option<Stream>, Violation> {
         let mut streams = self.streams.lock();
         if id <= streams.last {
-            return Err(Violation::NotRising(id));
+            return Err(Violation::NotIncreasing(id));
         }
         if streams.closed || streams.entries.len() >= self.max_streams {
             streams.last = id;
@@ -280,14 +280,14 @@ impl Connection {
 
     /// Queues a small control frame without waiting for capacity.
     pub(super) fn signal(&self, frame: Frame) {
-        self.queue(frame, Hold::Signal);
+        self.queue(frame, Reservation::Signal);
     }
 
-    fn queue(&self, frame: Frame, hold: Hold) {
-        match self.outbox.push(frame, hold) {
+    fn queue(&self, frame: Frame, reservation: Reservation) {
+        match self.outbox.push(frame, reservation) {
             Ok(()) | Err(PushError::Closed) => {}
             Err(PushError::NotReading) => {
-                tracing::warn!(peer = %self.peer, "{}; link cut", Violation::NotReading);
+                tracing::warn!(peer = %self.peer, "{}; closing the link", Violation::NotReading);
                 self.close();
             }
         }

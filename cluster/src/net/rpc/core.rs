@@ -12,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::acceptor::Acceptor;
-use super::board::Board;
+use super::board::LinkRegistry;
 use super::connection::Connection;
-use super::handshake::{Greeted, HandshakeError, greet};
+use super::handshake::{Established, HandshakeError, greet};
 use super::hello::{Hello, LinkLane, MIN_WINDOW};
 use super::identity::ClusterIdentity;
 use super::link::Link;
@@ -29,7 +29,7 @@ pub(crate) struct Core {
     pub(crate) identity: RwLock<Option<ClusterIdentity>>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
-    pub(crate) board: Board,
+    pub(crate) board: LinkRegistry,
     pub(crate) lateness: Lateness,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
@@ -38,7 +38,7 @@ pub(crate) struct Core {
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
     /// Removed nodes, whose connections are refused.
     pub(crate) removed: RwLock<BTreeSet<NodeId>>,
-    /// A peer has said that this node was removed.
+    /// A peer has reported that this node was removed.
     pub(crate) expelled: watch::Sender<bool>,
     /// While set, connections are neither dialed nor accepted.
     pub(crate) suspended: watch::Sender<bool>,
@@ -69,7 +69,7 @@ impl Core {
             options,
             transport,
             acceptor,
-            board: Board::new(),
+            board: LinkRegistry::new(),
             lateness: Lateness::default(),
             peers: RwLock::default(),
             accepted: Mutex::default(),
@@ -101,7 +101,7 @@ impl Core {
         to: NodeId,
         address: &str,
         lane: LinkLane,
-    ) -> Result<Greeted, HandshakeError> {
+    ) -> Result<Established, HandshakeError> {
         let hello = self.hello(lane);
         let dialing = async {
             let stream = self.transport.dial(to, address).await?;
@@ -157,11 +157,11 @@ impl Core {
     }
 
     /// On a connection from a peer, redials it at once and closes links to its older incarnations.
-    pub(crate) fn heard_from(&self, node: NodeId, incarnation: Incarnation) {
+    pub(crate) fn on_peer_connected(&self, node: NodeId, incarnation: Incarnation) {
         if let Some(peer) = self.peers.read().get(&node) {
-            peer.control.nudge(incarnation);
-            peer.bulk.nudge(incarnation);
-            peer.tunnel.nudge(incarnation);
+            peer.control.notify_peer_up(incarnation);
+            peer.bulk.notify_peer_up(incarnation);
+            peer.tunnel.notify_peer_up(incarnation);
         }
     }
 }

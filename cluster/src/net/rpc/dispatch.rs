@@ -74,7 +74,7 @@ impl Connection {
         if self.acceptor.is_some() {
             return Err(Violation::Misplaced(frame.kind));
         }
-        let answer = match frame.detail {
+        let response = match frame.detail {
             0 => Ok(frame.payload),
             1 => {
                 let refused = Refused::decode(frame.payload);
@@ -82,7 +82,7 @@ impl Connection {
             }
             _ => return Err(Violation::Payload(frame.kind)),
         };
-        self.answered(frame.id, answer);
+        self.complete_call(frame.id, response);
         Ok(())
     }
 
@@ -91,7 +91,7 @@ impl Connection {
             .try_get_u32_le()
             .map_err(|_| Violation::Payload(FrameKind::Credit))?;
         match self.stream(id)? {
-            Some(stream) => stream.give(bytes),
+            Some(stream) => stream.add_credit(bytes),
             None => Ok(()),
         }
     }
@@ -100,7 +100,7 @@ impl Connection {
         let Some(stream) = self.stream(id)? else {
             return Ok(());
         };
-        if stream.end_by_peer(ending)?.over {
+        if stream.end_by_peer(ending)?.both_ended {
             self.forget(id);
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Connection {
         let Some(stream) = self.stream(id)? else {
             return Ok(());
         };
-        if stream.end(Direction::Outgoing, Ending::Stopped).over {
+        if stream.end(Direction::Outgoing, Ending::Stopped).both_ended {
             self.forget(id);
         }
         Ok(())

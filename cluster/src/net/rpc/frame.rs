@@ -16,7 +16,7 @@ const LENGTH: usize = 4;
 const HEADER: usize = 10;
 /// Bytes on the wire before the payload.
 pub(crate) const HEAD: usize = LENGTH + HEADER;
-/// Longest payload of a call, an answer, a stream's header or one message of a stream, in bytes.
+/// Longest payload of a call, a response, a stream's header or one message of a stream, in bytes.
 pub const MAX_PAYLOAD: usize = MAX_FRAME - HEADER;
 
 /// The type of a frame. Codes are never reused.
@@ -30,7 +30,7 @@ pub(crate) enum FrameKind {
     Ping = 3,
     /// A call; detail is its kind.
     Call = 4,
-    /// A call's answer; detail is 0 for an answer, 1 for a refusal.
+    /// A call's response; detail is 0 for a response, 1 for a refusal.
     Reply = 5,
     /// Opens a stream; detail is its kind.
     Open = 6,
@@ -40,9 +40,9 @@ pub(crate) enum FrameKind {
     Credit = 8,
     /// The sender of a stream's direction has sent everything.
     Finish = 9,
-    /// The sender of a stream's direction gave up.
+    /// The sender of a stream's direction aborted.
     Reset = 10,
-    /// The receiver of a stream's direction gave up.
+    /// The receiver of a stream's direction aborted.
     Stop = 11,
 }
 
@@ -136,8 +136,7 @@ impl Decoder {
         &mut self.buffer
     }
 
-    /// The next frame, or none until more bytes arrive. After an error the connection is of no
-    /// further use.
+    /// Returns the next frame, or `None` until more bytes arrive. An error is fatal to the connection.
     pub(crate) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(prefix) = self.buffer.first_chunk::<LENGTH>() else {
             return Ok(None);
@@ -203,7 +202,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_survive_any_cutting_of_the_byte_stream(
+        fn frames_decode_from_arbitrary_chunks(
             frames in prop::collection::vec(any_frame(), 0..20),
             cuts in prop::collection::vec(1usize..64, 1..40),
         ) {
@@ -250,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_survives_its_code() {
+    fn frame_kinds_round_trip() {
         for code in 0..=u8::MAX {
             match FrameKind::from_code(code) {
                 Some(kind) => assert_eq!(kind as u8, code),

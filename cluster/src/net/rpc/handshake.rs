@@ -35,7 +35,7 @@ pub(crate) enum HandshakeError {
     #[error("the peer began with a {0:?} frame")]
     NoHello(FrameKind),
     #[error("the peer closed the connection before its hello")]
-    NoAnswer,
+    ClosedEarly,
     #[error("the peer refused: {0}")]
     Refused(String),
     #[error("the cluster removed this node")]
@@ -49,9 +49,9 @@ pub(crate) enum HandshakeError {
     #[error("the peer answered for another lane")]
     WrongLane,
     #[error("a newer incarnation of node {0} is connected")]
-    Ghost(NodeId),
+    StaleIncarnation(NodeId),
     #[error("this node dialed itself")]
-    Myself,
+    SelfConnection,
     #[error(
         "node {peer} belongs to cluster {theirs:032x}, this node to cluster {ours:032x}, which was formed apart"
     )]
@@ -61,18 +61,18 @@ pub(crate) enum HandshakeError {
         theirs: u128,
     },
     #[error(
-        "node {peer} runs a release that knows level {knows} at most, and this cluster is at level {level}: \
+        "node {peer} runs a release that supports level {supported} at most, and this cluster is at level {level}: \
          start the newer release there"
     )]
     OldRelease {
         peer: NodeId,
-        knows: Level,
+        supported: Level,
         level: Level,
     },
     #[error(
-        "the cluster is at level {level}, and this release knows level {knows} at most: start the newer release"
+        "the cluster is at level {level}, and this release supports level {supported} at most: start the newer release"
     )]
-    OutdatedHere { knows: Level, level: Level },
+    LocalReleaseTooOld { supported: Level, level: Level },
     #[error("timed out")]
     TimedOut,
 }
@@ -81,20 +81,20 @@ pub(crate) enum HandshakeError {
 
 impl HandshakeError {
     /// Returns whether the error may only mean that the peer is not running.
-    pub(crate) fn is_absence(&self) -> bool {
+    pub(crate) fn is_peer_down(&self) -> bool {
         match self {
             // `InvalidData` is a TLS error, so something is listening at the address.
             HandshakeError::Transport(TransportError::Io(error)) | HandshakeError::Io(error) => {
                 error.kind() != io::ErrorKind::InvalidData
             }
-            HandshakeError::NoAnswer | HandshakeError::TimedOut => true,
+            HandshakeError::ClosedEarly | HandshakeError::TimedOut => true,
             _ => false,
         }
     }
 }
 
 /// A connection that has completed the handshake.
-pub(crate) struct Greeted {
+pub(crate) struct Established {
     pub(crate) io: Box<dyn ByteStream>,
     pub(crate) decoder: Decoder,
     /// The peer's hello.
@@ -106,7 +106,7 @@ pub(crate) async fn greet(
     stream: PeerStream,
     to: NodeId,
     ours: &Hello,
-) -> Result<Greeted, HandshakeError> {
+) -> Result<Established, HandshakeError> {
     let credential = stream.credential().clone();
     let mut io = stream.into_io();
     write_hello(&mut io, ours).await?;
@@ -125,16 +125,16 @@ pub(crate) async fn greet(
         return Err(HandshakeError::WrongLane);
     }
     ours.check_identity(&hello)?;
-    Ok(Greeted { io, decoder, hello })
+    Ok(Established { io, decoder, hello })
 }
 
 /// Runs the acceptor's side of the handshake. `ours` builds the reply to the peer's hello, or returns an error, which
 /// is sent to the peer.
-pub(crate) async fn answer(
+pub(crate) async fn accept_hello(
     stream: PeerStream,
     cluster: &str,
     ours: impl FnOnce(&Hello) -> Result<Hello, HandshakeError>,
-) -> Result<Greeted, HandshakeError> {
+) -> Result<Established, HandshakeError> {
     let credential = stream.credential().clone();
     let mut io = stream.into_io();
     let (read, decoder) = match read_hello(&mut io).await {
@@ -155,7 +155,7 @@ pub(crate) async fn answer(
     match checked {
         Ok((hello, ours)) => {
             write_hello(&mut io, &ours).await?;
-            Ok(Greeted { io, decoder, hello })
+            Ok(Established { io, decoder, hello })
         }
         Err(error) => {
             let detail = match error {
@@ -234,7 +234,7 @@ async fn read_frame(
             return Ok(frame);
         }
         if io.read_buf(decoder.buffer()).await? == 0 {
-            return Err(HandshakeError::NoAnswer);
+            return Err(HandshakeError::ClosedEarly);
         }
     }
 }

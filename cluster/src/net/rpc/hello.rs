@@ -40,7 +40,7 @@ pub(crate) struct Hello {
     pub(crate) window: u32,
     /// The cluster's name.
     pub(crate) cluster: String,
-    /// Comes in a frame of its own. None from nodes of release 0.1.
+    /// Sent in a separate frame. `None` from nodes of release 0.1.
     pub(crate) identity: Option<ClusterIdentity>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Hello {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum HelloError {
     #[error("the peer does not speak this protocol")]
-    Foreign,
+    WrongProtocol,
     #[error("the peer speaks version {0} of the protocol, this node version {PROTOCOL}")]
     Version(u16),
     #[error("malformed hello")]
@@ -104,7 +104,7 @@ impl Hello {
         let mut magic = [0; MAGIC.len()];
         let complete = bytes.try_copy_to_slice(&mut magic).is_ok();
         if !complete || magic != MAGIC {
-            return Err(HelloError::Foreign);
+            return Err(HelloError::WrongProtocol);
         }
         let version = bytes.try_get_u16_le()?;
         if version != PROTOCOL {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_survives_its_encoding() {
+    fn a_hello_round_trips() {
         assert_eq!(Hello::decode(hello().encode()), Ok(hello()));
     }
 

@@ -1,4 +1,4 @@
-//! Which cluster a node belongs to, and what its release knows.
+//! A node's cluster id and supported level.
 //!
 //! The identity follows the hello in a ping frame, flagged in the hello's header. Release 0.1 ignores both and sends
 //! neither, so it remains compatible.
@@ -22,7 +22,7 @@ pub struct ClusterIdentity {
     pub cluster: Option<u128>,
     /// The level at which the cluster works.
     pub level: Level,
-    /// The highest level that the node's release knows.
+    /// The highest level that the node's release supports.
     pub newest_level: Level,
 }
 
@@ -82,13 +82,13 @@ impl ClusterIdentity {
         if theirs.newest_level < self.level {
             return Err(HandshakeError::OldRelease {
                 peer,
-                knows: theirs.newest_level,
+                supported: theirs.newest_level,
                 level: self.level,
             });
         }
         if self.newest_level < theirs.level {
-            return Err(HandshakeError::OutdatedHere {
-                knows: self.newest_level,
+            return Err(HandshakeError::LocalReleaseTooOld {
+                supported: self.newest_level,
                 level: theirs.level,
             });
         }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_survives_its_encoding_and_unknown_fields_are_passed_over() {
+    fn an_identity_round_trips_and_unknown_fields_are_skipped() {
         let identity = identity(7, 1, 2);
         let mut bytes = vec![99, 2, 0, 1, 2];
         bytes.extend_from_slice(&identity.encode());
@@ -122,17 +122,20 @@ mod tests {
 
     #[test]
     fn a_missing_identity_means_the_first_level() {
-        let silent = ClusterIdentity::default();
-        assert_eq!(silent.newest_level, Level::FIRST);
-        assert!(identity(7, 1, 2).check(PEER, &silent).is_ok());
-        let refused = identity(7, 2, 2).check(PEER, &silent);
+        let legacy = ClusterIdentity::default();
+        assert_eq!(legacy.newest_level, Level::FIRST);
+        assert!(identity(7, 1, 2).check(PEER, &legacy).is_ok());
+        let refused = identity(7, 2, 2).check(PEER, &legacy);
         assert!(matches!(refused, Err(HandshakeError::OldRelease { .. })));
-        let refused = silent.check(PEER, &identity(7, 2, 2));
-        assert!(matches!(refused, Err(HandshakeError::OutdatedHere { .. })));
+        let refused = legacy.check(PEER, &identity(7, 2, 2));
+        assert!(matches!(
+            refused,
+            Err(HandshakeError::LocalReleaseTooOld { .. })
+        ));
     }
 
     #[test]
-    fn two_clusters_of_one_name_and_authority_stay_apart() {
+    fn different_cluster_ids_are_refused() {
         let refused = identity(7, 1, 2).check(PEER, &identity(8, 1, 2));
         assert!(matches!(refused, Err(HandshakeError::OtherCluster { .. })));
         let unformed = ClusterIdentity::default();

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::call::CallError;
 use super::connection::Connection;
 use super::core::Core;
-use super::handshake::{Greeted, HandshakeError};
+use super::handshake::{Established, HandshakeError};
 use super::hello::LinkLane;
 use super::metrics;
 use super::reader::{self, Ended};
@@ -39,7 +39,7 @@ pub(crate) struct Link {
     lane: LinkLane,
     state: watch::Sender<State>,
     wanted: Notify,
-    nudged: Notify,
+    peer_up: Notify,
     stop: CancellationToken,
 }
 
@@ -71,7 +71,7 @@ impl Link {
         };
         let state = watch::Sender::new(first);
         let wanted = Notify::new();
-        let nudged = Notify::new();
+        let peer_up = Notify::new();
         Link {
             id,
             to,
@@ -79,7 +79,7 @@ impl Link {
             lane,
             state,
             wanted,
-            nudged,
+            peer_up,
             stop,
         }
     }
@@ -115,10 +115,10 @@ impl Link {
     }
 
     /// Notes that `incarnation` of the peer is up: skips the backoff, or closes a connection to an older incarnation.
-    pub(crate) fn nudge(&self, incarnation: Incarnation) {
+    pub(crate) fn notify_peer_up(&self, incarnation: Incarnation) {
         match &*self.state.borrow() {
             State::Up(connection) if connection.incarnation() < incarnation => connection.close(),
-            State::Down => self.nudged.notify_one(),
+            State::Down => self.peer_up.notify_one(),
             _ => {}
         }
     }
@@ -135,7 +135,9 @@ impl Link {
     /// Dials until the link is closed.
     pub(crate) async fn run(self: Arc<Self>, core: Arc<Core>) {
         let stopped = self.stop.clone();
-        stopped.run_until_cancelled(self.keep_up(&core)).await;
+        stopped
+            .run_until_cancelled(self.reconnect_loop(&core))
+            .await;
         self.close();
         core.board.down(self.to, self.id);
     }
@@ -147,7 +149,7 @@ impl Link {
         }
     }
 
-    async fn keep_up(&self, core: &Arc<Core>) {
+    async fn reconnect_loop(&self, core: &Arc<Core>) {
         let options = &core.options;
         let seed = options
             .seed
@@ -155,7 +157,7 @@ impl Link {
         let mut random = StdRng::seed_from_u64(seed);
         let mut retries = 0;
         let mut failures = BTreeMap::new();
-        let mut left = None;
+        let mut peer_closed_at = None;
         let mut addresses = self.addresses.iter().map(String::as_str).cycle();
         let mut address = addresses.next().unwrap_or_default();
         loop {
@@ -172,11 +174,11 @@ impl Link {
                     .await;
             }
             match core.greet(self.to, address, self.lane).await {
-                Ok(greeted) => {
+                Ok(established) => {
                     failures.clear();
                     let since = Instant::now();
-                    let ended = self.serve(core, greeted).await;
-                    left = matches!(ended, Some(Ended::ByPeer)).then(Instant::now);
+                    let ended = self.serve(core, established).await;
+                    peer_closed_at = matches!(ended, Some(Ended::ByPeer)).then(Instant::now);
                     // A peer that accepts only to close must not be dialed in a tight loop.
                     if since.elapsed() > options.backoff_longest {
                         retries = 0;
@@ -184,8 +186,9 @@ impl Link {
                 }
                 Err(error) => {
                     metrics::dial_failed();
-                    let restarts = left.is_some_and(|left| left.elapsed() < RESTART_GRACE);
-                    if !(restarts && error.is_absence()) {
+                    let is_restarting = peer_closed_at
+                        .is_some_and(|peer_closed_at| peer_closed_at.elapsed() < RESTART_GRACE);
+                    if !(is_restarting && error.is_peer_down()) {
                         self.log_failure(address, &error, &mut failures);
                     }
                     if matches!(error, HandshakeError::Expelled) {
@@ -202,7 +205,7 @@ impl Link {
             let delay = backoff.mul_f64(random.random_range(0.5..=1.0));
             tokio::select! {
                 () = sleep(delay) => {}
-                () = self.nudged.notified() => retries = 0,
+                () = self.peer_up.notified() => retries = 0,
             }
         }
     }
@@ -228,8 +231,8 @@ impl Link {
     }
 
     /// Runs the connection and returns why it ended, or `None` if the link was already closed.
-    async fn serve(&self, core: &Core, greeted: Greeted) -> Option<Ended> {
-        let Greeted { io, decoder, hello } = greeted;
+    async fn serve(&self, core: &Core, established: Established) -> Option<Ended> {
+        let Established { io, decoder, hello } = established;
         let options = &core.options;
         let connection = Connection::new(&hello, options, core.receive_window(), None);
         if !self.set(State::Up(connection.clone())) {
@@ -263,7 +266,7 @@ impl Link {
             Ended::ByPeer => {
                 tracing::info!(peer = %self.to, lane, "the node is stopping; link closed")
             }
-            Ended::ByUs => tracing::info!(peer = %self.to, lane, "link closed by this node"),
+            Ended::Locally => tracing::info!(peer = %self.to, lane, "link closed by this node"),
             _ => tracing::warn!(peer = %self.to, lane, reason = %ended, "link down"),
         }
         Some(ended)

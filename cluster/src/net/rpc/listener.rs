@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::connection::Connection;
 use super::core::Core;
-use super::handshake::{HandshakeError, answer};
+use super::handshake::{HandshakeError, accept_hello};
 use super::hello::Hello;
 use super::{metrics, reader};
 use crate::net::transport::{Incoming, TransportError};
@@ -28,7 +28,7 @@ async fn accept_all(core: Arc<Core>) {
         core.options.max_handshakes.clamp(1, 1 << 16),
     ));
     loop {
-        let Ok(turn) = handshakes.clone().acquire_owned().await else {
+        let Ok(permit) = handshakes.clone().acquire_owned().await else {
             return;
         };
         match core.transport.accept_from().await {
@@ -37,13 +37,13 @@ async fn accept_all(core: Arc<Core>) {
                 let task_core = core.clone();
                 let stop = core.stop.clone();
                 core.tasks.spawn(async move {
-                    let welcomed = welcome(&task_core, incoming);
-                    let Some(greeted) = stop.run_until_cancelled(welcomed).await else {
+                    let handshake_result = accept_handshake(&task_core, incoming);
+                    let Some(established) = stop.run_until_cancelled(handshake_result).await else {
                         return;
                     };
-                    drop(turn);
-                    match greeted {
-                        Ok(serving) => serve(&task_core, serving).await,
+                    drop(permit);
+                    match established {
+                        Ok(accepted) => serve(&task_core, accepted).await,
                         Err(error) => {
                             metrics::handshake_refused();
                             tracing::warn!(%peer, %error, "a connection was refused");
@@ -60,18 +60,21 @@ async fn accept_all(core: Arc<Core>) {
     }
 }
 
-struct Serving {
+struct Accepted {
     connection: Arc<Connection>,
-    greeted: super::handshake::Greeted,
+    established: super::handshake::Established,
 }
 
-async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<Serving, HandshakeError> {
-    let welcoming = async {
+async fn accept_handshake(
+    core: &Arc<Core>,
+    incoming: Incoming,
+) -> Result<Accepted, HandshakeError> {
+    let handshake = async {
         let stream = incoming.await?;
         let not_after = stream.credential().not_after();
-        let greeted = answer(stream, &core.options.cluster, |theirs| {
+        let established = accept_hello(stream, &core.options.cluster, |theirs| {
             if theirs.node == core.me {
-                return Err(HandshakeError::Myself);
+                return Err(HandshakeError::SelfConnection);
             }
             if core.is_removed(theirs.node) {
                 return Err(HandshakeError::Removed(theirs.node));
@@ -82,18 +85,18 @@ async fn welcome(core: &Arc<Core>, incoming: Incoming) -> Result<Serving, Handsh
         .await?;
         if let Some(not_after) = not_after {
             let mut known = core.certificates.lock();
-            known.insert(greeted.hello.node, not_after);
+            known.insert(established.hello.node, not_after);
         }
-        Ok(greeted)
+        Ok(established)
     };
-    let welcomed = timeout(core.options.dial_timeout, welcoming).await;
-    let greeted = welcomed.unwrap_or(Err(HandshakeError::TimedOut))?;
+    let handshake_result = timeout(core.options.dial_timeout, handshake).await;
+    let established = handshake_result.unwrap_or(Err(HandshakeError::TimedOut))?;
     let acceptor = Some(core.acceptor.clone());
     let window = core.receive_window();
-    let connection = Connection::new(&greeted.hello, &core.options, window, acceptor);
-    Ok(Serving {
+    let connection = Connection::new(&established.hello, &core.options, window, acceptor);
+    Ok(Accepted {
         connection,
-        greeted,
+        established,
     })
 }
 
@@ -102,18 +105,18 @@ fn check_incarnation(core: &Core, theirs: &Hello) -> Result<(), HandshakeError> 
     let accepted = core.accepted.lock();
     match accepted.get(&(theirs.node, theirs.lane)) {
         Some(live) if live.incarnation() > theirs.incarnation => {
-            Err(HandshakeError::Ghost(theirs.node))
+            Err(HandshakeError::StaleIncarnation(theirs.node))
         }
         _ => Ok(()),
     }
 }
 
-/// Runs the connection to its end. When the mux stops, the peer is told that it ends.
-async fn serve(core: &Arc<Core>, serving: Serving) {
-    let Serving {
+/// Runs the connection to its end. Closes it gracefully when the mux stops.
+async fn serve(core: &Arc<Core>, accepted: Accepted) {
+    let Accepted {
         connection,
-        greeted,
-    } = serving;
+        established,
+    } = accepted;
     let key = (connection.peer(), connection.lane());
     // A peer has one connection per lane, so it has abandoned the previous one.
     let previous = core.accepted.lock().insert(key, connection.clone());
@@ -123,7 +126,7 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
     if core.is_removed(connection.peer()) {
         connection.close();
     }
-    core.heard_from(connection.peer(), connection.incarnation());
+    core.on_peer_connected(connection.peer(), connection.incarnation());
     let registered = Registered {
         core,
         connection: &connection,
@@ -133,8 +136,8 @@ async fn serve(core: &Arc<Core>, serving: Serving) {
     let dead_after = options.dead_after;
     let mut running = pin!(reader::run(
         &connection,
-        greeted.io,
-        greeted.decoder,
+        established.io,
+        established.decoder,
         ping_every,
         dead_after,
         &core.lateness,

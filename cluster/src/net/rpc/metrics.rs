@@ -66,7 +66,7 @@ pub fn describe_metrics() {
     describe_counter!(
         CALLS_FAILED,
         Unit::Count,
-        "calls to other nodes without an answer, by reason"
+        "calls to other nodes without a response, by reason"
     );
     describe_counter!(
         VIOLATIONS,

@@ -60,7 +60,7 @@ impl Network {
         }
     }
 
-    /// This node.
+    /// Returns this node's id.
     pub fn me(&self) -> NodeId {
         self.inner.core.me
     }
@@ -80,9 +80,9 @@ impl Network {
         let core = &self.inner.core;
         let own = core.transport.certificate();
         let own = own.and_then(|own| Some((core.me, not_after(&own)?)));
-        let mut ends = core.certificates.lock().clone();
-        ends.extend(own);
-        ends
+        let mut expiries = core.certificates.lock().clone();
+        expiries.extend(own);
+        expiries
     }
 
     /// Replaces the address book: nodes and where to dial them, `host:port`. Several addresses of a node are tried in
@@ -95,13 +95,13 @@ impl Network {
             return;
         }
         peers.retain(|node, peer| {
-            let stays = book
+            let is_unchanged = book
                 .get(node)
                 .is_some_and(|addresses| addresses == peer.control.addresses());
-            if !stays {
+            if !is_unchanged {
                 core.remove_peer(peer);
             }
-            stays
+            is_unchanged
         });
         for (node, addresses) in book {
             peers
@@ -110,8 +110,8 @@ impl Network {
         }
     }
 
-    /// Replaces the list of nodes that were removed from the cluster: their connections end, further
-    /// ones are refused, and they are told why.
+    /// Replaces the list of nodes that were removed from the cluster: their connections end, and new ones are refused
+    /// with that reason.
     pub fn turn_away(&self, nodes: &BTreeSet<NodeId>) {
         self.inner.core.turn_away(nodes);
     }
@@ -143,27 +143,27 @@ impl Network {
     /// A human-readable reason for the failure.
     pub async fn meet(&self, node: NodeId, address: &str) -> Result<ClusterIdentity, String> {
         let core = &self.inner.core;
-        let greeted = core.greet(node, address, LinkLane::Control).await;
-        let greeted = greeted.map_err(|error| error.to_string())?;
-        Ok(greeted.hello.identity.unwrap_or_default())
+        let established = core.greet(node, address, LinkLane::Control).await;
+        let established = established.map_err(|error| error.to_string())?;
+        Ok(established.hello.identity.unwrap_or_default())
     }
 
-    /// The highest level that a node's release knows, if the node can be reached.
+    /// The highest level that a node's release supports, if the node can be reached.
     pub fn newest_level(&self, node: NodeId) -> Option<Level> {
         self.inner.core.board.newest_level(node)
     }
 
-    /// Becomes true when a peer says that this node was removed from the cluster.
+    /// Becomes true when a peer reports that this node was removed from the cluster.
     pub fn expelled(&self) -> watch::Receiver<bool> {
         self.inner.core.expelled.subscribe()
     }
 
-    /// Calls a peer on the control lane and waits for its answer. Dropping the future abandons
-    /// the call; the peer is not told. Calls that a task makes one after the other, without
-    /// waiting for answers (each future polled before the next), arrive in that order.
+    /// Calls a peer on the control lane and waits for its response. Dropping the future abandons
+    /// the call; the peer is not notified. Calls that a task makes one after the other, without
+    /// waiting for responses (each future polled before the next), arrive in that order.
     ///
     /// # Errors
-    /// [`CallError`]. A peer that is known to be away is [`CallError::Unreachable`] at once, and
+    /// [`CallError`]. A peer that is known to be down is [`CallError::Unreachable`] at once, and
     /// so is this node itself.
     pub async fn call(
         &self,
@@ -173,18 +173,18 @@ impl Network {
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
         let called = async {
-            check(&payload)?;
+            check_size(&payload)?;
             let connection = self.link(to, LinkLane::Control)?.connection().await?;
             let is_urgent = self.inner.core.acceptor.is_urgent_call(kind);
             connection.call(kind, payload, is_urgent).await
         };
-        let answer = timeout(deadline, called)
+        let response = timeout(deadline, called)
             .await
             .unwrap_or(Err(CallError::TimedOut));
-        if let Err(error) = &answer {
-            metrics::call_failed(reason(error));
+        if let Err(error) = &response {
+            metrics::call_failed(error_label(error));
         }
-        answer
+        response
     }
 
     /// Opens a stream to a peer. Does not wait for the peer: if it refuses the stream, using it fails with
@@ -201,7 +201,7 @@ impl Network {
         kind: u8,
         header: Bytes,
     ) -> Result<Stream, CallError> {
-        check(&header)?;
+        check_size(&header)?;
         let connection = self.link(to, lane.into())?.connection().await?;
         connection.open(kind, header).await
     }
@@ -213,7 +213,7 @@ impl Network {
         kind: u8,
         header: Bytes,
     ) -> Result<Stream, CallError> {
-        check(&header)?;
+        check_size(&header)?;
         if self.newest_level(to) < Some(Level::DOCUMENTS) {
             return Err(CallError::Unreachable);
         }
@@ -262,14 +262,14 @@ impl Network {
     }
 }
 
-fn check(payload: &Bytes) -> Result<(), CallError> {
+fn check_size(payload: &Bytes) -> Result<(), CallError> {
     match payload.len() {
         length if length > MAX_PAYLOAD => Err(CallError::TooLarge(length)),
         _ => Ok(()),
     }
 }
 
-fn reason(error: &CallError) -> &'static str {
+fn error_label(error: &CallError) -> &'static str {
     match error {
         CallError::Unreachable => "unreachable",
         CallError::TimedOut => "timed_out",

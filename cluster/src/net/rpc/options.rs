@@ -11,7 +11,7 @@ use super::identity::ClusterIdentity;
 pub struct NetworkOptions {
     /// Links between clusters of differing names are refused.
     pub cluster: String,
-    /// The cluster identity for handshakes. Without one the node greets as release 0.1 does.
+    /// The cluster identity for handshakes. Without one the node uses the handshake of release 0.1.
     pub identity: Option<ClusterIdentity>,
     /// How often this node has started; a newer incarnation's connections replace an older one's.
     pub incarnation: Incarnation,

@@ -30,8 +30,8 @@ pub(super) const KEPT_FRAMES: usize = 512;
 pub(crate) struct Outbox {
     queue: Mutex<Queue>,
     filled: Notify,
-    room: Arc<Semaphore>,
-    urgent_room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
+    urgent_permits: Arc<Semaphore>,
     capacity: u32,
 }
 
@@ -47,18 +47,18 @@ struct Queue {
 #[derive(Debug)]
 pub(crate) struct Outbound {
     pub(crate) frame: Frame,
-    pub(crate) hold: Hold,
+    pub(crate) reservation: Reservation,
 }
 
 /// Reserved capacity, released when the writer has consumed the frame.
 #[derive(Debug)]
-pub(crate) enum Hold {
+pub(crate) enum Reservation {
     Signal,
-    Room {
+    Capacity {
         _permit: OwnedSemaphorePermit,
         is_urgent: bool,
     },
-    Answer {
+    Response {
         _slot: Slot,
         is_urgent: bool,
     },
@@ -81,32 +81,36 @@ impl Outbox {
         Outbox {
             queue: Mutex::default(),
             filled: Notify::new(),
-            room: Arc::new(Semaphore::new(capacity as usize)),
-            urgent_room: Arc::new(Semaphore::new(capacity as usize)),
+            permits: Arc::new(Semaphore::new(capacity as usize)),
+            urgent_permits: Arc::new(Semaphore::new(capacity as usize)),
             capacity,
         }
     }
 
     /// Reserves capacity for a payload of this size, waiting in FIFO order.
-    pub(crate) async fn room(&self, payload: usize, is_urgent: bool) -> Result<Hold, PushError> {
-        let room = self.semaphore(is_urgent);
-        let permit = room.acquire_many_owned(self.cost(payload)).await;
+    pub(crate) async fn reserve(
+        &self,
+        payload: usize,
+        is_urgent: bool,
+    ) -> Result<Reservation, PushError> {
+        let permits = self.semaphore(is_urgent);
+        let permit = permits.acquire_many_owned(self.cost(payload)).await;
         let _permit = permit.map_err(|_| PushError::Closed)?;
-        Ok(Hold::Room { _permit, is_urgent })
+        Ok(Reservation::Capacity { _permit, is_urgent })
     }
 
     /// Reserves capacity without waiting. Returns `None` if the queue is full.
-    pub(crate) fn try_room(&self, payload: usize, is_urgent: bool) -> Option<Hold> {
-        let room = self.semaphore(is_urgent);
-        let _permit = room.try_acquire_many_owned(self.cost(payload)).ok()?;
-        Some(Hold::Room { _permit, is_urgent })
+    pub(crate) fn try_reserve(&self, payload: usize, is_urgent: bool) -> Option<Reservation> {
+        let permits = self.semaphore(is_urgent);
+        let _permit = permits.try_acquire_many_owned(self.cost(payload)).ok()?;
+        Some(Reservation::Capacity { _permit, is_urgent })
     }
 
     fn semaphore(&self, is_urgent: bool) -> Arc<Semaphore> {
         if is_urgent {
-            self.urgent_room.clone()
+            self.urgent_permits.clone()
         } else {
-            self.room.clone()
+            self.permits.clone()
         }
     }
 
@@ -117,26 +121,28 @@ impl Outbox {
             .min(self.capacity)
     }
 
-    pub(crate) fn push(&self, frame: Frame, hold: Hold) -> Result<(), PushError> {
+    pub(crate) fn push(&self, frame: Frame, reservation: Reservation) -> Result<(), PushError> {
         let mut queue = self.queue.lock();
         if queue.closed {
             return Err(PushError::Closed);
         }
-        if matches!(hold, Hold::Signal) {
+        if matches!(reservation, Reservation::Signal) {
             if queue.signals == MAX_SIGNALS {
                 return Err(PushError::NotReading);
             }
             queue.signals += 1;
         }
-        let is_urgent = match hold {
-            Hold::Signal => matches!(frame.kind, FrameKind::Ping | FrameKind::Credit),
-            Hold::Room { is_urgent, .. } | Hold::Answer { is_urgent, .. } => is_urgent,
+        let is_urgent = match reservation {
+            Reservation::Signal => matches!(frame.kind, FrameKind::Ping | FrameKind::Credit),
+            Reservation::Capacity { is_urgent, .. } | Reservation::Response { is_urgent, .. } => {
+                is_urgent
+            }
         };
         let was_empty = queue.urgent.is_empty() && queue.frames.is_empty();
         if is_urgent {
-            queue.urgent.push_back(Outbound { frame, hold })
+            queue.urgent.push_back(Outbound { frame, reservation })
         } else {
-            queue.frames.push_back(Outbound { frame, hold })
+            queue.frames.push_back(Outbound { frame, reservation })
         }
         drop(queue);
         if was_empty {
@@ -164,7 +170,7 @@ impl Outbox {
         if queue.frames.is_empty() {
             queue.frames.shrink_to(KEPT_FRAMES);
         }
-        let is_signal = |one: &&Outbound| matches!(one.hold, Hold::Signal);
+        let is_signal = |queued: &&Outbound| matches!(queued.reservation, Reservation::Signal);
         queue.signals -= batch.iter().filter(is_signal).count();
         !batch.is_empty()
     }
@@ -179,8 +185,8 @@ impl Outbox {
                 std::mem::take(&mut queue.frames),
             )
         };
-        self.room.close();
-        self.urgent_room.close();
+        self.permits.close();
+        self.urgent_permits.close();
         drop(dropped);
     }
 }
@@ -194,36 +200,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn room_comes_back_when_the_writer_is_done_with_a_frame() {
+    async fn capacity_is_released_when_a_frame_is_written() {
         let outbox = Outbox::new(1000);
-        let hold = outbox.room(5000, false).await.unwrap();
-        outbox.push(frame(), hold).unwrap();
-        assert!(outbox.try_room(0, false).is_none());
+        let reservation = outbox.reserve(5000, false).await.unwrap();
+        outbox.push(frame(), reservation).unwrap();
+        assert!(outbox.try_reserve(0, false).is_none());
         let mut batch = VecDeque::new();
         assert!(outbox.take(&mut batch));
-        assert!(outbox.try_room(0, false).is_none(), "not written yet");
+        assert!(outbox.try_reserve(0, false).is_none(), "not written yet");
         batch.clear();
-        assert!(outbox.try_room(0, false).is_some());
+        assert!(outbox.try_reserve(0, false).is_some());
     }
 
     #[test]
     fn urgent_frames_find_room_in_a_full_queue_and_are_written_first() {
         let outbox = Outbox::new(1 << 20);
         let push = |id, bytes: usize, is_urgent| {
-            let hold = outbox.try_room(bytes, is_urgent)?;
+            let reservation = outbox.try_reserve(bytes, is_urgent)?;
             let frame = Frame::new(FrameKind::Data, 0, id, vec![0; bytes].into());
-            outbox.push(frame, hold).ok()
+            outbox.push(frame, reservation).ok()
         };
         let take = || {
             let mut batch = VecDeque::new();
             outbox.take(&mut batch);
-            Vec::from_iter(batch.iter().map(|one| one.frame.id))
+            Vec::from_iter(batch.iter().map(|queued| queued.frame.id))
         };
         (1..=3).for_each(|id| push(id, BATCH_BYTES, false).unwrap());
         assert!(push(4, BATCH_BYTES, false).is_none());
         push(5, BATCH_BYTES, true).unwrap();
         assert_eq!(take(), [5, 1]);
-        outbox.push(frame(), Hold::Signal).unwrap();
+        outbox.push(frame(), Reservation::Signal).unwrap();
         assert_eq!(take(), [0, 2]);
     }
 
@@ -231,25 +237,25 @@ mod tests {
     fn a_peer_that_does_not_read_is_noticed() {
         let outbox = Outbox::new(1000);
         for _ in 0..MAX_SIGNALS {
-            outbox.push(frame(), Hold::Signal).unwrap();
+            outbox.push(frame(), Reservation::Signal).unwrap();
         }
         assert_eq!(
-            outbox.push(frame(), Hold::Signal),
+            outbox.push(frame(), Reservation::Signal),
             Err(PushError::NotReading)
         );
     }
 
     #[tokio::test]
-    async fn closing_fails_those_who_wait() {
+    async fn closing_fails_pending_reservations() {
         let outbox = Arc::new(Outbox::new(1000));
-        let hold = outbox.room(1000, false).await.unwrap();
+        let reservation = outbox.reserve(1000, false).await.unwrap();
         let waiting = tokio::spawn({
             let outbox = outbox.clone();
-            async move { outbox.room(1, false).await.map(|_| ()) }
+            async move { outbox.reserve(1, false).await.map(|_| ()) }
         });
         tokio::task::yield_now().await;
         outbox.close();
         assert_eq!(waiting.await.unwrap(), Err(PushError::Closed));
-        assert_eq!(outbox.push(frame(), hold), Err(PushError::Closed));
+        assert_eq!(outbox.push(frame(), reservation), Err(PushError::Closed));
     }
 }

@@ -24,18 +24,18 @@ const SPARE: usize = 4 * 1024;
 /// How long a graceful close waits for the peer to close its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Why a connection came to its end.
+/// Why a connection ended.
 #[derive(Debug, Error)]
 pub(crate) enum Ended {
     #[error("the peer closed it")]
     ByPeer,
     #[error("closed by this node")]
-    ByUs,
+    Locally,
     #[error("nothing was received for {0:?}")]
     Silent(Duration),
     /// The socket closed without the TLS shutdown that a stopping node sends.
     #[error("closed unexpectedly: the node was killed, or the network dropped the connection")]
-    BrokenOff,
+    UnexpectedEof,
     #[error(transparent)]
     Io(io::Error),
     #[error("the peer broke the protocol: {0}")]
@@ -45,7 +45,7 @@ pub(crate) enum Ended {
 impl From<io::Error> for Ended {
     fn from(error: io::Error) -> Ended {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Ended::BrokenOff,
+            io::ErrorKind::UnexpectedEof => Ended::UnexpectedEof,
             _ => Ended::Io(error),
         }
     }
@@ -88,11 +88,11 @@ pub(crate) async fn run(
         ended = read(connection, &mut incoming, decoder, dead_after, lateness) => ended,
         result = &mut writing => {
             written = Some(result);
-            Ended::ByUs
+            Ended::Locally
         }
     };
-    if matches!(ended, Ended::ByUs) {
-        let farewell = async {
+    if matches!(ended, Ended::Locally) {
+        let graceful_close = async {
             if written.is_none() {
                 written = Some((&mut writing).await);
             }
@@ -106,7 +106,7 @@ pub(crate) async fn run(
             Some(_) => CLOSE_TIMEOUT,
             None => Duration::ZERO,
         };
-        let _ = timeout(limit, farewell).await;
+        let _ = timeout(limit, graceful_close).await;
         if let Some(Ok(Err(error))) = written {
             ended = error.into();
         }
@@ -115,7 +115,7 @@ pub(crate) async fn run(
         metrics::violation();
         tracing::warn!(
             peer = %connection.peer(), lane = connection.lane().name(), %violation,
-            "the peer broke the protocol; connection cut"
+            "the peer broke the protocol; closing the connection"
         );
     }
     ended
@@ -129,9 +129,9 @@ async fn read(
     lateness: &Lateness,
 ) -> Ended {
     let mut closed = pin!(connection.closed().cancelled());
-    let mut heard = Instant::now();
-    let mut late_before = lateness.total();
-    let mut silence = pin!(sleep_until(heard + dead_after));
+    let mut last_read = Instant::now();
+    let mut lateness_at_read = lateness.total();
+    let mut idle_timer = pin!(sleep_until(last_read + dead_after));
     let mut bytes = 0;
     loop {
         match drain(connection, &mut decoder) {
@@ -146,22 +146,22 @@ async fn read(
         }
         tokio::select! {
             biased;
-            () = &mut closed => return Ended::ByUs,
+            () = &mut closed => return Ended::Locally,
             read = io.read_buf(buffer) => match read {
                 Ok(0) => return Ended::ByPeer,
                 Ok(read) => {
                     bytes = read as u64;
-                    (heard, late_before) = (Instant::now(), lateness.total());
+                    (last_read, lateness_at_read) = (Instant::now(), lateness.total());
                 }
                 Err(error) => return error.into(),
             },
             // Reset the timer only when it fires, to keep reads cheap.
-            () = &mut silence => {
-                let deadline = heard + dead_after + lateness.total().saturating_sub(late_before);
+            () = &mut idle_timer => {
+                let deadline = last_read + dead_after + lateness.total().saturating_sub(lateness_at_read);
                 if Instant::now() >= deadline {
                     return Ended::Silent(dead_after);
                 }
-                silence.as_mut().reset(deadline);
+                idle_timer.as_mut().reset(deadline);
             }
         }
     }

@@ -14,7 +14,7 @@ pub(crate) fn call_cost(payload: usize, window: u32) -> u32 {
 }
 
 /// The bytes that calls of one connection occupy, from their arrival until the writer has taken
-/// their answers.
+/// their responses.
 #[derive(Debug)]
 pub(crate) struct Slots {
     used: AtomicUsize,
@@ -53,7 +53,7 @@ impl Slots {
 // === impl Slot ===
 
 impl Slot {
-    pub(crate) fn is_of(&self, slots: &Arc<Slots>) -> bool {
+    pub(crate) fn belongs_to(&self, slots: &Arc<Slots>) -> bool {
         Arc::ptr_eq(&self.slots, slots)
     }
 

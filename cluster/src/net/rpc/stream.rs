@@ -30,7 +30,7 @@ pub struct Stream {
 /// Why a stream operation failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum StreamError {
-    /// The other end gave up this direction.
+    /// The other end aborted this direction.
     #[error("the other end dropped the stream")]
     Reset,
     /// The link broke.
@@ -80,7 +80,7 @@ impl Stream {
         self.receiver.recv().await
     }
 
-    /// Ends the sending direction; what was sent still arrives. Receiving continues.
+    /// Ends the sending direction; queued messages are still delivered. Receiving continues.
     ///
     /// # Errors
     /// [`StreamError`].

@@ -46,7 +46,7 @@ struct Recorder {
 
 impl Acceptor for Recorder {
     fn on_call(&self, from: NodeId, kind: u8, payload: Bytes, reply: Responder) {
-        assert!(kind != PANIC, "asked for");
+        assert!(kind != PANIC, "deliberate panic");
         let _ = self.calls.try_send(Call {
             from,
             kind,
@@ -142,17 +142,17 @@ fn memory_node(net: &MemoryNetwork, me: NodeId, options: NetworkOptions) -> Node
 /// Makes one node dial another and waits until the link is up.
 async fn connect(from: &Network, to: NodeId, address: String) {
     from.set_peers(BTreeMap::from([(to, vec![address])]));
-    until_up(from, to).await;
+    wait_until_up(from, to).await;
 }
 
-async fn until_up(network: &Network, node: NodeId) {
+async fn wait_until_up(network: &Network, node: NodeId) {
     let mut links = network.links();
     within(links.wait_for(|up| up.contains_key(&node)))
         .await
         .unwrap();
 }
 
-async fn until_down(network: &Network, node: NodeId) {
+async fn wait_until_down(network: &Network, node: NodeId) {
     let mut links = network.links();
     within(links.wait_for(|up| !up.contains_key(&node)))
         .await
@@ -161,12 +161,12 @@ async fn until_down(network: &Network, node: NodeId) {
 
 /// Two nodes in memory; the first one has dialed the second.
 pub(crate) async fn pair(
-    of_a: NetworkOptions,
-    of_b: NetworkOptions,
+    options_a: NetworkOptions,
+    options_b: NetworkOptions,
 ) -> (MemoryNetwork, Node, Node) {
     let net = MemoryNetwork::new();
-    let b = memory_node(&net, B, of_b);
-    let a = memory_node(&net, A, of_a);
+    let b = memory_node(&net, B, options_b);
+    let a = memory_node(&net, A, options_a);
     connect(&a.network, B, address(B)).await;
     (net, a, b)
 }

@@ -15,12 +15,12 @@ pub(crate) enum Violation {
     #[error("stream {0} was never opened")]
     NeverOpened(u64),
     #[error("stream id {0} is not greater than the previous one")]
-    NotRising(u64),
+    NotIncreasing(u64),
     #[error("stream {0} carries more than its window")]
     Overrun(u64),
     #[error("stream {0} was given more credit than its window")]
     ExcessCredit(u64),
-    #[error("stream {0} goes on after its end")]
+    #[error("stream {0} received a frame after its end")]
     AfterEnd(u64),
     #[error("the peer does not read its responses")]
     NotReading,

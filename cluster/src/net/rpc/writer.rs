@@ -62,15 +62,15 @@ pub(crate) async fn write(
     }
 }
 
-/// Writes out the whole batch and returns its size in bytes. A frame's hold is released once its bytes are copied or
-/// written.
+/// Writes out the whole batch and returns its size in bytes. A frame's reservation is released once its bytes are
+/// copied or written.
 async fn write_batch(
     io: &mut (impl AsyncWrite + Unpin),
     buffer: &mut BytesMut,
     batch: &mut VecDeque<Outbound>,
 ) -> io::Result<u64> {
     let mut bytes = 0;
-    while let Some(Outbound { frame, hold }) = batch.pop_front() {
+    while let Some(Outbound { frame, reservation }) = batch.pop_front() {
         bytes += (HEAD + frame.payload.len()) as u64;
         buffer.put_slice(&frame.head());
         if frame.payload.len() <= MAX_COALESCED_BYTES {
@@ -80,7 +80,7 @@ async fn write_batch(
             buffer.clear();
             io.write_all(&frame.payload).await?;
         }
-        drop(hold);
+        drop(reservation);
         if buffer.len() >= CHUNK {
             io.write_all(buffer).await?;
             buffer.clear();

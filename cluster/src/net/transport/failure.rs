@@ -5,9 +5,9 @@ use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 /// Replaces the message of a known TLS error with an explanation, keeping its kind.
-pub(super) fn told(error: io::Error) -> io::Error {
+pub(super) fn explain(error: io::Error) -> io::Error {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-    let told = match inner {
+    let explanation = match inner {
         Some(Error::AlertReceived(alert)) => describe_alert(*alert),
         Some(Error::InvalidCertificate(reason)) => describe_certificate_error(reason),
         Some(Error::NoCertificatesPresented) => Some(
@@ -21,8 +21,8 @@ pub(super) fn told(error: io::Error) -> io::Error {
         }
         _ => None,
     };
-    match told {
-        Some(told) => io::Error::new(error.kind(), told),
+    match explanation {
+        Some(explanation) => io::Error::new(error.kind(), explanation),
         None => error,
     }
 }
@@ -68,14 +68,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_tells_whose_certificate_is_at_fault() {
-        let told = |error| told(io::Error::new(io::ErrorKind::InvalidData, error)).to_string();
-        let theirs = told(Error::InvalidCertificate(CertificateError::Expired));
+    fn the_error_identifies_the_invalid_certificate() {
+        let explain =
+            |error| explain(io::Error::new(io::ErrorKind::InvalidData, error)).to_string();
+        let theirs = explain(Error::InvalidCertificate(CertificateError::Expired));
         assert!(
             theirs.starts_with("the peer's certificate has expired"),
             "{theirs}"
         );
-        let ours = told(Error::AlertReceived(AlertDescription::CertificateExpired));
+        let ours = explain(Error::AlertReceived(AlertDescription::CertificateExpired));
         assert!(
             ours.starts_with("the peer considers this node's certificate"),
             "{ours}"
@@ -86,6 +87,6 @@ mod tests {
     fn an_unknown_error_keeps_its_message() {
         let error = io::Error::from(io::ErrorKind::ConnectionReset);
         let before = error.to_string();
-        assert_eq!(told(error).to_string(), before);
+        assert_eq!(explain(error).to_string(), before);
     }
 }

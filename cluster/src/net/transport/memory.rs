@@ -108,7 +108,7 @@ impl MemoryNetwork {
     /// Breaks the connections between two nodes once; they may connect again at once.
     pub fn break_connections(&self, a: NodeId, b: NodeId) {
         for wire in self.state.lock().live_wires() {
-            if wire.joins(a, b) {
+            if wire.connects(a, b) {
                 wire.break_now();
             }
         }
@@ -116,9 +116,9 @@ impl MemoryNetwork {
 
     fn connect(&self, from: NodeId, to: NodeId, address: &str) -> io::Result<PeerStream> {
         let mut state = self.state.lock();
-        let there = state.path(from, to);
-        let back = state.path(to, from);
-        if there == Path::Cut || back == Path::Cut {
+        let outbound = state.path(from, to);
+        let inbound = state.path(to, from);
+        if outbound == Path::Cut || inbound == Path::Cut {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
         let listener = state
@@ -129,15 +129,15 @@ impl MemoryNetwork {
             let error = format!("node {} listens at {address}, not node {to}", listener.node);
             return Err(io::Error::new(io::ErrorKind::InvalidData, error));
         }
-        let (near, far, wire) = pipe(from, to);
-        wire.set_path(from, to, there);
-        wire.set_path(to, from, back);
-        let far = PeerStream::new(far, Credential::Node(from), format!("memory:{from}"));
-        let sent = listener.accepted.try_send(far);
+        let (local, remote, wire) = pipe(from, to);
+        wire.set_path(from, to, outbound);
+        wire.set_path(to, from, inbound);
+        let remote = PeerStream::new(remote, Credential::Node(from), format!("memory:{from}"));
+        let sent = listener.accepted.try_send(remote);
         sent.map_err(|_| io::ErrorKind::ConnectionRefused)?;
         state.wires.retain(|wire| wire.strong_count() > 0);
         state.wires.push(Arc::downgrade(&wire));
-        Ok(PeerStream::new(near, Credential::Node(to), address))
+        Ok(PeerStream::new(local, Credential::Node(to), address))
     }
 }
 

@@ -72,7 +72,7 @@ impl TcpTransport {
             .connector
             .connect(server_name(to)?, tcp)
             .await
-            .map_err(failure::told)?;
+            .map_err(failure::explain)?;
         // The handshake checked the certificate against exactly this node's name.
         Ok(PeerStream::new(tls, Credential::Node(to), address))
     }
@@ -123,13 +123,14 @@ async fn handshake(
     remote: SocketAddr,
 ) -> Result<PeerStream, TransportError> {
     tcp.set_nodelay(true)?;
-    let stream = tls.acceptor.accept(tcp).await.map_err(failure::told)?;
-    let shown = stream
+    let stream = tls.acceptor.accept(tcp).await.map_err(failure::explain)?;
+    let presented = stream
         .get_ref()
         .1
         .peer_certificates()
         .and_then(|chain| chain.first());
-    let certificate = shown.ok_or_else(|| io::Error::other("the peer presented no certificate"))?;
+    let certificate =
+        presented.ok_or_else(|| io::Error::other("the peer presented no certificate"))?;
     let credential = Credential::Certificate(certificate.clone().into_owned());
     Ok(PeerStream::new(stream, credential, remote.to_string()))
 }

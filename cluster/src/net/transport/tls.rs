@@ -46,7 +46,7 @@ pub(super) fn server_name(node: NodeId) -> Result<ServerName<'static>, Transport
 }
 
 /// Whether a certificate names the node. Its chain was verified in the TLS handshake.
-pub(super) fn names(certificate: &CertificateDer<'_>, node: NodeId) -> bool {
+pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, node: NodeId) -> bool {
     let Ok(name) = server_name(node) else {
         return false;
     };
@@ -64,10 +64,11 @@ impl NodeTls {
         let authorities = certificates(&paths.ca)?;
         let roots = Arc::new(roots(&authorities, &paths.ca)?);
         let chain = certificates(&paths.certificate)?;
-        report(&chain, paths)?;
+        check_validity(&chain, paths)?;
         let certificate = chain.first().cloned();
-        let certificate = certificate.ok_or_else(|| bad(&paths.certificate)("it is empty"))?;
-        let key = PrivateKeyDer::from_pem_file(&paths.key).map_err(bad(&paths.key))?;
+        let certificate =
+            certificate.ok_or_else(|| file_error(&paths.certificate)("it is empty"))?;
+        let key = PrivateKeyDer::from_pem_file(&paths.key).map_err(file_error(&paths.key))?;
         let server = server(&provider, &roots, chain.clone(), key.clone_key(), paths)?;
         let client = client(&provider, &roots, chain, key, paths)?;
         Ok(NodeTls {
@@ -80,16 +81,19 @@ impl NodeTls {
 }
 
 /// Logs and exports the certificate's expiry, and fails if it is not valid yet. Expiry only affects new links.
-fn report(chain: &[CertificateDer<'_>], paths: &CertificatePaths) -> Result<(), TransportError> {
+fn check_validity(
+    chain: &[CertificateDer<'_>],
+    paths: &CertificatePaths,
+) -> Result<(), TransportError> {
     let own = chain.first().map_or(&[][..], |own| own.as_ref());
-    let facts = CertificateFacts::read(own).map_err(bad(&paths.certificate))?;
+    let facts = CertificateFacts::read(own).map_err(file_error(&paths.certificate))?;
     let now = SystemClock.now();
     if now < facts.not_before {
         let reason = format!(
             "it is valid from {} on, and this machine's clock says {now}: set the clock, for example by NTP",
             facts.not_before
         );
-        return Err(bad(&paths.certificate)(reason));
+        return Err(file_error(&paths.certificate)(reason));
     }
     metrics::certificate_not_after(facts.not_after);
     if now > facts.not_after {
@@ -117,13 +121,13 @@ fn server(
 ) -> Result<ServerConfig, TransportError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
         .build()
-        .map_err(bad(&paths.ca))?;
+        .map_err(file_error(&paths.ca))?;
     let mut config = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(bad(&paths.certificate))?
+        .map_err(file_error(&paths.certificate))?
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, key)
-        .map_err(bad(&paths.certificate))?;
+        .map_err(file_error(&paths.certificate))?;
     // Links live for days; a resumed session would skip the check of the peer's certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -139,10 +143,10 @@ fn client(
 ) -> Result<ClientConfig, TransportError> {
     let mut config = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(bad(&paths.certificate))?
+        .map_err(file_error(&paths.certificate))?
         .with_root_certificates(roots.clone())
         .with_client_auth_cert(chain, key)
-        .map_err(bad(&paths.certificate))?;
+        .map_err(file_error(&paths.certificate))?;
     config.resumption = Resumption::disabled();
     Ok(config)
 }
@@ -153,23 +157,23 @@ fn roots(
 ) -> Result<RootCertStore, TransportError> {
     let mut roots = RootCertStore::empty();
     for certificate in authorities {
-        roots.add(certificate.clone()).map_err(bad(path))?;
+        roots.add(certificate.clone()).map_err(file_error(path))?;
     }
     Ok(roots)
 }
 
-/// The certificates of a PEM file; none at all is an error.
+/// Reads the certificates in a PEM file. Fails if there are none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
     let found: Vec<_> = CertificateDer::pem_file_iter(path)
         .and_then(|certificates| certificates.collect())
-        .map_err(bad(path))?;
+        .map_err(file_error(path))?;
     if found.is_empty() {
-        return Err(bad(path)("no certificate in the file"));
+        return Err(file_error(path)("no certificate in the file"));
     }
     Ok(found)
 }
 
-fn bad<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {
+fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {
     move |error| TransportError::Certificate {
         path: path.display().to_string(),
         reason: error.to_string(),

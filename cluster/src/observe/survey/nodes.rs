@@ -1,4 +1,4 @@
-//! Adds to the cluster's status what the nodes report of themselves: releases, disks, replicas that differ, and hubs
+//! Adds the nodes' own reports to the cluster's status: releases, disks, replicas that differ, and hubs
 //! that have lost their quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +32,9 @@ pub(super) fn add_reports(status: &mut ClusterStatus, meta: &MetaState, reports:
                     .problems
                     .push(describe_difference(&name(), &replica.difference));
             }
-            // Both sides know of a contradiction; the one with the lower id names it.
-            let is_named_here = |peer: &&NodeId| *peer > node || !reports.0.contains_key(peer);
-            for peer in replica.contradicted_by.iter().filter(is_named_here) {
+            // Both nodes report a contradiction. List it once, for the lower id.
+            let should_report = |peer: &&NodeId| *peer > node || !reports.0.contains_key(peer);
+            for peer in replica.contradicted_by.iter().filter(should_report) {
                 status.problems.push(format!(
                     "the logs of {} at nodes {node} and {peer} contradict each other: start its other replicas, so \
                      that a majority decides",

@@ -65,7 +65,7 @@ impl Batching {
     }
 
     /// Records an entry that was applied or has failed.
-    pub(super) fn note_finished(&mut self, writes: usize, took: Duration, now: Instant) {
+    pub(super) fn note_finished(&mut self, writes: usize, elapsed: Duration, now: Instant) {
         let queued = self.queued.map_or(0, |queued| queued.writes);
         self.concurrency
             .truncate(experiment!("MEMORY", 3) as usize - 1);
@@ -73,7 +73,7 @@ impl Batching {
         self.entries_in_flight -= 1;
         self.writes_in_flight -= writes;
         self.last_commit = Some(now);
-        self.commit_time = took;
+        self.commit_time = elapsed;
     }
 
     /// Returns whether another entry may be in flight.

@@ -34,7 +34,7 @@ struct State {
 }
 
 impl Deferral {
-    /// Records that `follower` serves reads, and releases what was held back for it.
+    /// Records that `follower` serves reads, and releases its deferred requests.
     pub(crate) fn note_reader(&self, follower: NodeId) {
         if self.state.lock().note_reader(follower, Instant::now()) {
             self.reader_added.notify_waiters();

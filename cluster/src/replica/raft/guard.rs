@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::history::History;
 use super::log_store::LogStore;
 use crate::net::message_kinds;
-use crate::net::peer_call::{self, AskError, PeerCall};
+use crate::net::peer_call::{self, PeerCall, PeerCallError};
 use crate::net::rpc::Network;
 
 /// Asks a peer to compare its log of a group with the caller's.
@@ -27,21 +27,21 @@ pub(crate) struct CompareHistory {
     pub(crate) group: u32,
     history: History,
     /// Index of a contradiction that the caller found earlier, which the peer may be unable to detect.
-    found: Option<u64>,
+    conflict: Option<u64>,
 }
 
 /// The peer's history, and the contradiction that it has found.
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct Compared {
+pub(crate) struct HistoryResponse {
     history: History,
-    found: Option<u64>,
+    conflict: Option<u64>,
 }
 
 impl PeerCall for CompareHistory {
     const KIND: u8 = message_kinds::HISTORY;
     const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(3);
-    type Answer = Compared;
+    type Response = HistoryResponse;
 }
 
 /// Why a peer is excluded from elections and replication.
@@ -52,12 +52,12 @@ pub(crate) enum Excluded {
     #[error("it has entry {0}, which this leader lacks")]
     Ahead(u64),
     #[error(transparent)]
-    Unanswered(#[from] AskError),
+    Call(#[from] PeerCallError),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// One replica's knowledge of its peers' histories.
+/// Tracks the results of comparing one replica's history with those of its peers.
 #[derive(Debug)]
 pub(crate) struct HistoryGuard {
     group: GroupId,
@@ -97,30 +97,33 @@ impl HistoryGuard {
         if !self.is_enabled {
             return Ok(History::default());
         }
-        let question = CompareHistory {
+        let request = CompareHistory {
             group: self.group.0,
             history: History::of(&self.log)?,
-            found: self.contradictions.borrow().get(&peer).copied(),
+            conflict: self.contradictions.borrow().get(&peer).copied(),
         };
-        let answer = match peer_call::ask(&self.network, peer, &question).await {
-            Err(AskError::OlderRelease) => return Ok(History::default()),
-            answer => answer?,
+        let response = match peer_call::call_peer(&self.network, peer, &request).await {
+            Err(PeerCallError::OlderRelease) => return Ok(History::default()),
+            response => response?,
         };
-        let found = answer.history.contradiction(&self.log)?.or(answer.found);
-        self.record(peer, found);
-        found.map_or(Ok(answer.history), |index| {
+        let conflict = response
+            .history
+            .contradiction(&self.log)?
+            .or(response.conflict);
+        self.record(peer, conflict);
+        conflict.map_or(Ok(response.history), |index| {
             Err(Excluded::Contradiction(index))
         })
     }
 
     /// Whether a peer has purged all entries with which this log could be compared.
-    pub(crate) fn is_outrun_by(&self, history: &History) -> bool {
-        history.has_outrun(&self.log)
+    pub(crate) fn ends_in_purged_range_of(&self, history: &History) -> bool {
+        history.has_purged_past(&self.log)
     }
 
     /// Whether this log has purged all entries with which a peer's could be compared.
-    pub(crate) fn has_outrun(&self, history: &History) -> bool {
-        history.is_outrun_by(&self.log)
+    pub(crate) fn has_purged_past(&self, history: &History) -> bool {
+        history.ends_in_purged_range_of(&self.log)
     }
 
     /// Checks that the leader of `term` may replicate to `peer`.
@@ -129,8 +132,8 @@ impl HistoryGuard {
         peer: NodeId,
         term: u64,
     ) -> Result<(), Excluded> {
-        let now = self.network.up_since(peer).map(|link| (term, link));
-        if now.is_some() && self.admitted.lock().get(&peer) == now.as_ref() {
+        let term_and_link = self.network.up_since(peer).map(|link| (term, link));
+        if term_and_link.is_some() && self.admitted.lock().get(&peer) == term_and_link.as_ref() {
             return Ok(());
         }
         // Use a separate task, because a heartbeat may time out before a slow link responds.
@@ -140,17 +143,24 @@ impl HistoryGuard {
             if let Some(index) = history.missing_at_leader(&guard.log, term)? {
                 return Err(Excluded::Ahead(index));
             }
-            guard.admitted.lock().extend(now.map(|now| (peer, now)));
+            guard
+                .admitted
+                .lock()
+                .extend(term_and_link.map(|term_and_link| (peer, term_and_link)));
             Ok(())
         });
         admission.await.map_err(io::Error::other)?
     }
 
-    pub(crate) fn answer(&self, peer: NodeId, question: &CompareHistory) -> io::Result<Compared> {
-        let found = question.history.contradiction(&self.log)?;
-        self.record(peer, found.or(question.found));
+    pub(crate) fn handle_request(
+        &self,
+        peer: NodeId,
+        request: &CompareHistory,
+    ) -> io::Result<HistoryResponse> {
+        let conflict = request.history.contradiction(&self.log)?;
+        self.record(peer, conflict.or(request.conflict));
         let history = History::of(&self.log)?;
-        Ok(Compared { history, found })
+        Ok(HistoryResponse { history, conflict })
     }
 
     /// Forgets the contradictions of peers for which `is_gone` returns true.
@@ -159,10 +169,11 @@ impl HistoryGuard {
             .send_modify(|known| known.retain(|peer, _| !is_gone(*peer)));
     }
 
-    fn record(&self, peer: NodeId, found: Option<u64>) {
-        self.contradictions.send_if_modified(|known| match found {
-            Some(index) => known.insert(peer, index).is_none(),
-            None => known.remove(&peer).is_some(),
-        });
+    fn record(&self, peer: NodeId, conflict: Option<u64>) {
+        self.contradictions
+            .send_if_modified(|known| match conflict {
+                Some(index) => known.insert(peer, index).is_none(),
+                None => known.remove(&peer).is_some(),
+            });
     }
 }

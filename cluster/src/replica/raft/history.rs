@@ -1,7 +1,7 @@
 //! Detects whether two logs of a group have diverged.
 //!
-//! Raft assumes that no voter forgets what it has acknowledged. A machine that is rolled back does, and with one more
-//! voter it forms a majority that commits other entries in the place of the forgotten ones. Raft does not notice:
+//! Raft assumes that no voter loses acknowledged entries. A machine that is rolled back does, and with one more
+//! voter it forms a majority that commits other entries in the place of the lost ones. Raft does not notice:
 //! openraft assumes that every entry at or below its commit index matches, and the second history may even use the same
 //! terms again. So replicas exchange the ids *and checksums* of a few entries. Equal commands at one position come from
 //! one leader, and therefore follow equal entries.
@@ -25,7 +25,7 @@ pub(crate) struct History {
     marks: Vec<Mark>,
     /// The term of its vote, read after the marks: none of them was committed in a later one.
     term: u64,
-    /// The leader that it knows to be elected in that term.
+    /// The elected leader of that term, if known.
     leader: Option<u64>,
     /// The index of its last purged entry.
     purged: Option<u64>,
@@ -66,7 +66,7 @@ impl History {
                 }
             }
         }
-        let (term, leader) = elected(log)?;
+        let (term, leader) = term_and_leader(log)?;
         Ok(History {
             marks,
             term,
@@ -76,14 +76,14 @@ impl History {
     }
 
     /// Whether this history is longer than the log, and has purged every entry with which the log could be compared.
-    pub(crate) fn has_outrun(&self, log: &LogStore) -> bool {
+    pub(crate) fn has_purged_past(&self, log: &LogStore) -> bool {
         let last = end_of(log);
         self.purged.is_some_and(|purged| purged >= last)
             && self.marks.iter().any(|mark| mark.at.index > last)
     }
 
     /// The reverse: the log is longer, and has purged every entry that this history samples.
-    pub(crate) fn is_outrun_by(&self, log: &LogStore) -> bool {
+    pub(crate) fn ends_in_purged_range_of(&self, log: &LogStore) -> bool {
         let last = self
             .marks
             .iter()
@@ -117,9 +117,10 @@ impl History {
             }
         }
         // Two leaders of one term never depose each other, even if one log only continues the other.
-        let (term, leader) = elected(log)?;
-        let is_rival = term == self.term && leader.zip(self.leader).is_some_and(|(a, b)| a != b);
-        Ok(is_rival.then(|| log.last_index().unwrap_or(0)))
+        let (term, leader) = term_and_leader(log)?;
+        let has_two_leaders =
+            term == self.term && leader.zip(self.leader).is_some_and(|(a, b)| a != b);
+        Ok(has_two_leaders.then(|| log.last_index().unwrap_or(0)))
     }
 
     /// The index of an entry that the leader of `term` must have and lacks: one that was committed before or in its
@@ -135,11 +136,11 @@ impl History {
             .filter(|mark| mark.is_committed || mark.at.term == term)
         {
             let index = mark.at.index;
-            let is_there = match read(log, index)? {
+            let is_present = match read(log, index)? {
                 Some(own) => own.at == mark.at,
                 None => log.purged()?.is_some_and(|purged| index <= purged.index),
             };
-            if !is_there {
+            if !is_present {
                 return Ok(Some(index));
             }
         }
@@ -147,8 +148,8 @@ impl History {
     }
 }
 
-/// The term of a replica's vote, and the leader of that term if it knows one.
-fn elected(log: &LogStore) -> io::Result<(u64, Option<u64>)> {
+/// The term of a replica's vote, and the leader of that term if known.
+fn term_and_leader(log: &LogStore) -> io::Result<(u64, Option<u64>)> {
     Ok(log.vote()?.map_or((0, None), |vote| {
         let leader = vote.committed.then_some(vote.leader_id.voted_for);
         (vote.leader_id.term, leader)
@@ -296,24 +297,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_that_ends_within_what_a_peer_has_purged_cannot_be_compared() {
+    async fn a_log_that_ends_in_a_peers_purged_range_cannot_be_compared() {
         let mut logs = Logs::new();
         let mut peer = logs.of("1 1a 1b 1c |").await;
         peer.purge(log_id(1, 3)).await.unwrap();
         let history = History::of(&peer).unwrap();
-        assert!(history.has_outrun(&logs.of("1 1x |").await));
-        assert!(history.has_outrun(&logs.of("1 1x 1y |").await));
-        assert!(!history.has_outrun(&logs.of("1 1a 1b 1c |").await));
+        assert!(history.has_purged_past(&logs.of("1 1x |").await));
+        assert!(history.has_purged_past(&logs.of("1 1x 1y |").await));
+        assert!(!history.has_purged_past(&logs.of("1 1a 1b 1c |").await));
         assert!(
             History::of(&logs.of("1 1x |").await)
                 .unwrap()
-                .is_outrun_by(&peer)
+                .ends_in_purged_range_of(&peer)
         );
-        assert!(!history.is_outrun_by(&peer));
+        assert!(!history.ends_in_purged_range_of(&peer));
     }
 
     #[tokio::test]
-    async fn a_leader_must_have_what_is_committed_unless_it_is_outdated() {
+    async fn a_current_leader_must_have_all_committed_entries() {
         let mut logs = Logs::new();
         for (follower, leader, term, expected) in [
             ("1 1a | 1b", "1 1a | 2", 2, None),

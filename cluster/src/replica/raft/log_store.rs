@@ -135,7 +135,7 @@ impl LogStore {
     }
 
     /// Returns the last log id of this replica's earlier, destroyed log. Entries up to it were acknowledged to leaders.
-    pub(crate) fn promised(&self) -> Result<Option<LogId>, io::Error> {
+    pub(crate) fn prior_log_end(&self) -> Result<Option<LogId>, io::Error> {
         match self.log.ended() {
             None => Ok(None),
             Some(mut bytes) => Ok(get_log_id(&mut bytes)?),
@@ -144,7 +144,7 @@ impl LogStore {
 
     /// Whether it has never had an entry, nor has an earlier log of the group on this node.
     pub(crate) fn is_new(&self) -> Result<bool, io::Error> {
-        Ok(self.is_empty() && self.promised()?.is_none())
+        Ok(self.is_empty() && self.prior_log_end()?.is_none())
     }
 
     /// Writes the entry with which every log of a group begins, as `Raft::initialize` does. Its replica must be closed.
@@ -158,8 +158,8 @@ impl LogStore {
 
     /// Removes the log but records its last log id. Blocks for an fsync.
     pub(crate) fn destroy(self, logs: &roost_engine::LogStore) -> Result<(), io::Error> {
-        let promised = self.promised()?.max(self.last_log_id()?);
-        let ended = promised.map(|id| log_id_bytes(Some(&id)));
+        let prior_log_end = self.prior_log_end()?.max(self.last_log_id()?);
+        let ended = prior_log_end.map(|id| log_id_bytes(Some(&id)));
         logs.destroy_group(self.log.id(), ended).map_err(io_error)
     }
 
@@ -258,10 +258,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
     ) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read(start..end)?;
         // Entries that were purged meanwhile must not become a gap in a follower's log.
-        let begins_there = entries
+        let is_contiguous = entries
             .first()
             .is_some_and(|first| first.log_id().index == start);
-        Ok(if begins_there { entries } else { Vec::new() })
+        Ok(if is_contiguous { entries } else { Vec::new() })
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

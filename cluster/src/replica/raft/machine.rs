@@ -62,7 +62,7 @@ impl Machine {
         }
     }
 
-    /// Applies committed entries in one batch, and answers each.
+    /// Applies committed entries in one batch, and returns a reply for each.
     pub(crate) fn apply(
         &mut self,
         entries: Vec<(Position, Payload)>,
@@ -76,8 +76,8 @@ impl Machine {
                     .collect())
             }
             Machine::Partition(machine) => {
-                let answers = machine.apply(entries).map_err(io::Error::other)?;
-                Ok(answers.into_iter().map(Reply::Partition).collect())
+                let responses = machine.apply(entries).map_err(io::Error::other)?;
+                Ok(responses.into_iter().map(Reply::Partition).collect())
             }
         }
     }
@@ -115,7 +115,7 @@ impl Machine {
         }
     }
 
-    /// Replaces the machine's whole state by what was received.
+    /// Replaces the machine's whole state with the imported snapshot.
     pub(crate) fn adopt(&mut self, import: Import) -> Result<(), io::Error> {
         match (self, import) {
             (Machine::Meta(machine), Import::Meta(bytes)) => machine.adopt(&bytes),

@@ -40,7 +40,7 @@ use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamRecei
 
 /// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
 /// liveness.
-const MAX_ANSWER_AGE: Duration = Duration::from_millis(500);
+const MAX_MATCH_AGE: Duration = Duration::from_millis(500);
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 type AppendStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -100,7 +100,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
 
 impl PeerClient {
     /// Prefixes a message with the group id.
-    fn addressed(&self, message: &[u8]) -> Bytes {
+    fn with_group_id(&self, message: &[u8]) -> Bytes {
         let mut out = BytesMut::with_capacity(message.len() + 4);
         out.put_u32_le(self.group.0);
         out.put_slice(message);
@@ -113,7 +113,7 @@ impl PeerClient {
         message: Bytes,
         option: RPCOption,
     ) -> Result<Bytes, RPCError<TypeConfig>> {
-        let payload = self.addressed(&message);
+        let payload = self.with_group_id(&message);
         self.network
             .call(self.target, kind, payload, option.hard_ttl())
             .await
@@ -129,17 +129,17 @@ impl PeerClient {
     }
 
     /// Asks for a vote, which counts only if the peer's log does not contradict this one.
-    async fn ask_for_vote(
+    async fn request_vote(
         &self,
         kind: u8,
         request: &VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let vote = self.call(kind, vote_request_bytes(request), option);
-        let (answer, compared) = tokio::join!(vote, self.guard.compare(self.target));
-        let answer = answer?;
+        let (response, compared) = tokio::join!(vote, self.guard.compare(self.target));
+        let response = response?;
         compared.map_err(excluded)?;
-        vote_response_from(answer).map_err(malformed)
+        vote_response_from(response).map_err(malformed)
     }
 
     /// Probes the follower with a new leader's last entry. openraft finds the match position by binary search, with
@@ -163,11 +163,11 @@ impl PeerClient {
         };
         let message = append_request_bytes(&request);
         // For a follower that does not answer, or whose log differs, openraft searches as usual.
-        let answer = self
+        let response = self
             .call(message_kinds::APPEND, message, option)
             .await
             .ok()?;
-        let upto = append_result_from(answer).ok()?.ok()??;
+        let upto = append_result_from(response).ok()?.ok()??;
         Some(MatchPosition {
             leader: request.vote,
             upto,
@@ -181,7 +181,7 @@ impl PeerClient {
         self.matched = self.matched.take().filter(|matched| {
             last <= matched.upto
                 && request.vote == matched.leader
-                && matched.at.elapsed() < MAX_ANSWER_AGE
+                && matched.at.elapsed() < MAX_MATCH_AGE
         });
         self.matched.is_some().then_some(last)
     }
@@ -210,17 +210,17 @@ impl PeerClient {
             )
             .await
             .map_err(|error| StreamingError::from(rpc_error(error)))?;
-        let answer = stream_export(stream, export).await;
-        let mut answer =
-            answer.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
-        let vote = get_vote(&mut answer)
+        let response = stream_export(stream, export).await;
+        let mut response =
+            response.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
+        let vote = get_vote(&mut response)
             .map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
         metrics::snapshot_sent();
         Ok(SnapshotResponse { vote })
     }
 }
 
-/// Sends every chunk, waits for credit in between, and returns the peer's one answer.
+/// Sends every chunk, waits for credit in between, and returns the peer's single response.
 async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, io::Error> {
     let (mut sender, mut receiver) = stream.split();
     loop {
@@ -237,8 +237,8 @@ async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, i
         }
     }
     sender.finish().await.map_err(io::Error::other)?;
-    let answer = receiver.recv().await.map_err(io::Error::other)?;
-    answer.ok_or_else(|| io::Error::other("the peer did not install the snapshot"))
+    let response = receiver.recv().await.map_err(io::Error::other)?;
+    response.ok_or_else(|| io::Error::other("the peer did not install the snapshot"))
 }
 
 fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
@@ -265,7 +265,7 @@ impl Drop for AbortOnDrop {
     }
 }
 
-fn answers<'s>(receiver: StreamReceiver, feeder: AbortOnDrop) -> AppendStream<'s> {
+fn responses<'s>(receiver: StreamReceiver, feeder: AbortOnDrop) -> AppendStream<'s> {
     futures::stream::unfold(Some((receiver, feeder)), |state| async move {
         let (mut receiver, feeder) = state?;
         match receiver.recv().await {
@@ -293,11 +293,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.admit(&request.vote).await?;
         let message = append_request_bytes(&request);
-        let answer = self.call(message_kinds::APPEND, message, option).await?;
-        Ok(append_result_from(answer).map_err(malformed)?.into())
+        let response = self.call(message_kinds::APPEND, message, option).await?;
+        Ok(append_result_from(response).map_err(malformed)?.into())
     }
 
-    /// Sends without waiting for answers; the mux keeps both directions in order.
+    /// Sends without waiting for responses; the mux keeps both directions in order.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -322,7 +322,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             if let Some(last) = self.cached_match(&first) {
                 return Ok(futures::stream::iter([Ok(Ok(Some(last)))]).boxed());
             }
-            let header = self.addressed(&[]);
+            let header = self.with_group_id(&[]);
             let stream = self
                 .network
                 .open(
@@ -346,12 +346,12 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 // The receiving half reports why a stream ended early.
                 let _ = sender.finish().await;
             });
-            let answers = answers(receiver, AbortOnDrop(feeder)).inspect(move |answer| {
-                if let Ok(Ok(Some(matched))) = answer {
+            let responses = responses(receiver, AbortOnDrop(feeder)).inspect(move |response| {
+                if let Ok(Ok(Some(matched))) = response {
                     self.deferral.note_ack(self.target, matched.index);
                 }
             });
-            Ok(answers.boxed())
+            Ok(responses.boxed())
         })
     }
 
@@ -360,7 +360,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_for_vote(message_kinds::VOTE, &request, option)
+        self.request_vote(message_kinds::VOTE, &request, option)
             .await
     }
 
@@ -369,7 +369,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_for_vote(message_kinds::PRE_VOTE, &request, option)
+        self.request_vote(message_kinds::PRE_VOTE, &request, option)
             .await
     }
 
@@ -382,7 +382,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            answer = self.send_snapshot(vote, snapshot) => answer,
+            response = self.send_snapshot(vote, snapshot) => response,
         }
     }
 

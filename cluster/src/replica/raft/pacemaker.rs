@@ -1,7 +1,7 @@
 //! One timer for the heartbeats and election timeouts of all replicas of a node.
 //!
-//! openraft wakes each group five times per heartbeat, each on its own timer, which is most of what an idle group
-//! costs. Here a replica's own ticks run only while it may have to start an election, and all leaders send their
+//! openraft wakes each group five times per heartbeat, each on its own timer, which is most of the cost of an idle
+//! group. Here a replica's own ticks run only while it may have to start an election, and all leaders send their
 //! heartbeats at once, so that they share flushes.
 
 use std::sync::Arc;
@@ -26,34 +26,34 @@ pub(super) struct Pacemaker(Arc<Countdown>);
 #[derive(Debug, Default)]
 struct Countdown {
     beats: AtomicU8,
-    /// One stall is excused for each contact, so that a node that is always late still elects.
-    may_excuse_stall: AtomicBool,
+    /// The countdown is extended once per contact, so that a node that stalls constantly still starts elections.
+    may_extend: AtomicBool,
 }
 
 impl Pacemaker {
     /// Notes an accepted request, which has restarted the replica's election timeout.
     pub(super) fn note_leader_contact(&self) {
         self.0.beats.store(QUIET_BEATS, Ordering::Relaxed);
-        self.0.may_excuse_stall.store(true, Ordering::Relaxed);
+        self.0.may_extend.store(true, Ordering::Relaxed);
     }
 
     /// Sends a leader's heartbeat, or enables a follower's ticks if its leader is silent. Call it once per heartbeat
     /// interval. Never blocks.
     pub(super) fn beat(&self, raft: &Raft, was_late: bool) {
         if was_late {
-            self.excuse_stall();
+            self.extend_after_stall();
         }
         let leads = raft.is_leader();
-        let hears_leader = self.count_beat();
-        raft.runtime_config().tick(!leads && !hears_leader);
+        let has_leader_contact = self.count_beat();
+        raft.runtime_config().tick(!leads && !has_leader_contact);
         if leads {
             // A replica whose queue is full misses this beat, and holds up no other.
             let _ = unconstrained(raft.trigger().heartbeat()).now_or_never();
         }
     }
 
-    fn excuse_stall(&self) {
-        if self.0.may_excuse_stall.swap(false, Ordering::Relaxed) {
+    fn extend_after_stall(&self) {
+        if self.0.may_extend.swap(false, Ordering::Relaxed) {
             self.0
                 .beats
                 .store(QUIET_BEATS_AFTER_STALL, Ordering::Relaxed);
@@ -62,10 +62,10 @@ impl Pacemaker {
 
     /// Counts one beat and returns whether leader contact is still recent.
     fn count_beat(&self) -> bool {
-        let one_less = |left: u8| left.checked_sub(1);
+        let decrement = |left: u8| left.checked_sub(1);
         self.0
             .beats
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
             .is_ok()
     }
 }
@@ -77,7 +77,10 @@ mod tests {
     #[test]
     fn ticks_pause_for_two_beats_after_leader_contact() {
         let pacemaker = Pacemaker::default();
-        assert!(!pacemaker.count_beat(), "a new replica has heard no leader");
+        assert!(
+            !pacemaker.count_beat(),
+            "a new replica has had no leader contact"
+        );
         pacemaker.note_leader_contact();
         assert_eq!(
             [(); 4].map(|()| pacemaker.count_beat()),
@@ -86,11 +89,11 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_puts_the_election_off_once() {
+    fn a_stall_postpones_the_election_once() {
         let pacemaker = Pacemaker::default();
         pacemaker.note_leader_contact();
         let late_beats = (0..100).take_while(|_| {
-            pacemaker.excuse_stall();
+            pacemaker.extend_after_stall();
             pacemaker.count_beat()
         });
         assert_eq!(late_beats.count(), usize::from(QUIET_BEATS_AFTER_STALL));

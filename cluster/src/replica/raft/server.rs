@@ -1,4 +1,4 @@
-//! The follower's side of Raft traffic: hands what peers send to the replica it is meant for.
+//! The follower's side of Raft traffic: dispatches peers' requests to the local replicas.
 
 use std::io;
 use std::sync::Arc;
@@ -56,9 +56,9 @@ const REQUESTS_PER_SAMPLE: u32 = 4;
 pub(crate) struct RaftServer {
     groups: Arc<DashMap<GroupId, Replica>>,
     /// Serializes snapshot imports, because each needs disk space next to the data that it replaces.
-    importing: Arc<Mutex<()>>,
+    import_lock: Arc<Mutex<()>>,
     /// A separate lock for rate-limited snapshots, so that they do not delay repairs.
-    importing_slowly: Arc<Mutex<()>>,
+    throttled_import_lock: Arc<Mutex<()>>,
     throttle: Throttle,
     budget: BackgroundBudget,
     /// Bytes received so far of each incoming snapshot.
@@ -69,7 +69,7 @@ pub(crate) struct RaftServer {
 struct Replica {
     raft: Raft,
     log: LogStore,
-    promised: Option<LogId>,
+    prior_log_end: Option<LogId>,
     guard: Arc<HistoryGuard>,
     pacemaker: Pacemaker,
 }
@@ -97,7 +97,7 @@ impl RaftServer {
         group: GroupId,
         raft: Raft,
         log: LogStore,
-        promised: Option<LogId>,
+        prior_log_end: Option<LogId>,
         guard: Arc<HistoryGuard>,
     ) {
         self.groups.insert(
@@ -105,7 +105,7 @@ impl RaftServer {
             Replica {
                 raft,
                 log,
-                promised,
+                prior_log_end,
                 guard,
                 pacemaker: Pacemaker::default(),
             },
@@ -159,7 +159,7 @@ impl RaftServer {
 
     /// Answers one Raft call.
     ///
-    /// `leader_lost` tells whether this node's link to a given node is broken: a voter that lost
+    /// `leader_lost` returns whether this node's link to a given node is broken: a voter that lost
     /// its leader grants votes at once instead of waiting for the lease to expire.
     pub(crate) async fn call(
         &self,
@@ -172,14 +172,14 @@ impl RaftServer {
         match kind {
             message_kinds::VOTE => {
                 let mut request = vote_request_from(&mut message).map_err(malformed)?;
-                replica.check_promise(&request)?;
+                replica.check_prior_log(&request)?;
                 let leader = raft.current_leader().await.map(NodeId);
                 request.leadership_transfer |= leader.is_some_and(leader_lost);
                 vote(raft, request).await
             }
             message_kinds::PRE_VOTE => {
                 let request = vote_request_from(&mut message).map_err(malformed)?;
-                replica.check_promise(&request)?;
+                replica.check_prior_log(&request)?;
                 let response = raft.pre_vote(request).await.map_err(stopped)?;
                 Ok(vote_response_bytes(&response))
             }
@@ -260,11 +260,11 @@ impl RaftServer {
         request: AppendEntriesRequest<TypeConfig>,
         is_timed: bool,
     ) -> Result<StreamAppendResult<TypeConfig>, Refused> {
-        let begun = is_timed.then(Instant::now);
+        let started = is_timed.then(Instant::now);
         let result = append(raft, request).await;
-        if let Some(begun) = begun {
+        if let Some(started) = started {
             self.budget
-                .record_latency(LatencySource::Follower, begun.elapsed());
+                .record_latency(LatencySource::Follower, started.elapsed());
         }
         result
     }
@@ -286,9 +286,9 @@ impl RaftServer {
             return;
         };
         let rate = rate_of(group);
-        let importing = rate.map_or(&self.importing, |_| &self.importing_slowly);
+        let import_lock = rate.map_or(&self.import_lock, |_| &self.throttled_import_lock);
         // Bound the wait: a blocked sender holds a view that keeps its disk space from being reclaimed.
-        let Ok(_turn) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, importing.lock()).await else {
+        let Ok(_guard) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, import_lock.lock()).await else {
             return tracing::debug!("a snapshot is postponed: others are still being installed");
         };
         if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
@@ -335,13 +335,13 @@ impl RaftServer {
             meta,
             snapshot: SnapshotData::Received(import),
         };
-        let answer = raft
+        let response = raft
             .install_full_snapshot(vote, snapshot)
             .await
             .map_err(io::Error::other)?;
         metrics::snapshot_installed();
         let mut out = BytesMut::new();
-        put_vote(&mut out, &answer.vote);
+        put_vote(&mut out, &response.vote);
         sender.send(out.freeze()).await.map_err(io::Error::other)?;
         sender.finish().await.map_err(io::Error::other)
     }
@@ -352,8 +352,8 @@ impl RaftServer {
 impl Replica {
     /// Refuses a candidate that is behind this replica's destroyed log. A replica that was removed and added again
     /// starts empty, but its earlier acknowledgements may have committed entries.
-    fn check_promise(&self, request: &VoteRequest<TypeConfig>) -> Result<(), Refused> {
-        if request.last_log_id < self.promised {
+    fn check_prior_log(&self, request: &VoteRequest<TypeConfig>) -> Result<(), Refused> {
+        if request.last_log_id < self.prior_log_end {
             let message = "this node has acknowledged entries that the candidate does not have";
             return Err(refused(BEHIND, message));
         }

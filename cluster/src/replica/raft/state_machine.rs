@@ -40,7 +40,7 @@ pub(crate) struct StateMachine {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flushed(Arc<AtomicU64>);
 
-/// Makes what is applied durable, which is what lets openraft purge the log up to it.
+/// Flushes the applied state, so that openraft can purge the log up to it.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     flusher: Arc<Flusher>,
@@ -60,7 +60,7 @@ impl Flushed {
         }
     }
 
-    fn note(&self, index: u64) {
+    fn advance(&self, index: u64) {
         self.0.fetch_max(index, Ordering::Release);
     }
 }
@@ -156,7 +156,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             responders.push(responder);
         }
         let replies = if command_bytes(&batch) > LONG_BATCH_BYTES {
-            blocking::here(|| self.machine.apply(batch))
+            blocking::block_in_place(|| self.machine.apply(batch))
         } else {
             self.machine.apply(batch)
         }?;
@@ -191,7 +191,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
-        blocking::here(|| {
+        blocking::block_in_place(|| {
             let import = match snapshot {
                 SnapshotData::Received(import) => import,
                 // Import a local view in the same way as a received stream.
@@ -237,7 +237,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             blocking::run(move || flusher.flush()).await??;
         }
         if let Some(position) = self.applied.position {
-            self.flushed.note(position.index);
+            self.flushed.advance(position.index);
         }
         let meta = snapshot_meta(&self.applied)?;
         Ok(Snapshot {

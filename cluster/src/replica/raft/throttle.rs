@@ -43,9 +43,9 @@ mod tests {
             }
         };
         for _ in 0..2 {
-            let begun = Instant::now();
+            let started = Instant::now();
             tokio::join!(stream(), stream());
-            assert_eq!(begun.elapsed(), Duration::from_secs(1));
+            assert_eq!(started.elapsed(), Duration::from_secs(1));
             tokio::time::advance(Duration::from_secs(60)).await;
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  replacement.part/ is written ─► renamed to replacement/ ─► log/ and state/ ─► before-rescue/
-//!                                  (from here on it counts)   replacement/log and state take their places
+//!                                  (the commit point)         replacement/log and state take their places
 //! ```
 //!
 //! The next opening of the folder finishes a switch that a power cut has interrupted.
@@ -13,7 +13,7 @@ use std::path::Path;
 
 use super::{LOG, STAGING, STATE};
 
-/// Where new databases are put together.
+/// Where new databases are assembled.
 pub(crate) const UNFINISHED: &str = "replacement.part";
 /// Where the replaced ones are kept.
 pub(crate) const BEFORE: &str = "before-rescue";

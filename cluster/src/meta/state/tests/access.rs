@@ -31,7 +31,7 @@ fn change(state: &mut MetaState, change: AccessCommand) -> Result<u64, MetaRejec
     match state.apply(MetaCommand::Access { unit, change }) {
         MetaOutcome::Revised(revision) => Ok(revision),
         MetaOutcome::Rejected(rejection) => Err(rejection),
-        MetaOutcome::Done => panic!("a change of access answers its revision"),
+        MetaOutcome::Done => panic!("expected a revision"),
     }
 }
 
@@ -103,10 +103,13 @@ fn a_hub_allows_sixteen_policies_and_ten_with_service_connect() {
 fn one_policy_with_all_permissions_stays() {
     let mut state = hub();
     assert_eq!(delete(&mut state, "owner"), Err(MetaRejection::LastOwner));
-    let less = policy("owner", Permissions::REGISTRY_WRITE);
-    assert_eq!(put(&mut state, less.clone()), Err(MetaRejection::LastOwner));
+    let reduced = policy("owner", Permissions::REGISTRY_WRITE);
+    assert_eq!(
+        put(&mut state, reduced.clone()),
+        Err(MetaRejection::LastOwner)
+    );
     put(&mut state, policy("second", Permissions::ALL)).unwrap();
-    put(&mut state, less).unwrap();
+    put(&mut state, reduced).unwrap();
     assert_eq!(delete(&mut state, "second"), Err(MetaRejection::LastOwner));
     delete(&mut state, "owner").unwrap();
     assert_eq!(
@@ -172,14 +175,14 @@ fn register(state: &mut MetaState, authority: &CertificateAuthority) -> Result<u
     change(state, put)
 }
 
-fn ask(state: &mut MetaState, name: &str, code: &str) -> Result<u64, MetaRejection> {
-    let ask = AccessCommand::AskForProof {
+fn request_proof(state: &mut MetaState, name: &str, code: &str) -> Result<u64, MetaRejection> {
+    let request_proof = AccessCommand::AskForProof {
         name: name.into(),
         code: code.into(),
         precondition: Precondition::None,
         at: NOW,
     };
-    change(state, ask)
+    change(state, request_proof)
 }
 
 fn verify(state: &mut MetaState, name: &str, code: &str) -> Result<u64, MetaRejection> {
@@ -195,26 +198,26 @@ fn verify(state: &mut MetaState, name: &str, code: &str) -> Result<u64, MetaReje
 #[test]
 fn a_hub_allows_twenty_five_cas() {
     let mut state = hub();
-    let one = authority("ca");
+    let template = authority("ca");
     for number in 0..MAX_AUTHORITIES {
         let named = CertificateAuthority {
             name: format!("ca{number}"),
-            ..one.clone()
+            ..template.clone()
         };
         register(&mut state, &named).unwrap();
     }
     assert_eq!(
-        register(&mut state, &one),
+        register(&mut state, &template),
         Err(MetaRejection::TooManyAuthorities)
     );
 }
 
 #[test]
-fn possession_is_proven_for_the_code_that_was_asked_last() {
+fn only_the_latest_verification_code_is_accepted() {
     let mut state = hub();
     register(&mut state, &authority("ca")).unwrap();
-    ask(&mut state, "ca", "one").unwrap();
-    ask(&mut state, "ca", "two").unwrap();
+    request_proof(&mut state, "ca", "one").unwrap();
+    request_proof(&mut state, "ca", "two").unwrap();
     assert_eq!(
         verify(&mut state, "ca", "one"),
         Err(MetaRejection::AuthorityChanged)
@@ -233,7 +236,7 @@ fn only_a_changed_certificate_must_be_verified_again() {
     let mut state = hub();
     let first = authority("ca");
     register(&mut state, &first).unwrap();
-    ask(&mut state, "ca", "code").unwrap();
+    request_proof(&mut state, "ca", "code").unwrap();
     verify(&mut state, "ca", "code").unwrap();
     let etag = settings(&state).authorities["ca"].etag;
     register(&mut state, &first).unwrap();

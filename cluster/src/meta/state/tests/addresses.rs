@@ -105,9 +105,9 @@ fn best_holder_prefers_home_nodes_then_few_addresses_then_the_current_holder() {
     ] {
         state.try_apply(add(unit, address, holder)).unwrap();
     }
-    let best = |address, able| {
+    let best = |address, eligible| {
         state
-            .best_holder(ip(address), HUB, &nodes(able))
+            .best_holder(ip(address), HUB, &nodes(eligible))
             .unwrap()
             .get()
     };

@@ -33,7 +33,7 @@ fn a_change_based_on_a_stale_version_is_rejected() {
         rejected(configure(&mut state, 13, read)),
         MetaRejection::PreconditionFailed
     );
-    // The first one again, because its answer was lost.
+    // Retry the first change, as after a lost response.
     assert_eq!(configure(&mut state, 12, read), MetaOutcome::Revised(1));
     assert_eq!(state, before);
     let read = hub(&state).etag;
@@ -66,7 +66,7 @@ fn the_version_is_that_of_the_configuration_alone() {
 }
 
 #[test]
-fn a_hub_that_is_not_there_cannot_be_configured() {
+fn an_unknown_hub_cannot_be_configured() {
     let mut state = formed(&[1]);
     let configuration = Box::new(hub(&state).configuration.clone());
     let change = |unit| MetaCommand::Configure {

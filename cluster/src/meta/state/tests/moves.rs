@@ -98,7 +98,7 @@ fn an_invalid_move_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn a_new_node_that_is_removed_during_the_copy_gets_a_stand_in() {
+fn a_target_node_that_is_removed_during_the_copy_is_replaced() {
     let mut state = with_spare_nodes();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
     let node = NodeId(6);

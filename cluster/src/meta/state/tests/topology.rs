@@ -8,7 +8,7 @@ use crate::meta::samples::{evacuate, in_zones, new_unit, nodes, set_zone};
 use crate::meta::state::Head;
 use crate::meta::{MetaCommand, MetaState, PlacementCommand, TopologyCommand, VERSION};
 
-const SIX: [&str; 6] = ["a", "a", "b", "b", "c", "c"];
+const SIX_NODE_ZONES: [&str; 6] = ["a", "a", "b", "b", "c", "c"];
 
 fn replicas(state: &MetaState) -> BTreeSet<(UnitId, u16, NodeId)> {
     let all = state.placements();
@@ -16,14 +16,14 @@ fn replicas(state: &MetaState) -> BTreeSet<(UnitId, u16, NodeId)> {
         .collect()
 }
 
-fn held(state: &MetaState, node: u64) -> usize {
+fn replica_count(state: &MetaState, node: u64) -> usize {
     let all = state.placements();
     all.filter(|(.., nodes)| nodes.contains(&NodeId(node)))
         .count()
 }
 
 /// Applies a command, and counts the replicas that have to be copied for it.
-fn copies(state: &mut MetaState, command: MetaCommand) -> usize {
+fn count_copies(state: &mut MetaState, command: MetaCommand) -> usize {
     let before = replicas(state);
     state.try_apply(command).unwrap();
     replicas(state).difference(&before).count()
@@ -48,12 +48,15 @@ fn readmit(ids: &[u64]) -> MetaCommand {
 #[test]
 fn replicas_move_once_when_the_last_node_names_its_zone() {
     let mut state = in_zones(&[""; 6], 16);
-    for (node, zone) in (1..=5).zip(SIX) {
-        assert_eq!(copies(&mut state, set_zone(node, zone)), 0);
+    for (node, zone) in (1..=5).zip(SIX_NODE_ZONES) {
+        assert_eq!(count_copies(&mut state, set_zone(node, zone)), 0);
     }
-    assert!(copies(&mut state, set_zone(6, "c")) > 0);
+    assert!(count_copies(&mut state, set_zone(6, "c")) > 0);
     assert!(is_spread(&state));
-    assert_eq!([1, 2, 3, 4, 5, 6].map(|node| held(&state, node)), [8; 6]);
+    assert_eq!(
+        [1, 2, 3, 4, 5, 6].map(|node| replica_count(&state, node)),
+        [8; 6]
+    );
     let before = state.clone();
     state.place();
     assert_eq!(state, before);
@@ -61,60 +64,66 @@ fn replicas_move_once_when_the_last_node_names_its_zone() {
 
 #[test]
 fn a_joining_node_gets_replicas_when_its_zone_is_known_and_a_removal_keeps_the_spread() {
-    let mut state = in_zones(&SIX, 12);
-    assert_eq!(copies(&mut state, join(7)), 0);
-    assert_eq!(copies(&mut state, set_zone(7, "a")), 4);
+    let mut state = in_zones(&SIX_NODE_ZONES, 12);
+    assert_eq!(count_copies(&mut state, join(7)), 0);
+    assert_eq!(count_copies(&mut state, set_zone(7, "a")), 4);
     assert!(is_spread(&state));
     let node = NodeId(3);
-    let copied = copies(&mut state, MetaCommand::Remove { node, after: 0 });
-    assert_eq!((copied, held(&state, 4)), (6, 12));
+    let copied = count_copies(&mut state, MetaCommand::Remove { node, after: 0 });
+    assert_eq!((copied, replica_count(&state, 4)), (6, 12));
     assert!(is_spread(&state) && !state.topology.zones.contains_key(&node));
 }
 
 #[test]
 fn a_move_spreads_over_the_zones_of_its_target() {
-    let mut state = in_zones(&SIX, 8);
+    let mut state = in_zones(&SIX_NODE_ZONES, 8);
     let unit = UnitId(0);
     let to = nodes(&[1, 2, 3, 5]);
     let rate = 1;
     let begin = MetaCommand::Placement(PlacementCommand::BeginMove { unit, to, rate });
     state.try_apply(begin).unwrap();
     let learners = |state: &MetaState| state.moving.clone().unwrap().learners;
-    let has = |one: &Vec<NodeId>, id| one.contains(&NodeId(id));
+    let has = |members: &Vec<NodeId>, id| members.contains(&NodeId(id));
     assert!(
         learners(&state)
             .iter()
-            .all(|one| has(one, 3) && has(one, 5))
+            .all(|members| has(members, 3) && has(members, 5))
     );
     state.try_apply(evacuate(&[1])).unwrap();
-    assert!(learners(&state).iter().all(|one| has(one, 2)));
+    assert!(learners(&state).iter().all(|members| has(members, 2)));
 }
 
 #[test]
 fn only_the_replicas_of_an_evacuated_node_move_and_they_stay_in_its_zone() {
-    let mut state = in_zones(&SIX, 16);
-    assert_eq!(copies(&mut state, evacuate(&[6])), 8);
-    assert_eq!((held(&state, 5), held(&state, 6)), (16, 0));
-    assert_eq!(copies(&mut state, evacuate(&[6])), 0);
+    let mut state = in_zones(&SIX_NODE_ZONES, 16);
+    assert_eq!(count_copies(&mut state, evacuate(&[6])), 8);
+    assert_eq!(
+        (replica_count(&state, 5), replica_count(&state, 6)),
+        (16, 0)
+    );
+    assert_eq!(count_copies(&mut state, evacuate(&[6])), 0);
     state.place();
-    assert_eq!(held(&state, 6), 0);
-    assert_eq!(copies(&mut state, readmit(&[6])), 8);
+    assert_eq!(replica_count(&state, 6), 0);
+    assert_eq!(count_copies(&mut state, readmit(&[6])), 8);
     assert!(is_spread(&state));
 }
 
 #[test]
 fn a_lost_zone_is_healed_in_the_others_and_used_again_when_it_is_back() {
-    let mut state = in_zones(&SIX, 16);
-    assert_eq!(copies(&mut state, evacuate(&[5, 6])), 16);
-    assert!((1..=4).all(|node| held(&state, node).abs_diff(12) <= 1));
-    assert_eq!(copies(&mut state, readmit(&[5, 6])), 16);
+    let mut state = in_zones(&SIX_NODE_ZONES, 16);
+    assert_eq!(count_copies(&mut state, evacuate(&[5, 6])), 16);
+    assert!((1..=4).all(|node| replica_count(&state, node).abs_diff(12) <= 1));
+    assert_eq!(count_copies(&mut state, readmit(&[5, 6])), 16);
     assert!(is_spread(&state));
 }
 
 #[test]
 fn nothing_moves_without_a_spare_node_room_a_quorum_or_the_setting() {
-    assert_eq!(copies(&mut in_zones(&[""; 3], 4), evacuate(&[3])), 0);
-    assert_eq!(copies(&mut in_zones(&SIX, 4), evacuate(&[1, 2, 3, 4])), 0);
+    assert_eq!(count_copies(&mut in_zones(&[""; 3], 4), evacuate(&[3])), 0);
+    assert_eq!(
+        count_copies(&mut in_zones(&SIX_NODE_ZONES, 4), evacuate(&[1, 2, 3, 4])),
+        0
+    );
 
     let mut state = in_zones(&[""; 4], 4);
     let full = MetaCommand::Topology(TopologyCommand::Evacuate {
@@ -122,13 +131,13 @@ fn nothing_moves_without_a_spare_node_room_a_quorum_or_the_setting() {
         down: nodes(&[4]),
         no_room: nodes(&[1, 2, 3]),
     });
-    assert_eq!(copies(&mut state, full), 0);
-    assert_eq!(copies(&mut state, evacuate(&[4])), 3);
+    assert_eq!(count_copies(&mut state, full), 0);
+    assert_eq!(count_copies(&mut state, evacuate(&[4])), 3);
 
-    let mut state = in_zones(&SIX, 4);
+    let mut state = in_zones(&SIX_NODE_ZONES, 4);
     state.homes.insert(UnitId(0), nodes(&[1, 3, 5]));
     state.place();
-    assert_eq!(copies(&mut state, evacuate(&[5])), 0);
+    assert_eq!(count_copies(&mut state, evacuate(&[5])), 0);
     state.topology.healing = None;
     assert!(state.try_apply(evacuate(&[1])).is_err());
 }
@@ -174,7 +183,7 @@ fn range(state: &MetaState, counted: impl Iterator<Item = NodeId>) -> (usize, us
     (*counts.first().unwrap(), *counts.last().unwrap())
 }
 
-/// The sizing page quotes what this prints with `--nocapture`.
+/// The sizing page quotes this test's output under `--nocapture`.
 #[test]
 fn a_hundred_nodes_share_the_most_partitions_that_a_cluster_may_have() {
     let zones = Vec::from_iter(["a", "b", "c", "d", "e"].into_iter().cycle().take(100));
@@ -194,13 +203,13 @@ fn a_hundred_nodes_share_the_most_partitions_that_a_cluster_may_have() {
     let voters = state.meta_voters(NodeId(1), &[]);
     assert!(voters.len() == 5 && !state.topology.depends_on_one_zone(&voters));
 
-    let lost = held(&state, 17);
-    assert_eq!(copies(&mut state, evacuate(&[17])), lost);
-    let returned = copies(&mut state, readmit(&[17]));
-    let joined = copies(&mut state, join(101)) + copies(&mut state, set_zone(101, "a"));
+    let lost = replica_count(&state, 17);
+    assert_eq!(count_copies(&mut state, evacuate(&[17])), lost);
+    let returned = count_copies(&mut state, readmit(&[17]));
+    let joined = count_copies(&mut state, join(101)) + count_copies(&mut state, set_zone(101, "a"));
     let zone = Vec::from_iter((1..=101).step_by(5));
-    let zone_lost = copies(&mut state, evacuate(&zone));
+    let zone_lost = count_copies(&mut state, evacuate(&zone));
     println!("copies: node lost {lost}, back {returned}, join {joined}, zone lost {zone_lost}");
-    assert!(is_spread(&state) && zone.iter().all(|node| held(&state, *node) == 0));
+    assert!(is_spread(&state) && zone.iter().all(|node| replica_count(&state, *node) == 0));
     assert!(returned.max(joined) < 3072 / 10);
 }

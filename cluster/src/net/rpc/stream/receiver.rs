@@ -74,10 +74,10 @@ impl futures::Stream for StreamReceiver {
 impl Drop for StreamReceiver {
     fn drop(&mut self) {
         let ended = self.state.end(Direction::Incoming, Ending::Stopped);
-        if ended.first {
+        if ended.was_open {
             self.connection
                 .signal(Frame::signal(FrameKind::Stop, self.state.id()));
-            if ended.over {
+            if ended.both_ended {
                 self.connection.forget(self.state.id());
             }
         }

@@ -50,20 +50,20 @@ impl StreamSender {
     /// # Errors
     /// [`StreamError`]; a message that was queued earlier may then be lost, too.
     pub async fn send(&mut self, message: Bytes) -> Result<(), StreamError> {
-        check(&message)?;
+        check_size(&message)?;
         let cost = self.state.send_cost(message.len());
         let credit = self.state.credit().acquire_many(cost).await;
         let credit = credit.map_err(|_| self.state.send_error())?;
-        let room = self
+        let reservation = self
             .connection
             .outbox()
-            .room(message.len(), self.is_urgent)
+            .reserve(message.len(), self.is_urgent)
             .await;
-        let room = room.map_err(|_| StreamError::Closed)?;
+        let reservation = reservation.map_err(|_| StreamError::Closed)?;
         let frame = Frame::new(FrameKind::Data, 0, self.state.id(), message);
         self.connection
             .outbox()
-            .push(frame, room)
+            .push(frame, reservation)
             .map_err(|_| StreamError::Closed)?;
         credit.forget();
         Ok(())
@@ -74,54 +74,54 @@ impl StreamSender {
     /// # Errors
     /// [`TrySendError::Full`] with the message, or [`TrySendError::Ended`].
     pub fn try_send(&mut self, message: Bytes) -> Result<(), TrySendError> {
-        check(&message)?;
+        check_size(&message)?;
         let cost = self.state.send_cost(message.len());
         let credit = match self.state.credit().try_acquire_many(cost) {
             Ok(credit) => credit,
             Err(TryAcquireError::NoPermits) => return Err(TrySendError::Full(message)),
             Err(TryAcquireError::Closed) => return Err(self.state.send_error().into()),
         };
-        let Some(room) = self
+        let Some(reservation) = self
             .connection
             .outbox()
-            .try_room(message.len(), self.is_urgent)
+            .try_reserve(message.len(), self.is_urgent)
         else {
             return Err(TrySendError::Full(message));
         };
         let frame = Frame::new(FrameKind::Data, 0, self.state.id(), message);
         self.connection
             .outbox()
-            .push(frame, room)
+            .push(frame, reservation)
             .map_err(|_| StreamError::Closed)?;
         credit.forget();
         Ok(())
     }
 
-    /// Ends the direction; what was sent still arrives, and the receiver then sees the end.
+    /// Ends the direction; queued messages are still delivered, and the receiver then sees the end.
     ///
     /// # Errors
-    /// [`StreamError`] if the receiver gave up or the link broke.
+    /// [`StreamError`] if the receiver aborted or the link broke.
     pub async fn finish(self) -> Result<(), StreamError> {
-        let room = self
+        let reservation = self
             .connection
             .outbox()
-            .room(0, self.is_urgent)
+            .reserve(0, self.is_urgent)
             .await
             .map_err(|_| StreamError::Closed)?;
         let ended = self.state.end(Direction::Outgoing, Ending::Finished);
-        if !ended.first {
+        if !ended.was_open {
             return Err(self.state.send_error());
         }
         let frame = Frame::signal(FrameKind::Finish, self.state.id());
-        let pushed = self.connection.outbox().push(frame, room);
-        if ended.over {
+        let pushed = self.connection.outbox().push(frame, reservation);
+        if ended.both_ended {
             self.connection.forget(self.state.id());
         }
         pushed.map_err(|_| StreamError::Closed)
     }
 }
 
-fn check(message: &Bytes) -> Result<(), StreamError> {
+fn check_size(message: &Bytes) -> Result<(), StreamError> {
     match message.len() {
         length if length > MAX_PAYLOAD => Err(StreamError::TooLarge(length)),
         _ => Ok(()),
@@ -131,10 +131,10 @@ fn check(message: &Bytes) -> Result<(), StreamError> {
 impl Drop for StreamSender {
     fn drop(&mut self) {
         let ended = self.state.end(Direction::Outgoing, Ending::Reset);
-        if ended.first {
+        if ended.was_open {
             self.connection
                 .signal(Frame::signal(FrameKind::Reset, self.state.id()));
-            if ended.over {
+            if ended.both_ended {
                 self.connection.forget(self.state.id());
             }
         }

@@ -17,9 +17,9 @@ const OVERHEAD: usize = 64;
 #[derive(Debug)]
 pub(crate) struct StreamState {
     id: u64,
-    /// Credit that the other end has at most, in bytes.
+    /// The peer's maximum credit, in bytes.
     receive_window: u32,
-    /// Credit that this end has at most, in bytes.
+    /// This end's maximum credit, in bytes.
     send_window: u32,
     /// The credit that the other end has granted.
     credit: Semaphore,
@@ -32,7 +32,7 @@ struct Inner {
     /// Credit that the other end has used and not got back.
     outstanding: u32,
     /// The part of `outstanding` whose messages have been consumed.
-    owed: u32,
+    consumed: u32,
     reader: Option<Waker>,
     incoming: Option<Ending>,
     outgoing: Option<Ending>,
@@ -43,9 +43,9 @@ struct Inner {
 pub(crate) enum Ending {
     /// Its sender sent everything.
     Finished,
-    /// Its sender gave up.
+    /// Its sender aborted.
     Reset,
-    /// Its receiver gave up.
+    /// Its receiver aborted.
     Stopped,
     /// The connection is gone.
     Closed,
@@ -62,9 +62,9 @@ pub(crate) enum Direction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Ended {
     /// Whether the direction was still open.
-    pub(crate) first: bool,
+    pub(crate) was_open: bool,
     /// Both directions have ended: the connection may forget the stream.
-    pub(crate) over: bool,
+    pub(crate) both_ended: bool,
 }
 
 /// A message taken from the queue.
@@ -82,7 +82,7 @@ impl StreamState {
         let inner = Inner {
             received: VecDeque::new(),
             outstanding: 0,
-            owed: 0,
+            consumed: 0,
             reader: None,
             incoming: None,
             outgoing: None,
@@ -137,7 +137,7 @@ impl StreamState {
     }
 
     /// Adds credit granted by the peer.
-    pub(crate) fn give(&self, bytes: u32) -> Result<(), Violation> {
+    pub(crate) fn add_credit(&self, bytes: u32) -> Result<(), Violation> {
         // No race: only this function adds permits.
         let total = self.credit.available_permits() + bytes as usize;
         if total > self.send_window as usize {
@@ -154,7 +154,7 @@ impl StreamState {
     ) -> Poll<Result<Option<Taken>, StreamError>> {
         let mut inner = self.inner.lock();
         if let Some(message) = inner.received.pop_front() {
-            let credit = inner.took(
+            let credit = inner.record_consumed(
                 cost(message.len(), self.receive_window),
                 self.receive_window,
             );
@@ -178,9 +178,9 @@ impl StreamState {
             Direction::Incoming => &mut inner.incoming,
             Direction::Outgoing => &mut inner.outgoing,
         };
-        let first = slot.is_none();
+        let was_open = slot.is_none();
         slot.get_or_insert(ending);
-        let over = inner.incoming.is_some() && inner.outgoing.is_some();
+        let both_ended = inner.incoming.is_some() && inner.outgoing.is_some();
         match direction {
             Direction::Incoming => {
                 if ending == Ending::Stopped {
@@ -190,14 +190,17 @@ impl StreamState {
             }
             Direction::Outgoing => self.credit.close(),
         }
-        Ended { first, over }
+        Ended {
+            was_open,
+            both_ended,
+        }
     }
 
     /// Ends the incoming direction at the peer's request. A second request is a protocol violation.
     pub(crate) fn end_by_peer(&self, ending: Ending) -> Result<Ended, Violation> {
         let ended = self.end(Direction::Incoming, ending);
         let known = self.inner.lock().incoming;
-        if !ended.first && matches!(known, Some(Ending::Finished | Ending::Reset)) {
+        if !ended.was_open && matches!(known, Some(Ending::Finished | Ending::Reset)) {
             return Err(Violation::AfterEnd(self.id));
         }
         Ok(ended)
@@ -210,8 +213,8 @@ impl StreamState {
     }
 }
 
-/// Returns a message's cost, capped at half a window. The receiver withholds less than a quarter (see [`Inner::took`]),
-/// so every message can eventually be sent.
+/// Returns a message's cost, capped at half a window. The receiver withholds less than a quarter (see
+/// [`Inner::record_consumed`]), so every message can eventually be sent.
 fn cost(payload: usize, window: u32) -> u32 {
     u32::try_from(payload + OVERHEAD)
         .unwrap_or(u32::MAX)
@@ -222,13 +225,13 @@ fn cost(payload: usize, window: u32) -> u32 {
 
 impl Inner {
     /// Records a consumed message. Returns the credit to grant once it reaches a quarter of the window.
-    fn took(&mut self, cost: u32, window: u32) -> Option<u32> {
-        self.owed += cost;
-        if self.owed < window / 4 || self.incoming.is_some() {
+    fn record_consumed(&mut self, cost: u32, window: u32) -> Option<u32> {
+        self.consumed += cost;
+        if self.consumed < window / 4 || self.incoming.is_some() {
             return None;
         }
-        self.outstanding -= self.owed;
-        Some(std::mem::take(&mut self.owed))
+        self.outstanding -= self.consumed;
+        Some(std::mem::take(&mut self.consumed))
     }
 
     fn wake(&mut self) {
@@ -273,8 +276,11 @@ mod tests {
 
     #[test]
     fn credit_beyond_the_window_is_caught() {
-        assert_eq!(stream().give(1), Err(Violation::ExcessCredit(1)));
-        assert_eq!(stream().give(u32::MAX), Err(Violation::ExcessCredit(1)));
+        assert_eq!(stream().add_credit(1), Err(Violation::ExcessCredit(1)));
+        assert_eq!(
+            stream().add_credit(u32::MAX),
+            Err(Violation::ExcessCredit(1))
+        );
     }
 
     #[test]
@@ -284,7 +290,7 @@ mod tests {
         for _ in 0..100 {
             stream.deliver(Bytes::from(vec![0; 1000])).unwrap();
             let Poll::Ready(Ok(Some(taken))) = take(&stream) else {
-                panic!("nothing there")
+                panic!("expected a message")
             };
             given += taken.credit.unwrap_or(0);
         }
@@ -296,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_arrived_before_the_end_is_still_delivered() {
+    fn buffered_messages_are_delivered_after_close() {
         let stream = stream();
         stream.deliver(Bytes::from_static(b"last words")).unwrap();
         stream.close();
@@ -311,13 +317,13 @@ mod tests {
     fn a_direction_ends_once() {
         let stream = stream();
         let ended = stream.end_by_peer(Ending::Finished).unwrap();
-        assert!(ended.first && !ended.over);
+        assert!(ended.was_open && !ended.both_ended);
         assert_eq!(
             stream.end_by_peer(Ending::Reset),
             Err(Violation::AfterEnd(1))
         );
         assert_eq!(stream.deliver(Bytes::new()), Err(Violation::AfterEnd(1)));
-        assert!(stream.end(Direction::Outgoing, Ending::Stopped).over);
+        assert!(stream.end(Direction::Outgoing, Ending::Stopped).both_ended);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::*;
 use crate::net::rpc::{CallError, MAX_PAYLOAD, Refused};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pipelined_calls_arrive_in_order_and_each_answer_finds_its_caller() {
+async fn pipelined_calls_arrive_in_order_and_get_their_own_responses() {
     let (_net, a, mut b) = pair(options(), options()).await;
     let calls = (0..2000u32).map(|n| {
         a.network.call(
@@ -17,26 +17,26 @@ async fn pipelined_calls_arrive_in_order_and_each_answer_finds_its_caller() {
             TEST_TIMEOUT,
         )
     });
-    let answering = async {
-        let mut held = Vec::new();
+    let responding = async {
+        let mut pending = Vec::new();
         for n in 0..2000u32 {
             let call = b.next_call().await;
             assert_eq!((call.from, call.kind), (A, (n % 50) as u8));
             assert_eq!(call.payload[..], n.to_le_bytes());
-            held.push(call);
+            pending.push(call);
         }
-        for call in held.into_iter().rev() {
+        for call in pending.into_iter().rev() {
             call.reply.send(Ok(call.payload));
         }
     };
-    let (answers, ()) = tokio::join!(join_all(calls), answering);
-    for (n, answer) in answers.into_iter().enumerate() {
-        assert_eq!(answer.unwrap()[..], (n as u32).to_le_bytes());
+    let (responses, ()) = tokio::join!(join_all(calls), responding);
+    for (n, response) in responses.into_iter().enumerate() {
+        assert_eq!(response.unwrap()[..], (n as u32).to_le_bytes());
     }
 }
 
 #[tokio::test]
-async fn a_refusal_brings_its_code_and_a_dropped_call_is_refused() {
+async fn a_refusal_carries_its_code_and_a_dropped_call_is_refused() {
     let (_net, a, mut b) = pair(options(), options()).await;
     let (refused, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
         b.next_call()
@@ -68,12 +68,12 @@ async fn a_late_response_is_ignored() {
     );
     let late = b.next_call().await;
     late.reply.send(Ok(Bytes::from_static(b"late")));
-    let (answer, ()) = tokio::join!(a.network.call(B, 2, Bytes::new(), TEST_TIMEOUT), async {
+    let (response, ()) = tokio::join!(a.network.call(B, 2, Bytes::new(), TEST_TIMEOUT), async {
         let call = b.next_call().await;
         assert_eq!(call.kind, 2);
         call.reply.send(Ok(Bytes::from_static(b"in time")));
     });
-    assert_eq!(answer.unwrap(), "in time");
+    assert_eq!(response.unwrap(), "in time");
 }
 
 #[tokio::test]
@@ -81,55 +81,55 @@ async fn the_largest_payload_passes_both_ways_and_a_larger_one_is_refused() {
     let (_net, a, b) = pair(options(), options()).await;
     let _b = b.echo();
     let largest = Bytes::from(vec![7; MAX_PAYLOAD]);
-    let answer = a
+    let response = a
         .network
         .call(B, 1, largest.clone(), TEST_TIMEOUT)
         .await
         .unwrap();
-    assert!(answer == largest);
+    assert!(response == largest);
     let larger = Bytes::from(vec![7; MAX_PAYLOAD + 1]);
-    let answer = a.network.call(B, 1, larger, TEST_TIMEOUT).await;
-    assert_eq!(answer, Err(CallError::TooLarge(MAX_PAYLOAD + 1)));
+    let response = a.network.call(B, 1, larger, TEST_TIMEOUT).await;
+    assert_eq!(response, Err(CallError::TooLarge(MAX_PAYLOAD + 1)));
 }
 
 #[tokio::test]
 async fn an_answer_that_is_too_large_becomes_a_refusal() {
     let (_net, a, mut b) = pair(options(), options()).await;
-    let (answer, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
+    let (response, ()) = tokio::join!(a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT), async {
         b.next_call()
             .await
             .reply
             .send(Ok(vec![0; MAX_PAYLOAD + 1].into()));
     });
     let code = Refused::ANSWER_TOO_LARGE;
-    assert!(matches!(answer, Err(CallError::Refused { code: found, .. }) if found == code));
+    assert!(matches!(response, Err(CallError::Refused { code: found, .. }) if found == code));
 }
 
 #[tokio::test]
 async fn unknown_nodes_and_the_local_node_are_unreachable() {
     let (_net, a, _b) = pair(options(), options()).await;
     for node in [A, NodeId(99)] {
-        let answer = a.network.call(node, 1, Bytes::new(), TEST_TIMEOUT).await;
-        assert_eq!(answer, Err(CallError::Unreachable));
+        let response = a.network.call(node, 1, Bytes::new(), TEST_TIMEOUT).await;
+        assert_eq!(response, Err(CallError::Unreachable));
     }
 }
 
 #[tokio::test]
 async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
-    let of_a = NetworkOptions {
+    let options_a = NetworkOptions {
         call_window: 10_000,
         ..options()
     };
-    let (_net, a, mut b) = pair(of_a, options()).await;
+    let (_net, a, mut b) = pair(options_a, options()).await;
     let network = a.network.clone();
     let calls = tokio::spawn(async move {
         let call = |_| network.call(B, 1, Bytes::from(vec![0; 1000]), TEST_TIMEOUT);
         join_all((0..40).map(call)).await
     });
     // Seven calls of 1,256 bytes fit; a stream that was opened later has overtaken the others.
-    let mut held = Vec::new();
+    let mut pending = Vec::new();
     for _ in 0..7 {
-        held.push(b.next_call().await);
+        pending.push(b.next_call().await);
     }
     let _marker = a
         .network
@@ -139,7 +139,7 @@ async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
     b.next_stream().await;
     assert!(b.calls.recv().now_or_never().is_none());
     // Every answer lets another one through.
-    for call in held {
+    for call in pending {
         call.reply.send(Ok(Bytes::new()));
     }
     for _ in 7..40 {
@@ -150,19 +150,19 @@ async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
 
 #[tokio::test]
 async fn a_peer_refuses_more_unanswered_calls_than_it_can_hold() {
-    let of_b = NetworkOptions {
+    let options_b = NetworkOptions {
         call_window: 5_000,
         ..options()
     };
-    let (_net, a, mut b) = pair(options(), of_b).await;
+    let (_net, a, mut b) = pair(options(), options_b).await;
     let network = a.network.clone();
     let mut calls: futures::stream::FuturesUnordered<_> = (0..20)
         .map(|_| network.call(B, 1, Bytes::from(vec![0; 1000]), TEST_TIMEOUT))
         .collect();
     for _ in 0..13 {
         let code = Refused::OVERLOADED;
-        let answer = within(calls.next()).await.unwrap();
-        assert!(matches!(answer, Err(CallError::Refused { code: found, .. }) if found == code));
+        let response = within(calls.next()).await.unwrap();
+        assert!(matches!(response, Err(CallError::Refused { code: found, .. }) if found == code));
     }
     for _ in 0..7 {
         b.next_call().await.reply.send(Ok(Bytes::new()));

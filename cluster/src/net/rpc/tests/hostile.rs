@@ -1,4 +1,4 @@
-//! Peers that break the rules.
+//! Peers that violate the protocol.
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::net::rpc::frame::{Frame, FrameKind};
-use crate::net::rpc::handshake::{Greeted, HandshakeError, greet};
+use crate::net::rpc::handshake::{Established, HandshakeError, greet};
 use crate::net::rpc::hello::{Hello, LinkLane, MIN_WINDOW};
 use crate::net::transport::memory::MemoryTransport;
 
@@ -26,37 +26,37 @@ fn hello() -> Hello {
 }
 
 /// A node that answers calls and never reads its streams.
-struct Victim {
+struct Fixture {
     _network: Network,
     hostile: MemoryTransport,
 }
 
-fn victim() -> Victim {
+fn fixture() -> Fixture {
     let net = MemoryNetwork::new();
     let network = memory_node(&net, B, options()).echo();
-    Victim {
+    Fixture {
         _network: network,
         hostile: net.bind(X, address(X)),
     }
 }
 
-impl Victim {
-    async fn try_greet(&self, hello: &Hello) -> Result<Greeted, HandshakeError> {
+impl Fixture {
+    async fn try_handshake(&self, hello: &Hello) -> Result<Established, HandshakeError> {
         let stream = self.hostile.dial(B, &address(B)).await.unwrap();
         within(greet(stream, B, hello)).await
     }
 
-    /// Sends bytes after a proper hello; returns once the victim has cut the connection.
-    async fn is_cut_by(&self, bytes: &[u8]) {
-        let mut greeted = self.try_greet(&hello()).await.ok().unwrap();
-        // The victim may cut before it has read all.
-        let _ = greeted.io.write_all(bytes).await;
+    /// Sends bytes after a proper hello; returns once the node has closed the connection.
+    async fn assert_closed_after(&self, bytes: &[u8]) {
+        let mut established = self.try_handshake(&hello()).await.ok().unwrap();
+        // The node may close the connection before it has read everything.
+        let _ = established.io.write_all(bytes).await;
         let mut rest = Vec::new();
-        let _ = within(greeted.io.read_to_end(&mut rest)).await;
+        let _ = within(established.io.read_to_end(&mut rest)).await;
     }
 
-    async fn is_well(&self) {
-        self.try_greet(&hello()).await.ok().unwrap();
+    async fn assert_accepts_connections(&self) {
+        self.try_handshake(&hello()).await.ok().unwrap();
     }
 }
 
@@ -74,7 +74,7 @@ fn frame(kind: FrameKind, detail: u8, id: u64, payload: &[u8]) -> Frame {
 #[tokio::test]
 async fn every_protocol_violation_closes_the_connection() {
     use FrameKind::{Call, Credit, Data, Finish, Goodbye, Hello, Open, Reply, Reset};
-    let victim = victim();
+    let fixture = fixture();
     let open = |id| frame(Open, 0, id, b"");
     let cases: Vec<Vec<u8>> = vec![
         vec![0; 4],
@@ -100,18 +100,18 @@ async fn every_protocol_violation_closes_the_connection() {
         ]),
     ];
     for case in &cases {
-        victim.is_cut_by(case).await;
+        fixture.assert_closed_after(case).await;
     }
-    victim.is_well().await;
-    victim
-        .is_cut_by(&bytes(&[frame(Call, PANIC, 1, b"")]))
+    fixture.assert_accepts_connections().await;
+    fixture
+        .assert_closed_after(&bytes(&[frame(Call, PANIC, 1, b"")]))
         .await;
-    victim.is_well().await;
+    fixture.assert_accepts_connections().await;
 }
 
 #[tokio::test]
-async fn a_peer_is_told_why_it_is_refused() {
-    let victim = victim();
+async fn a_refused_handshake_includes_the_reason() {
+    let fixture = fixture();
     let cases = [
         (
             Hello {
@@ -124,19 +124,19 @@ async fn a_peer_is_told_why_it_is_refused() {
         (Hello { node: B, ..hello() }, "did not prove"),
     ];
     for (hello, expected) in cases {
-        match victim.try_greet(&hello).await {
+        match fixture.try_handshake(&hello).await {
             Err(HandshakeError::Refused(reason)) => {
                 assert!(reason.contains(expected), "{reason}");
             }
             other => panic!("{:?}", other.err()),
         }
     }
-    let _newer = victim.try_greet(&hello()).await.ok().unwrap();
+    let _newer = fixture.try_handshake(&hello()).await.ok().unwrap();
     let older = Hello {
         incarnation: Incarnation(4),
         ..hello()
     };
-    match victim.try_greet(&older).await {
+    match fixture.try_handshake(&older).await {
         Err(HandshakeError::Refused(reason)) => assert!(reason.contains("newer"), "{reason}"),
         other => panic!("{:?}", other.err()),
     }
@@ -144,25 +144,25 @@ async fn a_peer_is_told_why_it_is_refused() {
 
 #[tokio::test]
 async fn a_newer_connection_of_a_peer_replaces_the_older_one() {
-    let victim = victim();
-    let mut older = victim.try_greet(&hello()).await.ok().unwrap();
-    let _newer = victim.try_greet(&hello()).await.ok().unwrap();
+    let fixture = fixture();
+    let mut older = fixture.try_handshake(&hello()).await.ok().unwrap();
+    let _newer = fixture.try_handshake(&hello()).await.ok().unwrap();
     let mut rest = Vec::new();
     let _ = within(older.io.read_to_end(&mut rest)).await;
 }
 
 #[tokio::test]
 async fn another_version_of_the_protocol_is_refused_with_a_reason() {
-    let victim = victim();
-    let stream = victim.hostile.dial(B, &address(B)).await.unwrap();
+    let fixture = fixture();
+    let stream = fixture.hostile.dial(B, &address(B)).await.unwrap();
     let mut io = stream.into_io();
     let mut hello = hello().encode().to_vec();
     hello[4] = 200;
     let hello = Frame::new(FrameKind::Hello, 0, 0, hello.into());
     io.write_all(&bytes(&[hello])).await.unwrap();
-    let mut answer = Vec::new();
-    within(io.read_to_end(&mut answer)).await.unwrap();
-    assert!(String::from_utf8_lossy(&answer).contains("version 200"));
+    let mut response = Vec::new();
+    within(io.read_to_end(&mut response)).await.unwrap();
+    assert!(String::from_utf8_lossy(&response).contains("version 200"));
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn random_frames_never_bring_the_node_down() {
         .enable_all()
         .build()
         .unwrap();
-    let victim = runtime.block_on(async { victim() });
+    let fixture = runtime.block_on(async { fixture() });
     let any_frame = (
         0u8..14,
         any::<u8>(),
@@ -192,10 +192,10 @@ fn random_frames_never_bring_the_node_down() {
             }
             // End with an invalid frame, so that every case closes the connection.
             wire.extend_from_slice(&[0; 4]);
-            victim.is_cut_by(&wire).await;
+            fixture.assert_closed_after(&wire).await;
         });
         Ok(())
     });
     outcome.unwrap();
-    runtime.block_on(victim.is_well());
+    runtime.block_on(fixture.assert_accepts_connections());
 }

@@ -9,7 +9,7 @@ use crate::net::rpc::{CallError, Lane, LinkEvent};
 use crate::net::transport::memory::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
+async fn a_broken_link_fails_pending_calls_and_is_reported_at_once() {
     let options = options_without_silence_timeout();
     let (net, a, mut b) = pair(options.clone(), options).await;
     let mut events = a.network.link_events();
@@ -19,9 +19,9 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
         tokio::spawn(async move { network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await })
     });
     let calls: Vec<_> = calls.collect();
-    let mut held = Vec::new();
+    let mut pending = Vec::new();
     for _ in 0..20 {
-        held.push(b.next_call().await);
+        pending.push(b.next_call().await);
     }
     net.set_paths(A, B, Path::Cut);
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
@@ -29,10 +29,11 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
         assert_eq!(within(call).await.unwrap(), Err(CallError::Closed));
     }
     assert!(!a.network.is_up(B));
-    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
-    assert_eq!(answer, Err(CallError::Unreachable));
-    // Answers to calls of a dead link go nowhere.
-    held.into_iter()
+    let response = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
+    assert_eq!(response, Err(CallError::Unreachable));
+    // Responses on a closed link are discarded.
+    pending
+        .into_iter()
         .for_each(|call| call.reply.send(Ok(Bytes::new())));
 
     net.set_paths(A, B, Path::Open);
@@ -46,13 +47,13 @@ async fn a_cut_fails_what_is_under_way_and_is_reported_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_peer_is_down_after_a_while_and_an_idle_one_is_not() {
-    let quick = NetworkOptions {
+    let short_timeouts = NetworkOptions {
         ping_every: Duration::from_millis(100),
         dead_after: Duration::from_secs(1),
         dial_timeout: Duration::from_millis(500),
         ..options()
     };
-    let (net, a, b) = pair(quick.clone(), quick).await;
+    let (net, a, b) = pair(short_timeouts.clone(), short_timeouts).await;
     let mut events = a.network.link_events();
     let idle = tokio::time::timeout(Duration::from_secs(2), events.recv()).await;
     assert!(idle.is_err(), "{idle:?}");
@@ -61,7 +62,7 @@ async fn a_silent_peer_is_down_after_a_while_and_an_idle_one_is_not() {
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
     assert!(frozen.elapsed() > Duration::from_millis(800));
     net.set_path(B, A, Path::Open);
-    until_up(&a.network, B).await;
+    wait_until_up(&a.network, B).await;
     let _b = b.echo();
     a.network
         .call(B, 1, Bytes::new(), TEST_TIMEOUT)
@@ -90,20 +91,20 @@ async fn a_restarted_peer_is_found_again_with_its_new_incarnation() {
 }
 
 #[tokio::test]
-async fn a_peer_that_comes_back_by_itself_is_dialed_without_waiting_for_the_backoff() {
+async fn an_inbound_connection_skips_the_redial_backoff() {
     let net = MemoryNetwork::new();
-    let patient = NetworkOptions {
+    let long_backoff = NetworkOptions {
         backoff_first: Duration::from_secs(3600),
         backoff_longest: Duration::from_secs(3600),
         ..options()
     };
-    let a = memory_node(&net, A, patient);
+    let a = memory_node(&net, A, long_backoff);
     a.network.set_peers(BTreeMap::from([(B, vec![address(B)])]));
-    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
-    assert_eq!(answer, Err(CallError::Unreachable));
+    let response = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
+    assert_eq!(response, Err(CallError::Unreachable));
     let b = memory_node(&net, B, options());
     connect(&b.network, A, address(A)).await;
-    until_up(&a.network, B).await;
+    wait_until_up(&a.network, B).await;
 }
 
 #[tokio::test]
@@ -127,26 +128,28 @@ async fn a_node_that_leaves_the_address_book_is_down() {
 }
 
 #[tokio::test]
-async fn a_node_is_looked_for_at_each_of_its_addresses() {
+async fn every_address_of_a_peer_is_dialed() {
     let net = MemoryNetwork::new();
     let a = memory_node(&net, A, options());
     let _b = memory_node(&net, B, options());
     let book = [(B, vec!["former".into(), address(B)])];
     a.network.set_peers(BTreeMap::from(book));
-    until_up(&a.network, B).await;
+    wait_until_up(&a.network, B).await;
 }
 
 #[tokio::test]
-async fn a_removed_node_is_cut_off_and_told_so() {
+async fn a_removed_node_is_disconnected_and_notified() {
     let (net, a, b) = pair(options(), options()).await;
     let mut events = a.network.link_events();
     let mut expelled = a.network.expelled();
     assert!(!*expelled.borrow_and_update());
     b.network.turn_away(&BTreeSet::from([A]));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
-    within(expelled.wait_for(|told| *told)).await.unwrap();
-    let answer = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
-    assert_eq!(answer, Err(CallError::Unreachable));
+    within(expelled.wait_for(|is_expelled| *is_expelled))
+        .await
+        .unwrap();
+    let response = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
+    assert_eq!(response, Err(CallError::Unreachable));
     // A new process with the same identity is refused too, but other nodes are accepted.
     a.network.shutdown().await;
     let again = memory_node(&net, A, options());
@@ -154,7 +157,9 @@ async fn a_removed_node_is_cut_off_and_told_so() {
     again
         .network
         .set_peers(BTreeMap::from([(B, vec![address(B)])]));
-    within(expelled.wait_for(|told| *told)).await.unwrap();
+    within(expelled.wait_for(|is_expelled| *is_expelled))
+        .await
+        .unwrap();
     let other = memory_node(&net, NodeId(3), options());
     connect(&other.network, B, address(B)).await;
     assert!(!*other.network.expelled().borrow());
@@ -163,14 +168,14 @@ async fn a_removed_node_is_cut_off_and_told_so() {
 #[tokio::test]
 async fn the_bulk_lane_comes_back_after_a_cut() {
     let (net, a, mut b) = pair(options(), options()).await;
-    let mut near = a
+    let mut local = a
         .network
         .open(B, Lane::Bulk, 1, Bytes::new())
         .await
         .unwrap();
-    let _far = b.next_stream().await;
+    let _remote = b.next_stream().await;
     net.break_connections(A, B);
-    within(near.recv()).await.unwrap_err();
+    within(local.recv()).await.unwrap_err();
     let again = async {
         loop {
             if a.network.open(B, Lane::Bulk, 2, Bytes::new()).await.is_ok() {
@@ -187,16 +192,16 @@ async fn the_bulk_lane_comes_back_after_a_cut() {
 async fn dropping_the_last_handle_closes_the_links() {
     let (_net, a, b) = pair(options(), options()).await;
     drop(b);
-    until_down(&a.network, B).await;
+    wait_until_down(&a.network, B).await;
 }
 
 #[tokio::test]
-async fn an_acceptor_that_panics_costs_its_connection_only() {
+async fn an_acceptor_panic_closes_only_its_connection() {
     let (_net, a, b) = pair(options(), options()).await;
     let _b = b.echo();
     let mut events = a.network.link_events();
-    let answer = a.network.call(B, PANIC, Bytes::new(), TEST_TIMEOUT).await;
-    assert_eq!(answer, Err(CallError::Closed));
+    let response = a.network.call(B, PANIC, Bytes::new(), TEST_TIMEOUT).await;
+    assert_eq!(response, Err(CallError::Closed));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
     assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
     a.network

@@ -5,8 +5,7 @@ use roost_model::Level;
 use super::*;
 use crate::net::rpc::ClusterIdentity;
 
-/// Options of a node whose cluster is at a level, and whose release knows another one.
-fn of(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
+fn options_with_identity(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
     let identity = ClusterIdentity {
         cluster: Some(cluster),
         level,
@@ -20,7 +19,7 @@ fn of(cluster: u128, level: Level, newest_level: Level) -> NetworkOptions {
 
 #[tokio::test]
 async fn nodes_of_two_releases_connect_and_learn_each_others_level() {
-    let newer = || of(7, Level::FIRST, Level(2));
+    let newer = || options_with_identity(7, Level::FIRST, Level(2));
     // Release 0.1 sends no identity.
     let (_net, a, b) = pair(newer(), options()).await;
     assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
@@ -35,7 +34,7 @@ async fn nodes_of_two_releases_connect_and_learn_each_others_level() {
 }
 
 /// Returns the handshake error that the dialing node gets.
-async fn refusal(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
+async fn handshake_error(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, accepting);
     let a = memory_node(&net, A, dialing);
@@ -44,18 +43,18 @@ async fn refusal(dialing: NetworkOptions, accepting: NetworkOptions) -> String {
 
 #[tokio::test]
 async fn an_older_release_is_refused_once_the_level_is_raised() {
-    let raised = || of(7, Level(2), Level(2));
-    let told = refusal(options(), raised()).await;
-    assert!(told.contains("start the newer release there"), "{told}");
-    let told = refusal(raised(), options()).await;
-    assert!(told.contains("node 2 runs a release"), "{told}");
+    let raised = || options_with_identity(7, Level(2), Level(2));
+    let error = handshake_error(options(), raised()).await;
+    assert!(error.contains("start the newer release there"), "{error}");
+    let error = handshake_error(raised(), options()).await;
+    assert!(error.contains("node 2 runs a release"), "{error}");
 }
 
 #[tokio::test]
-async fn clusters_that_were_formed_apart_do_not_talk() {
-    let cluster = |number| of(number, Level::FIRST, Level(2));
-    let told = refusal(cluster(7), cluster(8)).await;
-    assert!(told.contains("formed apart"), "{told}");
+async fn nodes_of_different_clusters_do_not_connect() {
+    let cluster = |number| options_with_identity(number, Level::FIRST, Level(2));
+    let error = handshake_error(cluster(7), cluster(8)).await;
+    assert!(error.contains("formed apart"), "{error}");
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ impl Authority {
         }
     }
 
-    /// A node's files; it trusts the given CAs.
+    /// Writes a node's certificate, its key and a file of the `trusted` CAs.
     fn issue(&self, dir: &Path, node: NodeId, trusted: &[&Authority]) -> CertificatePaths {
         let name = format!("node-{node}.roost.internal");
         let key = KeyPair::generate().unwrap();
@@ -106,15 +106,15 @@ fn hello(node: NodeId) -> Hello {
 }
 
 #[tokio::test]
-async fn a_node_knows_the_authorities_of_its_cluster() {
+async fn a_transport_returns_its_trusted_cas() {
     let fixture = Fixture::new();
     let other = Authority::new("other");
     let trusted = [&fixture.authority, &other];
     let paths = fixture.authority.issue(fixture.dir.path(), A, &trusted);
     let transport = TcpTransport::bind(loopback(), &paths).unwrap();
     let pems = trusted.map(|authority| authority.pem.as_str());
-    let known = pems.map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap());
-    assert_eq!(transport.authorities(), known);
+    let expected = pems.map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap());
+    assert_eq!(transport.authorities(), expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -151,16 +151,16 @@ async fn calls_and_streams_pass_between_nodes_in_both_directions() {
     );
 
     // A stream from A to B, on the other lane.
-    let mut near = a.open(B, Lane::Bulk, 3, Bytes::new()).await.unwrap();
+    let mut local = a.open(B, Lane::Bulk, 3, Bytes::new()).await.unwrap();
     let sending = tokio::spawn(async move {
         for _ in 0..100 {
-            near.send(vec![8; 300_000].into()).await.unwrap();
+            local.send(vec![8; 300_000].into()).await.unwrap();
         }
-        near.finish().await.unwrap();
+        local.finish().await.unwrap();
     });
-    let mut far = b.next_stream().await.stream;
+    let mut remote = b.next_stream().await.stream;
     let mut bytes = 0;
-    while let Some(chunk) = within(far.recv()).await.unwrap() {
+    while let Some(chunk) = within(remote.recv()).await.unwrap() {
         bytes += chunk.len();
     }
     assert_eq!(bytes, 100 * 300_000);
@@ -181,7 +181,7 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
     let mut events = a.network.link_events();
     let network = a.network.clone();
     let call = tokio::spawn(async move { network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await });
-    let _held = b.next_call().await;
+    let _pending = b.next_call().await;
 
     b.network.shutdown().await;
     drop(b);
@@ -278,9 +278,9 @@ async fn plaintext_is_refused_and_others_are_served_meanwhile() {
         .write_all(b"GET / HTTP/1.1\r\nHost: barn\r\n\r\n")
         .await
         .unwrap();
-    let mut answer = Vec::new();
-    let ended: io::Result<usize> = within(plain.read_to_end(&mut answer)).await;
-    assert!(ended.is_err() || answer.len() < 64, "{answer:?}");
+    let mut response = Vec::new();
+    let ended: io::Result<usize> = within(plain.read_to_end(&mut response)).await;
+    assert!(ended.is_err() || response.len() < 64, "{response:?}");
     let (a, _) = fixture.node(A, options());
     connect(&a.network, B, address.to_string()).await;
     a.network
@@ -355,12 +355,12 @@ async fn a_stopping_node_closes_tls_cleanly() {
 async fn a_failed_handshake_reports_the_address_and_the_reason() {
     let fixture = Fixture::new();
     let listener = fixture.transport(B);
-    let mut stranger = TcpStream::connect(listener.local_addr().unwrap())
+    let mut client = TcpStream::connect(listener.local_addr().unwrap())
         .await
         .unwrap();
-    stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+    client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     let (peer, incoming) = within(listener.accept_from()).await.unwrap();
-    assert_eq!(peer, stranger.local_addr().unwrap().to_string());
+    assert_eq!(peer, client.local_addr().unwrap().to_string());
     let error = within(incoming).await.unwrap_err().to_string();
     assert!(error.contains("does not speak TLS"), "{error}");
 }

@@ -31,24 +31,24 @@ pub(super) struct End {
 }
 
 pub(super) fn pipe(dialer: NodeId, acceptor: NodeId) -> (End, End, Arc<Wire>) {
-    let (near, far) = tokio::io::duplex(CAPACITY);
+    let (local, remote) = tokio::io::duplex(CAPACITY);
     let wire = Arc::new(Wire {
         ends: [dialer, acceptor],
         paths: Mutex::default(),
         readers: Default::default(),
         writers: Default::default(),
     });
-    let near = End {
-        io: near,
+    let local = End {
+        io: local,
         wire: wire.clone(),
         side: 0,
     };
-    let far = End {
-        io: far,
+    let remote = End {
+        io: remote,
         wire: wire.clone(),
         side: 1,
     };
-    (near, far, wire)
+    (local, remote, wire)
 }
 
 // === impl Wire ===
@@ -68,7 +68,7 @@ impl Wire {
         self.wake();
     }
 
-    pub(super) fn joins(&self, a: NodeId, b: NodeId) -> bool {
+    pub(super) fn connects(&self, a: NodeId, b: NodeId) -> bool {
         self.ends == [a, b] || self.ends == [b, a]
     }
 
@@ -84,8 +84,8 @@ impl Wire {
             .for_each(AtomicWaker::wake);
     }
 
-    /// The state of what `side` reads: cut as soon as either direction is.
-    fn towards(&self, side: usize) -> Path {
+    /// Returns the state of the path towards `side`, which is cut as soon as either direction is.
+    fn inbound_path(&self, side: usize) -> Path {
         let paths = self.paths.lock();
         if paths.contains(&Path::Cut) {
             Path::Cut
@@ -100,7 +100,7 @@ impl Wire {
 impl End {
     fn check_write(&self, context: &Context<'_>) -> io::Result<()> {
         self.wire.writers[self.side].register(context.waker());
-        match self.wire.towards(self.side) {
+        match self.wire.inbound_path(self.side) {
             Path::Cut => Err(io::ErrorKind::BrokenPipe.into()),
             // Writes to a frozen peer succeed; only its silence reveals it.
             Path::Open | Path::Frozen => Ok(()),
@@ -115,7 +115,7 @@ impl AsyncRead for End {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.wire.readers[self.side].register(context.waker());
-        match self.wire.towards(self.side) {
+        match self.wire.inbound_path(self.side) {
             Path::Cut => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
             Path::Frozen => Poll::Pending,
             Path::Open => Pin::new(&mut self.io).poll_read(context, buffer),

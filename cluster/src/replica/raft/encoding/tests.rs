@@ -43,7 +43,7 @@ fn the_stored_form_of_a_command_does_not_change() {
 }
 
 #[test]
-fn an_append_request_survives_the_wire() {
+fn an_append_request_round_trips() {
     let request = AppendEntriesRequest::<TypeConfig> {
         vote: vote(5, 2, true),
         prev_log_id: Some(log_id(4, 10)),
@@ -64,7 +64,7 @@ fn an_append_request_survives_the_wire() {
 }
 
 #[test]
-fn append_results_survive_the_wire() {
+fn append_results_round_trip() {
     let results: [StreamAppendResult<TypeConfig>; 4] = [
         Ok(None),
         Ok(Some(log_id(2, 7))),
@@ -80,7 +80,7 @@ fn append_results_survive_the_wire() {
 }
 
 #[test]
-fn a_snapshot_header_survives_the_wire() {
+fn a_snapshot_header_round_trips() {
     let meta = SnapshotMeta {
         last_log_id: Some(log_id(8, 100)),
         last_membership: StoredMembership::new(Some(log_id(1, 2)), membership()),

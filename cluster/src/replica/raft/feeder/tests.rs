@@ -65,13 +65,13 @@ impl Leader {
 
     /// Returns the next request's entries, its commit index, and its delay on the paused clock.
     async fn next(&mut self) -> (Vec<u64>, u64, Duration) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let request = self.feeder.next().await.unwrap();
         let indexes = request.entries.iter().map(|entry| entry.log_id().index);
         (
             indexes.collect(),
             request.leader_commit.unwrap().index,
-            begun.elapsed(),
+            started.elapsed(),
         )
     }
 }
