@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_come_back_in_the_order_in_which_they_were_made() {
+    fn changes_keep_their_order() {
         let mut batch = Batch::default();
         assert!(batch.is_empty());
         batch.put(TableId(1), b"key", b"value");

@@ -10,11 +10,11 @@ pub enum EngineError {
     /// A file system or database error.
     #[error("storage failed: {0}")]
     Io(Arc<str>),
-    /// Stored bytes are not what was written.
+    /// Stored data is corrupt.
     #[error("storage is damaged: {0}")]
     Corruption(Arc<str>),
-    /// A write or fsync failed before, or stored bytes were found damaged: nothing is accepted any more,
-    /// because what is on disk is not known. The node must restart.
+    /// A write or fsync failed before, or stored bytes were found damaged: all requests fail, because the disk's
+    /// contents are unknown. The node must restart.
     #[error("storage is out of service: {0}")]
     Poisoned(Arc<str>),
     /// The request is invalid, such as an append that leaves a gap in a log. Nothing has changed.
@@ -44,19 +44,19 @@ impl From<std::io::Error> for EngineError {
 }
 
 impl EngineError {
-    pub(crate) fn damaged(what: impl Into<Arc<str>>) -> EngineError {
-        EngineError::Corruption(what.into())
+    pub(crate) fn damaged(message: impl Into<Arc<str>>) -> EngineError {
+        EngineError::Corruption(message.into())
     }
 
-    pub(crate) fn refused(why: impl Into<Arc<str>>) -> EngineError {
-        EngineError::Refused(why.into())
+    pub(crate) fn refused(reason: impl Into<Arc<str>>) -> EngineError {
+        EngineError::Refused(reason.into())
     }
 
     pub(crate) fn no_table(table: TableId) -> EngineError {
         EngineError::refused(format!("there is no table {}", table.0))
     }
 
-    /// The error that all calls get after this one.
+    /// Returns the error with which all later calls fail.
     pub(crate) fn poison(&self) -> EngineError {
         match self {
             EngineError::Poisoned(text) => EngineError::Poisoned(Arc::clone(text)),

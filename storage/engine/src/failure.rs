@@ -14,11 +14,11 @@ use crate::error::EngineError;
 #[derive(Debug, Default)]
 pub(crate) struct Failure {
     error: OnceLock<EngineError>,
-    waiting: Mutex<Vec<Waker>>,
+    wakers: Mutex<Vec<Waker>>,
 }
 
 /// Resolves to the error that put a store out of service; pending for as long as the store works.
-/// The node must restart then. Can be dropped and asked for again at any time.
+/// The node must restart then. Can be dropped and recreated at any time.
 #[derive(Debug)]
 pub struct Failed {
     failure: Arc<Failure>,
@@ -33,12 +33,12 @@ impl Failure {
         self.error.get().map_or(Ok(()), |error| Err(error.clone()))
     }
 
-    /// Puts the store out of service; the first error stays.
+    /// Puts the store out of service; only the first error is kept.
     pub(crate) fn set(&self, error: &EngineError) {
         if self.error.set(error.poison()).is_ok() {
             tracing::error!(%error, "the store is out of service until a restart");
         }
-        for waker in std::mem::take(&mut *self.waiting.lock()) {
+        for waker in std::mem::take(&mut *self.wakers.lock()) {
             waker.wake();
         }
     }
@@ -66,13 +66,13 @@ impl Future for Failed {
     type Output = EngineError;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<EngineError> {
-        // `set` stores the error before it takes the lock, so no waker is left behind.
-        let mut waiting = self.failure.waiting.lock();
+        // `set` stores the error before it takes the lock, so no wake-up is lost.
+        let mut wakers = self.failure.wakers.lock();
         if let Some(error) = self.failure.error.get() {
             return Poll::Ready(error.clone());
         }
-        if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
-            waiting.push(context.waker().clone());
+        if !wakers.iter().any(|waker| waker.will_wake(context.waker())) {
+            wakers.push(context.waker().clone());
         }
         Poll::Pending
     }

@@ -125,7 +125,7 @@ impl LogStore {
     fn open_with<T>(
         path: &Path,
         options: LogOptions,
-        write: impl FnOnce(Flusher) -> Result<(Writer, T), EngineError>,
+        start_writer: impl FnOnce(Flusher) -> Result<(Writer, T), EngineError>,
     ) -> Result<(LogStore, T), EngineError> {
         records::recover(path)?;
         let families = [layout::ENTRIES, layout::MARKS]
@@ -139,7 +139,7 @@ impl LogStore {
         let cache = Arc::new(CacheShare::new(options.cache_bytes, groups.len()));
         let queue = Arc::new(Queue::new(options.queue_bytes));
         let failure = Arc::new(Failure::default());
-        let (writer, rest) = write(Flusher {
+        let (writer, output) = start_writer(Flusher {
             db: Arc::clone(&db),
             queue: Arc::clone(&queue),
             failure: Arc::clone(&failure),
@@ -157,11 +157,11 @@ impl LogStore {
             writer: Mutex::new(writer),
         };
         let inner = Arc::new(inner);
-        Ok((LogStore { inner }, rest))
+        Ok((LogStore { inner }, output))
     }
 
-    /// Makes an append wait for those of other ready tasks, and hands the completions of appends that were written
-    /// together to `scheduler` as one job. They may then run after those of later changes.
+    /// Delays each append until other ready tasks have run, so that their appends share a batch. The batch's
+    /// completions run on `scheduler` as one job, possibly after the completions of later changes.
     ///
     /// Only the first call has an effect, and none on a [driven](LogStore::open_driven) log.
     pub fn set_scheduler(&self, scheduler: impl LogScheduler + 'static) {
@@ -180,9 +180,9 @@ impl LogStore {
     pub fn group(&self, id: GroupId) -> Result<GroupLog, EngineError> {
         self.inner.failure.check()?;
         let mut groups = self.inner.groups.lock();
-        let known = groups.len();
+        let count_before = groups.len();
         let group = Arc::clone(groups.entry(id).or_insert_with(|| Arc::new(Group::new(id))));
-        if groups.len() > known {
+        if groups.len() > count_before {
             self.inner.cache.set_groups(groups.len());
         }
         Ok(GroupLog::new(group, Arc::clone(&self.inner)))
@@ -193,7 +193,7 @@ impl LogStore {
         let groups = self.inner.groups.lock();
         let stored = groups
             .values()
-            .filter(|group| !group.tail.lock().is_blank());
+            .filter(|group| !group.tail.lock().is_empty());
         let mut ids: Vec<GroupId> = stored.map(|group| group.id).collect();
         ids.sort_unstable();
         ids
@@ -311,7 +311,7 @@ impl Inner {
             committed: None,
             done: Some(Box::new(move |result| drop(done.send(result)))),
         });
-        if !next.is_blank() {
+        if !next.is_empty() {
             groups.insert(id, Arc::new(Group::with_tail(id, next)));
         }
         self.cache.set_groups(groups.len());

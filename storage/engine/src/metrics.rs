@@ -37,7 +37,7 @@ pub fn describe() {
     describe_counter!(
         STATE_FLUSHES,
         Unit::Count,
-        "flushes of all tables that were asked for"
+        "requested flushes of all tables"
     );
     describe_histogram!(
         STATE_FLUSH_SECONDS,
@@ -74,10 +74,10 @@ impl LogMetrics {
     }
 
     /// Records one synced write.
-    pub(crate) fn synced(&self, took: Duration, operations: usize, entries: usize) {
-        crate::sync_times::record(took);
+    pub(crate) fn synced(&self, elapsed: Duration, operations: usize, entries: usize) {
+        crate::sync_times::record(elapsed);
         self.syncs.increment(1);
-        self.sync_seconds.record(took.as_secs_f64());
+        self.sync_seconds.record(elapsed.as_secs_f64());
         self.sync_operations.record(operations as f64);
         self.sync_entries.record(entries as f64);
     }
@@ -93,7 +93,7 @@ pub(crate) fn state_bytes() -> Counter {
     counter!(STATE_BYTES)
 }
 
-pub(crate) fn state_flushed(took: Duration) {
+pub(crate) fn state_flushed(elapsed: Duration) {
     counter!(STATE_FLUSHES).increment(1);
-    histogram!(STATE_FLUSH_SECONDS).record(took.as_secs_f64());
+    histogram!(STATE_FLUSH_SECONDS).record(elapsed.as_secs_f64());
 }

@@ -16,12 +16,12 @@ const SYNC_STEP_BYTES: u64 = 1 << 20;
 /// twentieth when idle, and grows by 5 % every 0.4 s on demand. An unthrottled flush delays every fsync, by half a
 /// second and more on a slow disk; a flush that cannot keep up with clients stalls all writes for seconds.
 /// The rate starts at half the ceiling, so that the flush during crash recovery is not slowed.
-const BACKGROUND_BYTES: i64 = 1280 << 20;
+const MAX_BACKGROUND_RATE: i64 = 1280 << 20;
 /// The log's write rate, in bytes per second, while its flushes are behind: half their lowest rate, so that they catch
 /// up. This slows a flooding client, whereas a write stop would block all clients for a second.
-const SLOWED_LOG_BYTES: i64 = BACKGROUND_BYTES / 40;
+const DELAYED_WRITE_RATE: i64 = MAX_BACKGROUND_RATE / 40;
 /// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
-const BACKGROUND_STEP: Duration = Duration::from_millis(4);
+const REFILL_PERIOD: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
 const BACKGROUND_FAIRNESS: i32 = 10;
 
@@ -45,7 +45,7 @@ const LOG_PREFIX_BYTES: usize = 5;
 /// The length of the key prefix that the rows of a replica share.
 const STATE_PREFIX_BYTES: usize = 8;
 
-/// How the log database is run. Sizes are in bytes.
+/// Options of the log database. Sizes are in bytes.
 #[derive(Debug, Clone)]
 pub struct LogOptions {
     /// Size of the memtable. Most entries are purged before it is flushed.
@@ -60,14 +60,14 @@ pub struct LogOptions {
     pub disposable: bool,
 }
 
-/// How the state database is run. Sizes are in bytes.
+/// Options of the state database. Sizes are in bytes.
 #[derive(Debug, Clone)]
 pub struct StateOptions {
     /// Cache for blocks and large values, of all tables together.
     pub cache_bytes: usize,
-    /// Unflushed writes of one table at which all tables are flushed.
+    /// All tables are flushed when one table has this many unflushed bytes.
     pub write_buffer_bytes: usize,
-    /// Unflushed writes of all tables and shards at which all tables are flushed.
+    /// All tables are flushed when tables and shards together have this many unflushed bytes.
     pub total_write_buffer_bytes: usize,
     /// Like [`LogOptions::disposable`].
     pub disposable: bool,
@@ -88,7 +88,7 @@ impl Default for LogOptions {
 
 impl LogOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
-        let slowed = format!("delayed_write_rate={SLOWED_LOG_BYTES}");
+        let slowed = format!("delayed_write_rate={DELAYED_WRITE_RATE}");
         let mut options = base(self.disposable)?.get_options_from_string(slowed)?;
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
@@ -96,7 +96,7 @@ impl LogOptions {
         // log that silently ends early could lose acknowledged entries. The two are distinguishable only in fresh
         // files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode).
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-        // Notices a log file that is missing or cut short, other than the newest one.
+        // Detects a log file that is missing or truncated, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
         Ok(options)
     }
@@ -200,8 +200,8 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     if disposable {
         options = options.get_options_from_string(DISPOSABLE)?;
     } else {
-        let step = BACKGROUND_STEP.as_micros() as i64;
-        options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES, step, BACKGROUND_FAIRNESS);
+        let step = REFILL_PERIOD.as_micros() as i64;
+        options.set_auto_tuned_ratelimiter(MAX_BACKGROUND_RATE, step, BACKGROUND_FAIRNESS);
     }
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_is_compacted_while_a_compaction_of_the_log_is_under_way() {
+    fn the_state_and_the_log_are_compacted_concurrently() {
         let compact = |options: Options| {
             std::thread::spawn(move || {
                 let dir = tempfile::tempdir().unwrap();
@@ -288,19 +288,19 @@ mod tests {
         options.set_compression_type(DBCompressionType::None);
         let database = rocksdb::DB::open(&options, dir.path()).unwrap();
         // RocksDB starts at half the rate, and retunes on the first write after a hundred refill periods.
-        std::thread::sleep(101 * BACKGROUND_STEP);
-        let min_rate = BACKGROUND_BYTES as usize / 20;
-        let begin = Instant::now();
+        std::thread::sleep(101 * REFILL_PERIOD);
+        let min_rate = MAX_BACKGROUND_RATE as usize / 20;
+        let start = Instant::now();
         for number in 0..16_u8 {
             let value = vec![number; min_rate / 8];
             database.put([number], value).unwrap();
         }
         database.flush().unwrap();
-        let took = begin.elapsed();
+        let elapsed = start.elapsed();
         let bound = Duration::from_secs(1);
         assert!(
-            took > bound,
-            "a rate-limited flush should take about 2 s, but took {took:?}"
+            elapsed > bound,
+            "a rate-limited flush should take about 2 s, but took {elapsed:?}"
         );
     }
 }

@@ -37,7 +37,7 @@ pub(crate) use fragment::HEADER;
 struct TornWrite {
     file: PathBuf,
     /// Offset of the torn write.
-    begin: u64,
+    start: u64,
     length: u64,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
     // A file can also look torn or damaged because another process is writing it just now.
     let _lock = lock(database)?;
     for write in find_torn_writes(database)? {
-        write.cut_off()?;
+        write.truncate()?;
     }
     Ok(File::open(database)?.sync_all()?)
 }
@@ -127,10 +127,10 @@ pub(crate) fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn find_torn_write(file: PathBuf, contents: Contents) -> Result<Option<TornWrite>, EngineError> {
     match End::find(&file, contents)? {
-        End::Whole => Ok(None),
-        End::Torn { whole, length } => Ok(Some(TornWrite {
+        End::Complete => Ok(None),
+        End::Torn { valid_len, length } => Ok(Some(TornWrite {
             file,
-            begin: whole,
+            start: valid_len,
             length,
         })),
         End::Damaged => Err(EngineError::damaged(format!(
@@ -160,12 +160,12 @@ fn lock(database: &Path) -> Result<File, EngineError> {
 // === impl TornWrite ===
 
 impl TornWrite {
-    fn cut_off(&self) -> io::Result<()> {
+    fn truncate(&self) -> io::Result<()> {
         let mut file = File::options().read(true).write(true).open(&self.file)?;
         let mut removed = Vec::new();
-        file.seek(SeekFrom::Start(self.begin))?;
+        file.seek(SeekFrom::Start(self.start))?;
         file.read_to_end(&mut removed)?;
-        file.set_len(self.begin)?;
+        file.set_len(self.start)?;
         file.sync_all()?;
         if removed.iter().all(|byte| *byte == 0) {
             tracing::info!(
@@ -177,7 +177,7 @@ impl TornWrite {
         }
         tracing::warn!(
             file = %self.file.display(),
-            bytes = self.length - self.begin,
+            bytes = self.length - self.start,
             "truncated a torn write, as left by a crash or a power cut"
         );
         Ok(())

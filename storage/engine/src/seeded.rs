@@ -1,7 +1,7 @@
 //! Deliberate bugs that test whether the simulation's checks find them.
 //!
-//! A process has none until it plants one. The simulation does so on request; a node cannot. Packages are built with
-//! the feature `no-seeded-bugs`, so they do not contain the branches at all.
+//! No bug is active until [`SeededBug::plant`] is called. The simulation does so on request; a node cannot. Packages
+//! are built with the feature `no-seeded-bugs`, so they do not contain the branches at all.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -17,7 +17,7 @@ pub enum SeededBug {
     UnfencedProposal,
     /// Events of a superseded session are stored.
     UnfencedSession,
-    /// A leader answers reads without asking whether it still leads.
+    /// A leader answers reads without a read barrier.
     StaleRead,
     /// The log is purged before the state that replaces it is on disk.
     LostPurgeBound,
@@ -42,7 +42,7 @@ impl SeededBug {
         SeededBug::OwnClock,
     ];
 
-    /// Its name on the command line of the simulation.
+    /// Returns the bug's name on the simulation's command line.
     pub fn name(self) -> &'static str {
         match self {
             SeededBug::AckBeforeFsync => "ack-before-fsync",

@@ -267,10 +267,10 @@ impl StateStore {
 
     fn is_flushing(&self, families: &[&Family<'_>]) -> Result<bool, EngineError> {
         for family in families {
-            let waiting = self
+            let pending = self
                 .db()
                 .property_int_value_cf(*family, UNFLUSHED_BUFFERS)?;
-            if waiting.is_none_or(|buffers| buffers > 0) {
+            if pending.is_none_or(|buffers| buffers > 0) {
                 return Ok(true);
             }
         }
@@ -282,7 +282,7 @@ impl StateStore {
     }
 
     fn family(&self, table: TableId, key: &[u8]) -> Result<Family<'_>, EngineError> {
-        self.inner.families.of_key(table, key)
+        self.inner.families.for_key(table, key)
     }
 
     /// Keeps shards from being created or dropped. Every call that may flush holds it: RocksDB lists the column

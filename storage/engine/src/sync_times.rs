@@ -1,4 +1,4 @@
-//! The durations of the latest synced writes of the log, for pages that have no Prometheus behind them.
+//! The durations of the latest synced writes of the log, for status pages that work without Prometheus.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -12,8 +12,8 @@ const SAMPLE_WINDOW: Duration = Duration::from_secs(30);
 /// End time and duration in microseconds of each write. Process-wide, like the metrics.
 static SAMPLES: Mutex<VecDeque<(Instant, u32)>> = Mutex::new(VecDeque::new());
 
-pub(crate) fn record(took: Duration) {
-    let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+pub(crate) fn record(elapsed: Duration) {
+    let micros = u32::try_from(elapsed.as_micros()).unwrap_or(u32::MAX);
     let mut samples = SAMPLES.lock();
     if samples.len() == MAX_SAMPLES {
         samples.pop_front();

@@ -33,16 +33,16 @@ pub(crate) fn child_with_small_disk(test: &str, dir: &Path, blocks: u32) -> Comm
     command
 }
 
-/// The output of a child after `word`, line by line; ends when the child does.
+/// The output of a child after `marker`, line by line; ends when the child does.
 pub(crate) fn reports(
     child: &mut Child,
-    word: &'static str,
+    marker: &'static str,
 ) -> impl Iterator<Item = String> + use<> {
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     // The test harness shares the pipe and may write in front of a report.
     lines
         .map_while(Result::ok)
-        .filter_map(move |line| Some(line.split_once(word)?.1.trim().to_owned()))
+        .filter_map(move |line| Some(line.split_once(marker)?.1.trim().to_owned()))
 }
 
 /// Size of a page in the page cache, which reaches the disk completely or not at all.
@@ -62,8 +62,8 @@ pub(crate) fn copy_files(from: &Path, to: &Path) {
 /// Returns copies of a database as a power cut may leave it, with different pages of `file` after offset `synced`
 /// zeroed: each single page, several combinations, and all of them.
 pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = TempDir> {
-    let whole = fs::read(file).unwrap();
-    let pages: Vec<usize> = (synced / PAGE..whole.len().div_ceil(PAGE)).collect();
+    let original = fs::read(file).unwrap();
+    let pages: Vec<usize> = (synced / PAGE..original.len().div_ceil(PAGE)).collect();
     let first = pages[0];
     let last = pages[pages.len() - 1];
     assert!(first < last, "the last write is on a single page");
@@ -81,7 +81,7 @@ pub(crate) fn torn_writes(file: &Path, synced: usize) -> impl Iterator<Item = Te
     missing.into_iter().map(move |missing| {
         let copy = TempDir::new().unwrap();
         copy_files(file.parent().unwrap(), copy.path());
-        let mut bytes = whole.clone();
+        let mut bytes = original.clone();
         for page in &missing {
             let end = bytes.len().min((page + 1) * PAGE);
             bytes[synced.max(page * PAGE)..end].fill(0);
@@ -98,12 +98,12 @@ pub(crate) fn flipped_bits(
     file: &Path,
     last_bytes: usize,
 ) -> impl Iterator<Item = (usize, TempDir)> {
-    let whole = fs::read(file).unwrap();
+    let original = fs::read(file).unwrap();
     (0..last_bytes * 8).map(move |bit| {
         let copy = TempDir::new().unwrap();
         copy_files(file.parent().unwrap(), copy.path());
-        let mut bytes = whole.clone();
-        bytes[whole.len() - 1 - bit / 8] ^= 1 << (bit % 8);
+        let mut bytes = original.clone();
+        bytes[original.len() - 1 - bit / 8] ^= 1 << (bit % 8);
         fs::write(copy.path().join(file.file_name().unwrap()), bytes).unwrap();
         (bit, copy)
     })

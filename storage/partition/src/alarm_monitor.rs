@@ -7,7 +7,7 @@
 //!  new events of devices with an alarm ────┘
 //! ```
 //!
-//! A message moves no deadline: when one passes, the time of the last message is read again.
+//! Messages do not update deadlines. When a deadline passes, the time of the last message is read again.
 
 mod rules;
 
@@ -26,7 +26,7 @@ use crate::op::AlarmChange;
 use crate::reader::Reader;
 use crate::table::{identity, window};
 
-/// The devices that one step takes from each input.
+/// The maximum number of devices that one step takes from each input.
 const STEP_DEVICES: usize = 512;
 const STEP_BYTES: usize = 8 << 20;
 /// A session's last message is invisible while the session's end is being written. So a device is read once more, this
@@ -40,7 +40,7 @@ pub struct AlarmMonitor {
     rules: CompiledRules,
     feed: ChangeFeed,
     scan: Scan,
-    is_rescan_wanted: bool,
+    needs_rescan: bool,
     has_scanned: bool,
     has_backlog: bool,
     next_event: SequenceNumber,
@@ -74,7 +74,7 @@ impl AlarmMonitor {
             rules: CompiledRules::new(rules, available_since)?,
             feed: reader.follow_changes(false),
             scan: Scan::Alarms(Vec::new()),
-            is_rescan_wanted: false,
+            needs_rescan: false,
             has_scanned: false,
             has_backlog: false,
             next_event: reader.bounds().next,
@@ -113,7 +113,7 @@ impl AlarmMonitor {
         devices.extend(due.take(STEP_DEVICES).map(|(_, device)| device.clone()));
         let changed = self.feed.take_classified(STEP_DEVICES);
         self.has_backlog |= changed.len().max(devices.len()) >= STEP_DEVICES;
-        let with_reports = self.rules.read_reported();
+        let with_reports = self.rules.depend_on_reported();
         for (identity, is_report) in changed {
             if !identity.is_module() && (with_reports || !is_report) {
                 devices.insert(identity.device);
@@ -121,9 +121,12 @@ impl AlarmMonitor {
         }
 
         let identities = Vec::from_iter(devices.into_iter().map(Identity::device));
-        let open = identities
-            .iter()
-            .map(|one| self.read_alarms(&Key::of_device(Keyspace::Alarm, &one.device, &[]), None));
+        let open = identities.iter().map(|identity| {
+            self.read_alarms(
+                &Key::of_device(Keyspace::Alarm, &identity.device, &[]),
+                None,
+            )
+        });
         let open = open.collect::<Result<Vec<_>, _>>()?;
         let decisions = self.reader.map_twins(&identities, |index, row| {
             let event_at = senders.get(&identities[index].device).copied();
@@ -142,7 +145,7 @@ impl AlarmMonitor {
         Ok(all)
     }
 
-    /// Returns the devices with an open alarm that have new events, and the time of each one's last.
+    /// Returns the devices with an open alarm that have new events, and the time of each device's last event.
     fn read_senders(&mut self) -> Result<BTreeMap<DeviceId, Timestamp>, PartitionError> {
         let mut senders = BTreeMap::new();
         let bounds = self.reader.bounds();
@@ -150,9 +153,9 @@ impl AlarmMonitor {
         if self.silent.is_empty() || from >= bounds.next {
             return Ok(senders);
         }
-        self.is_rescan_wanted |= from < bounds.begin;
+        self.needs_rescan |= from < bounds.begin;
         let is_silent = |hash: u32| self.silent.contains_key(&hash);
-        let from = self.reader.skip_unwanted(from..bounds.next, &is_silent)?;
+        let from = self.reader.skip_to_match(from..bounds.next, &is_silent)?;
         if from == bounds.next {
             return Ok(senders);
         }
@@ -163,8 +166,7 @@ impl AlarmMonitor {
                 let key = identity::device_part(record.identity_key());
                 if record.source() == MessageSource::Telemetry
                     && let Some(devices) = self.silent.get(&window::hash(key))
-                    && let Some(device) =
-                        devices.iter().find(|one| identity::device_key(one) == key)
+                    && let Some(device) = devices.iter().find(|id| identity::device_key(id) == key)
                 {
                     senders.insert(device.clone(), batch.header.enqueued_at);
                 }
@@ -180,7 +182,7 @@ impl AlarmMonitor {
 
     /// Returns the next devices of the scan, which restarts if changes were missed.
     fn scan_page(&mut self) -> Result<Vec<DeviceId>, PartitionError> {
-        self.is_rescan_wanted |= self.feed.take_overflow();
+        self.needs_rescan |= self.feed.take_overflow();
         let mut devices = Vec::new();
         self.scan = match &self.scan {
             Scan::Alarms(after) => {
@@ -200,8 +202,8 @@ impl AlarmMonitor {
                 devices = found;
                 next.map_or(Scan::Done, Scan::Devices)
             }
-            Scan::Done if self.is_rescan_wanted => {
-                self.is_rescan_wanted = false;
+            Scan::Done if self.needs_rescan => {
+                self.needs_rescan = false;
                 Scan::Alarms(Vec::new())
             }
             Scan::Done => Scan::Done,
@@ -226,7 +228,7 @@ impl AlarmMonitor {
         let hash = window::hash(identity::device_key(&device));
         if state.open == 0 {
             if let Some(devices) = self.silent.get_mut(&hash) {
-                devices.retain(|one| *one != device);
+                devices.retain(|id| *id != device);
                 if devices.is_empty() {
                     self.silent.remove(&hash);
                 }

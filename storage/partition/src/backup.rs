@@ -41,7 +41,7 @@ pub struct PartitionBackup {
     has_all_rows: bool,
     row: PartitionRow,
     /// The latest contiguous range of sequence numbers received; `events` counts the events in it.
-    run: Range<SequenceNumber>,
+    received: Range<SequenceNumber>,
     events: u64,
     files: BackupFiles,
 }
@@ -74,7 +74,7 @@ impl PartitionBackup {
             rows: 0,
             has_all_rows: false,
             row: PartitionRow::new(partition),
-            run: SequenceNumber::FIRST..SequenceNumber::FIRST,
+            received: SequenceNumber::FIRST..SequenceNumber::FIRST,
             events: 0,
             files: BackupFiles::default(),
         }
@@ -89,7 +89,7 @@ impl PartitionBackup {
             return Err(SnapshotError::AfterEnd.into());
         }
         let rows = match self.sequence.open(chunk)? {
-            Content::Rows(content) => BackupRow::split(content, &table::OF_A_BASE)?,
+            Content::Rows(content) => BackupRow::split(content, &table::BASE_TABLES)?,
             Content::End { rows, .. } if rows == self.rows => {
                 self.has_all_rows = true;
                 Vec::new()
@@ -98,14 +98,14 @@ impl PartitionBackup {
         };
         self.rows += rows.len() as u64;
         for row in rows.iter().filter(|row| row.table == PARTITION) {
-            self.files.note_row(&row.tail, &row.value)?;
+            self.files.track_row(&row.tail, &row.value)?;
         }
-        let is_own =
+        let is_partition_row =
             |row: &&BackupRow| row.table == PARTITION && row.tail[..] == partition_row::TAIL;
-        if let Some(own) = rows.iter().find(is_own) {
-            self.row = PartitionRow::decode(self.row.partition, &own.value)?;
+        if let Some(stored) = rows.iter().find(is_partition_row) {
+            self.row = PartitionRow::decode(self.row.partition, &stored.value)?;
             check::counters(&self.row)?;
-            self.run = self.row.begin..self.row.begin;
+            self.received = self.row.begin..self.row.begin;
         }
         Ok(rows)
     }
@@ -117,18 +117,18 @@ impl PartitionBackup {
     pub fn read_events(&mut self, page: Bytes) -> Result<Vec<BackupRow>, PartitionError> {
         self.require_all_rows()?;
         let rows = BackupRow::split(page, &[EVENT])?;
-        for (place, row) in rows.iter().enumerate() {
+        for (index, row) in rows.iter().enumerate() {
             let batch = event::decode(&row.tail, row.value.clone())?;
             let base = batch.header.base_sequence;
             let next = batch.header.next_sequence();
-            if place == 0 && base > self.run.end {
-                self.run = base..base;
+            if index == 0 && base > self.received.end {
+                self.received = base..base;
                 self.events = 0;
             }
-            if base != self.run.end || next > self.row.next {
-                return Err(PartitionError::EventMissing(self.run.end));
+            if base != self.received.end || next > self.row.next {
+                return Err(PartitionError::EventMissing(self.received.end));
             }
-            self.run.end = next;
+            self.received.end = next;
             if !event::is_gap(&batch) {
                 self.events += u64::from(batch.header.count);
             }
@@ -148,7 +148,7 @@ impl PartitionBackup {
 
     /// Returns the range of events that existed when the rows were exported and have not been received.
     pub fn missing_events(&self) -> Range<SequenceNumber> {
-        self.run.end..self.row.next
+        self.received.end..self.row.next
     }
 
     /// Returns the last entry that the rows include.
@@ -156,11 +156,11 @@ impl PartitionBackup {
         self.row.position
     }
 
-    /// Returns whether the log can be replayed on what was received. That needs the events from which the sessions'
+    /// Returns whether the log can be replayed on the received data. That needs the events from which the sessions'
     /// deduplication state is rebuilt, which retention may delete during a backup.
     pub fn is_exact(&self) -> bool {
         let needed = self.row.sessions_written_at;
-        let has_events = self.missing_events().is_empty() && self.run.start <= needed;
+        let has_events = self.missing_events().is_empty() && self.received.start <= needed;
         self.has_all_rows && (needed == self.row.next || has_events)
     }
 
@@ -215,7 +215,7 @@ impl PartitionBackup {
         let rows = Rows::current(store, group)?;
         let mut row = self.row;
         if self.missing_events().is_empty() {
-            row.begin = self.run.start;
+            row.begin = self.received.start;
             let mark = Mark::at_or_before(&rows, row.begin)?;
             row.trimmed_bytes = row.trimmed_bytes.max(mark.map_or(0, |mark| mark.bytes));
         } else {
@@ -283,7 +283,7 @@ impl BackupRow {
         Ok(store.write(batch)?)
     }
 
-    /// Returns whether it holds the record, the twin or the login of this device, or of one of its modules.
+    /// Returns whether the row holds the record, the twin or the login of this device, or of one of its modules.
     pub fn describes(&self, device: &DeviceId) -> bool {
         if let Some(key) = self.login_key() {
             return key == device.as_str().as_bytes();
@@ -292,7 +292,7 @@ impl BackupRow {
             && table::identity::device_part(&self.tail) == table::identity::device_key(device)
     }
 
-    /// Returns the record, if it is the row of an identity.
+    /// Returns the record, if this is an identity row.
     ///
     /// # Errors
     /// Fails if the row is corrupt.
@@ -327,7 +327,7 @@ impl BackupRow {
         };
         let device = DeviceId::parse(&String::from_utf8_lossy(device))
             .map_err(|error| PartitionError::row("login", error))?;
-        Ok(Some((device, entry::decode_own(&self.value)?)))
+        Ok(Some((device, entry::decode_internal(&self.value)?)))
     }
 
     /// Returns the file, if this is a file row.

@@ -1,4 +1,4 @@
-//! Tells a leader which identities have changed, so that it evaluates conditions for these alone.
+//! Tracks changed identities, so that the leader evaluates conditions only for those.
 //!
 //! The feed is not persisted. A consumer starts with a full scan, and rescans if it falls too far behind.
 
@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use roost_model::Identity;
 
 /// With more pending identities than this, a feed drops them all and reports an overflow.
-const MAX_WAITING: usize = 65_536;
+const MAX_PENDING: usize = 65_536;
 
-/// What has changed about an identity.
+/// The kind of change to an identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     /// It was created, or its twin or record changed.
@@ -22,21 +22,21 @@ pub(crate) enum Change {
     Session,
 }
 
-/// The identities that have changed since the feed was opened, each once. Dropping it closes it.
+/// The identities that have changed since the feed was opened, each once. The feed closes on drop.
 #[derive(Debug, Clone)]
-pub struct ChangeFeed(Arc<Mutex<Waiting>>);
+pub struct ChangeFeed(Arc<Mutex<Pending>>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Pending {
     with_sessions: bool,
-    /// Whether each has only changed its reported properties.
+    /// Maps each identity to whether only its reported properties changed.
     identities: BTreeMap<Identity, bool>,
     has_overflowed: bool,
 }
 
 /// The open feeds of one replica.
 #[derive(Debug, Default)]
-pub(crate) struct ChangeFeeds(Mutex<Vec<Weak<Mutex<Waiting>>>>);
+pub(crate) struct ChangeFeeds(Mutex<Vec<Weak<Mutex<Pending>>>>);
 
 impl ChangeFeed {
     /// Removes and returns up to `limit` identities, whose changes are already visible to readers.
@@ -46,8 +46,8 @@ impl ChangeFeed {
 
     /// Like [`ChangeFeed::take`], and maps each identity to whether only its reported properties have changed.
     pub fn take_classified(&self, limit: usize) -> BTreeMap<Identity, bool> {
-        let mut waiting = self.0.lock();
-        std::iter::from_fn(|| waiting.identities.pop_first())
+        let mut pending = self.0.lock();
+        std::iter::from_fn(|| pending.identities.pop_first())
             .take(limit)
             .collect()
     }
@@ -60,12 +60,12 @@ impl ChangeFeed {
 
 impl ChangeFeeds {
     pub(crate) fn open(&self, with_sessions: bool) -> ChangeFeed {
-        let waiting = Arc::new(Mutex::new(Waiting {
+        let pending = Arc::new(Mutex::new(Pending {
             with_sessions,
-            ..Waiting::default()
+            ..Pending::default()
         }));
-        self.0.lock().push(Arc::downgrade(&waiting));
-        ChangeFeed(waiting)
+        self.0.lock().push(Arc::downgrade(&pending));
+        ChangeFeed(pending)
     }
 
     /// Notifies the open feeds. Must be called after the changes are written.
@@ -77,16 +77,16 @@ impl ChangeFeeds {
             let Some(feed) = feed.upgrade() else {
                 return false;
             };
-            let waiting = &mut *feed.lock();
+            let pending = &mut *feed.lock();
             for (identity, change) in changes {
-                if waiting.with_sessions || *change != Change::Session {
-                    let is_report = waiting.identities.entry(identity.clone()).or_insert(true);
+                if pending.with_sessions || *change != Change::Session {
+                    let is_report = pending.identities.entry(identity.clone()).or_insert(true);
                     *is_report &= *change == Change::Report;
                 }
             }
-            if waiting.identities.len() > MAX_WAITING {
-                waiting.identities = BTreeMap::new();
-                waiting.has_overflowed = true;
+            if pending.identities.len() > MAX_PENDING {
+                pending.identities = BTreeMap::new();
+                pending.has_overflowed = true;
             }
             true
         });

@@ -63,18 +63,18 @@ impl Sequence {
         chunk.put_slice(content);
         let checksum = Digest::of(&chunk);
         chunk.put_u64_le(checksum);
-        self.count(checksum);
+        self.advance(checksum);
         chunk.freeze()
     }
 
     /// Validates and decodes the next chunk.
     pub(crate) fn open(&mut self, mut chunk: Bytes) -> Result<Content, SnapshotError> {
-        let whole = chunk
+        let checksum_offset = chunk
             .len()
             .checked_sub(CHECKSUM)
             .ok_or(SnapshotError::Truncated)?;
-        let checksum = Digest::of(&chunk[..whole]);
-        let mut stored = chunk.split_off(whole);
+        let checksum = Digest::of(&chunk[..checksum_offset]);
+        let mut stored = chunk.split_off(checksum_offset);
         if chunk.len() < HEADER {
             return Err(SnapshotError::Truncated);
         }
@@ -108,11 +108,11 @@ impl Sequence {
             }
             _ => return Err(SnapshotError::Malformed),
         };
-        self.count(checksum);
+        self.advance(checksum);
         Ok(content)
     }
 
-    fn count(&mut self, checksum: u64) {
+    fn advance(&mut self, checksum: u64) {
         self.next += 1;
         self.digest.update(&checksum.to_le_bytes());
     }
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_open_in_order_and_only_so() {
+    fn chunks_are_accepted_only_in_order() {
         let mut sender = Sequence::default();
         let chunks = [sender.rows(b"one"), sender.rows(b"two"), sender.end(2)];
         let mut receiver = Sequence::default();
@@ -165,9 +165,9 @@ mod tests {
             receiver.open(chunks[0].clone()),
             Ok(Content::Rows(b"one".as_slice().into()))
         );
-        let doubled = receiver.open(chunks[0].clone());
+        let duplicate = receiver.open(chunks[0].clone());
         assert_eq!(
-            doubled,
+            duplicate,
             Err(SnapshotError::OutOfOrder {
                 expected: 1,
                 found: 0
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chunk_of_another_stream_shows_at_the_end() {
+    fn a_chunk_of_another_stream_fails_the_final_checksum() {
         let mut ours = Sequence::default();
         let mut theirs = Sequence::default();
         ours.rows(b"ours");
@@ -210,11 +210,11 @@ mod tests {
                 put_row(&mut out, usize::from(*table), tail, value);
             }
             let mut content = out.freeze();
-            let mut back = Vec::new();
+            let mut decoded = Vec::new();
             while let Some((table, tail, value)) = take_row(&mut content).unwrap() {
-                back.push((table, tail.to_vec(), value.to_vec()));
+                decoded.push((table, tail.to_vec(), value.to_vec()));
             }
-            prop_assert_eq!(back, rows);
+            prop_assert_eq!(decoded, rows);
         }
 
         #[test]
@@ -226,7 +226,7 @@ mod tests {
         }
 
         #[test]
-        fn a_chunk_cut_off_is_refused(content: Vec<u8>, at: usize) {
+        fn a_truncated_chunk_is_refused(content: Vec<u8>, at: usize) {
             let chunk = Sequence::default().rows(&content);
             let cut = chunk.slice(..at % chunk.len());
             prop_assert!(Sequence::default().open(cut).is_err());

@@ -168,8 +168,8 @@ impl Command {
     /// Returns the approximate encoded size, used to cap the size of a log entry.
     pub fn size_hint(&self) -> usize {
         /// Ids, keys and counters.
-        const SMALL: usize = 256;
-        SMALL
+        const OVERHEAD: usize = 256;
+        OVERHEAD
             + match self {
                 Self::AppendEvents(op) => op.records.len(),
                 Self::Attach(op) => op.will.as_ref().map_or(0, |will| will.0.size()),

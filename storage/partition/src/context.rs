@@ -52,7 +52,7 @@ pub(crate) struct Context<'a> {
     pub(crate) catalog: Arc<Catalog>,
     /// Changes of desired properties for subscribed devices.
     pub(crate) desired_changes: Vec<BufferedChange>,
-    /// For the open change feeds.
+    /// Changes to publish to the open change feeds.
     pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
     /// Base sequence numbers of the batches, and the marks, that this apply has not yet written. Ascending.
@@ -102,12 +102,12 @@ impl<'a> Context<'a> {
     }
 
     /// Records a twin or identity change for the change feeds.
-    pub(crate) fn note_change(&mut self, identity: &Identity) {
+    pub(crate) fn record_change(&mut self, identity: &Identity) {
         self.changes.push((identity.clone(), Change::Document));
     }
 
-    /// Notes that an identity has connected or subscribed.
-    pub(crate) fn note_session(&mut self, identity: &Identity) {
+    /// Records that an identity has connected or subscribed.
+    pub(crate) fn record_session_change(&mut self, identity: &Identity) {
         self.changes.push((identity.clone(), Change::Session));
     }
 }

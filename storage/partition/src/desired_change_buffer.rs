@@ -20,7 +20,7 @@ const OVERHEAD: usize = 128;
 pub(crate) struct BufferedChange {
     /// Key of the identity.
     pub(crate) key: Arc<[u8]>,
-    /// `$version` before it.
+    /// `$version` before the change.
     pub(crate) from: u64,
     pub(crate) change: DesiredChange,
 }
@@ -43,8 +43,8 @@ struct Step {
 }
 
 impl DesiredChangeBuffer {
-    pub(crate) fn push(&mut self, desired_changes: BufferedChange) {
-        let BufferedChange { key, from, change } = desired_changes;
+    pub(crate) fn push(&mut self, buffered: BufferedChange) {
+        let BufferedChange { key, from, change } = buffered;
         let number = self.next;
         self.next += 1;
         self.bytes += size(&change);
@@ -52,8 +52,8 @@ impl DesiredChangeBuffer {
         let steps = self.by_key.entry(key).or_default();
         if steps.back().is_some_and(|last| last.change.version != from) {
             // The chain has a gap: the device was not subscribed meanwhile, or was created again.
-            let gone = steps.drain(..).map(|step| size(&step.change));
-            self.bytes -= gone.sum::<usize>();
+            let removed = steps.drain(..).map(|step| size(&step.change));
+            self.bytes -= removed.sum::<usize>();
         }
         steps.push_back(Step {
             number,
@@ -81,7 +81,7 @@ impl DesiredChangeBuffer {
     }
 
     /// Returns the changes after `version` in order, or `None` if they are not buffered.
-    pub(crate) fn behind(&self, key: &[u8], version: u64) -> Option<Vec<DesiredChange>> {
+    pub(crate) fn changes_after(&self, key: &[u8], version: u64) -> Option<Vec<DesiredChange>> {
         let steps = self.by_key.get(key)?;
         let first = steps.iter().position(|step| step.from == version)?;
         let steps = steps.iter().skip(first);
@@ -105,8 +105,8 @@ mod tests {
         Patch::new(object, &Limits::default()).unwrap()
     }
 
-    fn push(desired_changes: &mut DesiredChangeBuffer, key: &str, from: u64, to: u64) {
-        desired_changes.push(BufferedChange {
+    fn push(buffer: &mut DesiredChangeBuffer, key: &str, from: u64, to: u64) {
+        buffer.push(BufferedChange {
             key: key.as_bytes().into(),
             from,
             change: DesiredChange {
@@ -116,56 +116,52 @@ mod tests {
         });
     }
 
-    fn versions(
-        desired_changes: &DesiredChangeBuffer,
-        key: &str,
-        version: u64,
-    ) -> Option<Vec<u64>> {
-        let changes = desired_changes.behind(key.as_bytes(), version)?;
+    fn versions(buffer: &DesiredChangeBuffer, key: &str, version: u64) -> Option<Vec<u64>> {
+        let changes = buffer.changes_after(key.as_bytes(), version)?;
         Some(changes.iter().map(|change| change.version).collect())
     }
 
     #[test]
     fn changes_can_be_replayed_from_every_buffered_version() {
-        let mut desired_changes = DesiredChangeBuffer::default();
+        let mut buffer = DesiredChangeBuffer::default();
         // A restore may advance the version by more than one.
         for (from, to) in [(1, 2), (2, 7), (7, 8)] {
-            push(&mut desired_changes, "a", from, to);
-            push(&mut desired_changes, "b", 5, 6);
+            push(&mut buffer, "a", from, to);
+            push(&mut buffer, "b", 5, 6);
         }
-        assert_eq!(versions(&desired_changes, "a", 1), Some(vec![2, 7, 8]));
-        assert_eq!(versions(&desired_changes, "a", 7), Some(vec![8]));
+        assert_eq!(versions(&buffer, "a", 1), Some(vec![2, 7, 8]));
+        assert_eq!(versions(&buffer, "a", 7), Some(vec![8]));
         for unknown in [0, 3, 8] {
-            assert_eq!(versions(&desired_changes, "a", unknown), None);
+            assert_eq!(versions(&buffer, "a", unknown), None);
         }
-        assert_eq!(versions(&desired_changes, "c", 1), None);
+        assert_eq!(versions(&buffer, "c", 1), None);
     }
 
     #[test]
     fn a_version_gap_discards_earlier_changes() {
-        let mut desired_changes = DesiredChangeBuffer::default();
-        push(&mut desired_changes, "a", 1, 2);
-        push(&mut desired_changes, "a", 4, 5);
-        assert_eq!(versions(&desired_changes, "a", 1), None);
-        assert_eq!(versions(&desired_changes, "a", 4), Some(vec![5]));
+        let mut buffer = DesiredChangeBuffer::default();
+        push(&mut buffer, "a", 1, 2);
+        push(&mut buffer, "a", 4, 5);
+        assert_eq!(versions(&buffer, "a", 1), None);
+        assert_eq!(versions(&buffer, "a", 4), Some(vec![5]));
     }
 
     #[test]
     fn the_oldest_changes_are_evicted_to_bound_the_size() {
-        let mut desired_changes = DesiredChangeBuffer::default();
+        let mut buffer = DesiredChangeBuffer::default();
         for version in 1..50_000 {
-            push(&mut desired_changes, "a", version, version + 1);
-            push(&mut desired_changes, "b", version * 2, version * 2 + 1);
+            push(&mut buffer, "a", version, version + 1);
+            push(&mut buffer, "b", version * 2, version * 2 + 1);
         }
-        assert!(desired_changes.order.len() <= MAX_CHANGES && desired_changes.bytes <= MAX_BYTES);
-        let kept: usize = desired_changes
+        assert!(buffer.order.len() <= MAX_CHANGES && buffer.bytes <= MAX_BYTES);
+        let expected: usize = buffer
             .by_key
             .values()
             .flatten()
             .map(|step| size(&step.change))
             .sum();
-        assert_eq!(desired_changes.bytes, kept);
-        assert_eq!(versions(&desired_changes, "a", 1), None);
-        assert_eq!(versions(&desired_changes, "a", 49_999), Some(vec![50_000]));
+        assert_eq!(buffer.bytes, expected);
+        assert_eq!(versions(&buffer, "a", 1), None);
+        assert_eq!(versions(&buffer, "a", 49_999), Some(vec![50_000]));
     }
 }

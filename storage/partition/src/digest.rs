@@ -36,7 +36,7 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// Returns the checksum of one piece.
+    /// Returns the checksum of `bytes`.
     pub(crate) fn of(bytes: &[u8]) -> u64 {
         let mut digest = Self::default();
         digest.update(bytes);
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn published_vectors_hold() {
+    fn checksums_match_the_published_vectors() {
         assert_eq!(Digest::of(b""), 0xEF46_DB37_51D8_E999);
         assert_eq!(Digest::of(b"a"), 0xD24E_C4F1_A98C_6E5B);
         assert_eq!(Digest::of(b"abc"), 0x44BC_2CF5_AD77_0999);
@@ -147,7 +147,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pieces_make_no_difference(bytes: Vec<u8>, cuts in prop::collection::vec(0usize..100, 0..5)) {
+        fn splitting_the_input_does_not_change_the_checksum(bytes: Vec<u8>, cuts in prop::collection::vec(0usize..100, 0..5)) {
             let mut digest = Digest::default();
             let mut rest = &bytes[..];
             for cut in cuts {
@@ -160,7 +160,7 @@ mod tests {
         }
 
         #[test]
-        fn one_flipped_bit_shows(mut bytes in prop::collection::vec(any::<u8>(), 1..200), at: usize) {
+        fn a_flipped_bit_changes_the_checksum(mut bytes in prop::collection::vec(any::<u8>(), 1..200), at: usize) {
             let before = Digest::of(&bytes);
             let bit = at % (bytes.len() * 8);
             bytes[bit / 8] ^= 1 << (bit % 8);

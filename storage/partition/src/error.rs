@@ -17,11 +17,11 @@ pub enum PartitionError {
         position: Position,
         error: CodecError,
     },
-    /// The records of an append are not what the command says.
+    /// The records of an append are malformed or do not match its count.
     #[error("an append holds malformed records: {0}")]
     Records(BatchError),
     /// Entries are missing before this one.
-    #[error("entry {found} does not follow on {applied:?}")]
+    #[error("entry {found} does not follow {applied:?}")]
     Gap {
         /// The last applied entry.
         applied: Option<Position>,
@@ -49,9 +49,9 @@ pub enum PartitionError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// A chunk's length differs from its header.
-    #[error("a chunk is cut off")]
+    #[error("a chunk is truncated")]
     Truncated,
-    /// A layout that this version does not know.
+    /// The chunk's format version is unsupported.
     #[error("chunk version {0} is not known")]
     UnknownVersion(u8),
     /// A chunk whose checksum differs.
@@ -72,7 +72,7 @@ pub enum SnapshotError {
     #[error("the stream is incomplete")]
     Incomplete,
     /// Data follows the final chunk.
-    #[error("the stream goes on after its end")]
+    #[error("the stream has data after its final chunk")]
     AfterEnd,
     #[error("the snapshot is older than the replica")]
     Stale,

@@ -23,23 +23,23 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub struct Export {
     view: ReadView,
     tables: &'static [TableId],
-    has_slots: bool,
+    includes_slots: bool,
     sequence: Sequence,
     rows: u64,
-    at: Place,
+    cursor: Cursor,
     _guard: ExportGuard,
 }
 
 /// The position at which the export resumes.
 #[derive(Debug)]
-enum Place {
+enum Cursor {
     /// At tail `from` of the table with index `table`.
     Rows {
         table: usize,
         from: Vec<u8>,
     },
     End,
-    Over,
+    Done,
 }
 
 impl Export {
@@ -51,24 +51,24 @@ impl Export {
     ) -> Result<Self, PartitionError> {
         let guard = shared.export_guard();
         let view = ReadView::new(rows.store.view(), rows.prefix, partition)?;
-        let at = Place::Rows {
+        let cursor = Cursor::Rows {
             table: 0,
             from: Vec::new(),
         };
         Ok(Self {
             view,
             tables,
-            has_slots: true,
+            includes_slots: true,
             sequence: Sequence::default(),
             rows: 0,
-            at,
+            cursor,
             _guard: guard,
         })
     }
 
     /// Omits the slots, which belong to this cluster's log.
     pub(crate) fn without_slots(mut self) -> Self {
-        self.has_slots = false;
+        self.includes_slots = false;
         self
     }
 
@@ -84,15 +84,15 @@ impl Export {
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, PartitionError> {
         let mut content = BytesMut::new();
         while content.len() < CHUNK_BYTES {
-            let Place::Rows {
+            let Cursor::Rows {
                 table: number,
                 from,
-            } = &self.at
+            } = &self.cursor
             else {
                 break;
             };
             let Some(table) = self.tables.get(*number) else {
-                self.at = Place::End;
+                self.cursor = Cursor::End;
                 break;
             };
             let mut next = Vec::new();
@@ -102,7 +102,7 @@ impl Export {
                     next = tail.to_vec();
                     return false;
                 }
-                if !self.has_slots && *table == PARTITION && *tail == slot::TAIL {
+                if !self.includes_slots && *table == PARTITION && *tail == slot::TAIL {
                     return true;
                 }
                 chunk::put_row(&mut content, table.0, tail, value);
@@ -110,17 +110,17 @@ impl Export {
                 true
             })?;
             self.rows += rows;
-            self.at = if finished {
+            self.cursor = if finished {
                 let from = self
                     .tables
                     .get(number + 1)
                     .map(|t| self.view.first_tail(*t));
-                Place::Rows {
+                Cursor::Rows {
                     table: number + 1,
                     from: from.unwrap_or_default(),
                 }
             } else {
-                Place::Rows {
+                Cursor::Rows {
                     table: *number,
                     from: next,
                 }
@@ -129,8 +129,8 @@ impl Export {
         if !content.is_empty() {
             return Ok(Some(self.sequence.rows(&content)));
         }
-        match std::mem::replace(&mut self.at, Place::Over) {
-            Place::Over => Ok(None),
+        match std::mem::replace(&mut self.cursor, Cursor::Done) {
+            Cursor::Done => Ok(None),
             _ => Ok(Some(self.sequence.end(self.rows))),
         }
     }

@@ -69,7 +69,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     /// Returns the ids of a device's unfinished uploads.
     pub(crate) fn uploads_of(&self, uploader: &Uploader) -> Result<Vec<UploadId>, PartitionError> {
         let from = file::device_tail(Kind::OfDevice, uploader);
-        let rows = self.tx.rows(PARTITION, &from, &file::past_ids(&from));
+        let rows = self.tx.rows(PARTITION, &from, &file::end_of_ids(&from));
         rows.map(|row| file::id_of(&row?.0)).collect()
     }
 
@@ -152,7 +152,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     ) -> Result<Vec<StagedBlocks>, PartitionError> {
         let from = file::device_tail(Kind::StagedOfDevice, uploader);
         let mut found = Vec::new();
-        for row in self.tx.rows(PARTITION, &from, &file::past_ids(&from)) {
+        for row in self.tx.rows(PARTITION, &from, &file::end_of_ids(&from)) {
             found.extend(self.staged(file::id_of(&row?.0)?)?);
         }
         Ok(found)
@@ -175,7 +175,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.index_staged(staged, false);
         let from = Kind::BlockRecords.tail(staged.upload.as_bytes());
         let mut buckets: Vec<u8> = Vec::new();
-        for row in self.tx.rows(PARTITION, &from, &file::past_ids(&from)) {
+        for row in self.tx.rows(PARTITION, &from, &file::end_of_ids(&from)) {
             buckets.extend(row?.0.last().copied());
         }
         for bucket in buckets {
@@ -196,7 +196,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         let mut records: Vec<BlockRecord> = self.get(&tail)?.unwrap_or_default();
         match records
             .iter()
-            .position(|known| known.id_hash == block.id_hash)
+            .position(|record| record.id_hash == block.id_hash)
         {
             Some(index) if records[index] == block => return Ok(true),
             Some(index) => records[index] = records[index].max(block),
@@ -245,7 +245,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     pub(crate) fn remove_notification(&mut self, number: u64) -> Result<(), PartitionError> {
         self.tx
             .delete(PARTITION, &Kind::Notification.numbered(number));
-        count(&mut self.counters.totals.notifications, 1, false);
+        adjust(&mut self.counters.totals.notifications, 1, false);
         if number == self.counters.first_notification {
             let first = self.notifications().next().transpose()?;
             let next = self.counters.next_notification;
@@ -262,7 +262,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         if upload.is_finished {
             return;
         }
-        count(&mut self.counters.totals.open_uploads, 1, is_added);
+        adjust(&mut self.counters.totals.open_uploads, 1, is_added);
         if let Some(uploader) = &upload.uploader {
             let tail = [&file::device_tail(Kind::OfDevice, uploader)[..], id].concat();
             self.set(&tail, file::encode(&()), is_added);
@@ -295,14 +295,14 @@ impl<'t, 'a> FileRows<'t, 'a> {
             is_added,
         );
         let totals = &mut self.counters.totals;
-        count(&mut totals.files, 1, is_added);
+        adjust(&mut totals.files, 1, is_added);
         let withheld = stored.withholds_notification.into();
-        count(&mut totals.withheld_notifications, withheld, is_added);
+        adjust(&mut totals.withheld_notifications, withheld, is_added);
         if stored.object.is_some() {
-            count(&mut totals.object_bytes, content.size, is_added);
+            adjust(&mut totals.object_bytes, content.size, is_added);
             return Ok(());
         }
-        count(&mut totals.local_bytes, content.size, is_added);
+        adjust(&mut totals.local_bytes, content.size, is_added);
         self.set(
             &Kind::Local.tail(content.upload.as_bytes()),
             name.clone(),
@@ -318,7 +318,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         };
         if is_uncopied {
             self.set(&uncopied, name, is_added);
-            count(&mut self.counters.totals.uncopied_files, 1, is_added);
+            adjust(&mut self.counters.totals.uncopied_files, 1, is_added);
         }
         Ok(())
     }
@@ -338,7 +338,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
 }
 
 /// Adds or subtracts `by`. Saturates, because a restored backup's counters may not match its rows.
-fn count(counter: &mut u64, by: u64, is_added: bool) {
+fn adjust(counter: &mut u64, by: u64, is_added: bool) {
     *counter = if is_added {
         counter.saturating_add(by)
     } else {

@@ -37,7 +37,7 @@ impl Flusher {
             let from = key(SequenceNumber::FIRST);
             let to = key(before.row.begin);
             self.store.compact(EVENT, &from, &to)?;
-            self.shared.note_reclaimed(&before.row);
+            self.shared.record_reclaimed(&before.row);
         }
         Ok(before.row.position)
     }

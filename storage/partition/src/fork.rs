@@ -6,9 +6,9 @@
 //! | counter | without the jump |
 //! |---|---|
 //! | numbers of events | a reader with a checkpoint of its own would skip new events |
-//! | entity tags | an old `If-Match` could fit other content |
+//! | entity tags | an old `If-Match` could match other content |
 //! | versions of twins | a device would ignore desired properties whose version it has seen |
-//! | connection epochs | readers of connection events would take new ones for outdated |
+//! | connection epochs | readers of connection events would discard new ones as outdated |
 //!
 //! A copy cannot know about later forks, such as a rescue after the backup. Only time orders them, so each counter
 //! jumps at least to a time-based floor that grows faster than normal use.
@@ -40,14 +40,14 @@ use crate::table::{
 /// When all floors were zero: 2025-01-01.
 const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
 /// Floors stop rising after 63 years, so that twin versions fit the SDKs' signed 32 bits and other counters fit
-/// JavaScript's 53 bits, whatever the clock says.
+/// JavaScript's 53 bits, even with a wrong clock.
 const HORIZON: Duration = Duration::from_secs(2_000_000_000);
 
 /// The floor's growth rate for sequence numbers, entity tags and epochs.
 const FLOOR_PER_MILLISECOND: u64 = 100;
 /// Added to a counter that has already reached its floor, for example because the clock is behind.
 const JUMP: u64 = u32::MAX as u64;
-/// A twin can outrun its floor of one a second, so its versions jump at least this far.
+/// A twin's versions can grow faster than their floor of one per second, so they jump at least this far.
 const TWIN_JUMP: u64 = 1_000_000;
 
 fn floor(at: Timestamp) -> u64 {
@@ -104,7 +104,7 @@ pub fn fork_in_term(
     row.modules = row.modules.saturating_sub(clients);
     let mut batch = Batch::default();
     let next = SequenceNumber(raise(row.next.get(), at));
-    carry_lanes_over(&rows, &row, next, at, &mut batch)?;
+    advance_route_workers(&rows, &row, next, at, &mut batch)?;
     pause_jobs(&rows, at, &mut batch)?;
     close_window(&rows, &row, next, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
@@ -117,9 +117,9 @@ pub fn fork_in_term(
     };
     row.position = Some(position);
     let prefix = rows.prefix;
-    // No subscriber may take the new history for a continuation of the old one.
+    // Subscribers must not mistake the new history for a continuation of the old one.
     batch.delete(PARTITION, &prefix.key(&table::slot::TAIL));
-    // Indexes are built again when a query asks for them.
+    // Queries rebuild indexes on demand.
     batch.delete_range(INDEX, &prefix.start(), &prefix.end());
     let members = membership::encode(&(row.position, members));
     batch.put(PARTITION, &prefix.key(&membership::TAIL), &members);
@@ -195,8 +195,8 @@ pub fn schedule_wills(
         };
         let mut batch = Batch::default();
         for (key, row) in [
-            (pending_will::key(&identity), entry::encode_own(&will)),
-            (will.due_key(), entry::encode_own(&identity)),
+            (pending_will::key(&identity), entry::encode_internal(&will)),
+            (will.due_key(), entry::encode_internal(&identity)),
         ] {
             batch.put(PARTITION, &rows.prefix.key(&entry::tail(&key)), &row);
         }
@@ -236,11 +236,15 @@ pub fn save_last_messages(
         ));
         let saved = rows.get(PARTITION, &tail)?;
         let saved = saved
-            .map(|row| entry::decode_own::<Timestamp>(&row))
+            .map(|row| entry::decode_internal::<Timestamp>(&row))
             .transpose()?;
         if let Some(at) = state.last_message_at().filter(|at| saved < Some(*at)) {
             let mut batch = Batch::default();
-            batch.put(PARTITION, &rows.prefix.key(&tail), &entry::encode_own(&at));
+            batch.put(
+                PARTITION,
+                &rows.prefix.key(&tail),
+                &entry::encode_internal(&at),
+            );
             store.write(batch)?;
         }
     }
@@ -296,11 +300,11 @@ fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), Parti
         |tail: &[u8], value: Vec<u8>| batch.put(PARTITION, &rows.prefix.key(tail), &value);
     for row in scan(job::Kind::Job) {
         let (tail, value) = row?;
-        let mut one: Job = job::decode(&value)?;
+        let mut stored: Job = job::decode(&value)?;
         // Fails only for a job that is already ending or has ended.
-        let _ = one.pause("the hub was restored or rescued");
-        one.revision = raise(one.revision, at);
-        put(&tail, job::encode(&one));
+        let _ = stored.pause("the hub was restored or rescued");
+        stored.revision = raise(stored.revision, at);
+        put(&tail, job::encode(&stored));
     }
     for row in scan(job::Kind::Share) {
         let (tail, value) = row?;
@@ -313,19 +317,19 @@ fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), Parti
     }
     for row in scan(job::Kind::Transfer) {
         let (tail, value) = row?;
-        let mut one: TransferJob = job::decode(&value)?;
-        if !one.has_ended() {
-            one.end(TransferStatus::Failed, at);
-            one.failure_reason =
+        let mut stored: TransferJob = job::decode(&value)?;
+        if !stored.has_ended() {
+            stored.end(TransferStatus::Failed, at);
+            stored.failure_reason =
                 Some("the hub was restored or rescued before the job had ended".to_owned());
-            put(&tail, job::encode(&one));
+            put(&tail, job::encode(&stored));
         }
     }
     Ok(())
 }
 
 /// Advances caught-up route workers to `next`, so that skipped numbers count as neither pending nor lost.
-fn carry_lanes_over(
+fn advance_route_workers(
     rows: &Rows,
     row: &PartitionRow,
     next: SequenceNumber,
@@ -408,7 +412,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_clock_takes_counters_out_of_the_range_of_clients() {
+    fn counters_stay_within_client_integer_ranges_for_any_clock() {
         let latest = Timestamp(u64::MAX);
         assert!(raise_twin_version(1, latest) < 1 << 31);
         assert!(raise(1, latest) < 1 << 53);
@@ -416,12 +420,12 @@ mod tests {
     }
 
     #[test]
-    fn restores_of_a_young_hub_and_its_successor_follow_each_other() {
+    fn sequence_numbers_increase_across_restores_and_a_recreated_hub() {
         let second = |second: u64| Timestamp::from_secs(1_800_000_000 + second);
         let backup = first_event_at(second(0)).get() + 10;
-        let [first, again] = [1, 2].map(|at| raise(backup, second(at)));
-        assert!(backup + 1000 < first && first + 1000 < again);
-        assert!(again + 1000 < first_event_at(second(3)).get());
+        let [first, later] = [1, 2].map(|at| raise(backup, second(at)));
+        assert!(backup + 1000 < first && first + 1000 < later);
+        assert!(later + 1000 < first_event_at(second(3)).get());
         assert_eq!(raise(backup, second(0)), backup + JUMP);
     }
 }

@@ -1,4 +1,4 @@
-//! The end of an identity's last connection is in its record, so that a detach writes no history.
+//! Connection history. A detach does not write it: the last connection's end is read from the identity's record.
 
 use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::{ConnectionEpoch, IdentityRecord};
@@ -9,11 +9,11 @@ pub(crate) fn complete(
     record: &IdentityRecord,
     attached: Option<ConnectionEpoch>,
 ) {
-    let is_over = |one: &&mut Connection| {
-        one.client.is_none() && one.end.is_none() && Some(one.epoch) != attached
+    let needs_end = |item: &&mut Connection| {
+        item.client.is_none() && item.end.is_none() && Some(item.epoch) != attached
     };
     if let Some(ending) = record.last_ending {
-        for connection in history.iter_mut().filter(is_over) {
+        for connection in history.iter_mut().filter(needs_end) {
             let at = record.connection_state_updated_at.max(connection.from);
             connection.end = Some((at, ConnectionEnd::Detached(ending.reason)));
         }

@@ -12,13 +12,13 @@ use crate::error::{PartitionError, SnapshotError};
 use crate::position::Applied;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
-use crate::table::{OF_A_PARTITION, PARTITION, membership};
+use crate::table::{PARTITION, PARTITION_TABLES, membership};
 
 /// Gives concurrent imports distinct directories.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// The receiving end of an [`Export`](crate::Export). Writes files; the partition takes them over in
-/// [`Partition::adopt`](crate::Partition::adopt). Dropped before that, it leaves nothing behind.
+/// The receiving end of an [`Export`](crate::Export). Writes files; the partition ingests them in
+/// [`Partition::adopt`](crate::Partition::adopt). Dropping the import earlier deletes them.
 #[derive(Debug)]
 pub struct Import {
     partition: PartitionId,
@@ -37,7 +37,7 @@ pub struct Import {
 
 type Files = Vec<(TableId, Vec<PathBuf>)>;
 
-/// A whole import, ready to become current.
+/// A complete import, ready to become current.
 #[derive(Debug)]
 pub(crate) struct Staged {
     pub(crate) copy: u32,
@@ -82,7 +82,7 @@ impl Import {
     ///
     /// # Errors
     /// [`PartitionError::Snapshot`] for a chunk that is corrupt, cut off or out of order,
-    /// [`PartitionError::OtherPartition`], a file error. The import is useless then.
+    /// [`PartitionError::OtherPartition`], a file error. The import must then be discarded.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), PartitionError> {
         if self.complete {
             return Err(SnapshotError::AfterEnd.into());
@@ -132,7 +132,7 @@ impl Import {
     }
 
     fn put(&mut self, number: u8, tail: Bytes, value: &[u8]) -> Result<(), PartitionError> {
-        let table = OF_A_PARTITION
+        let table = PARTITION_TABLES
             .into_iter()
             .find(|table| table.0 == usize::from(number))
             .ok_or(SnapshotError::Malformed)?;

@@ -15,7 +15,7 @@ use crate::read_view::ReadView;
 /// Waiters for a read view at one log index. `apply` splits its batch after that entry.
 #[derive(Debug, Default)]
 pub(crate) struct IndexWaiters {
-    waiting: Mutex<Vec<Waiter>>,
+    waiters: Mutex<Vec<Waiter>>,
 }
 
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl AwaitedView {
 }
 
 impl IndexWaiters {
-    /// Asks for a view as of the entry `index`. `None` when later entries were applied already.
+    /// Requests a view as of the entry `index`. `None` when later entries were applied already.
     pub(crate) fn await_view(
         &self,
         index: u64,
@@ -54,18 +54,18 @@ impl IndexWaiters {
     ) -> Result<Option<AwaitedView>, PartitionError> {
         // `apply` takes this lock after each write, so no entry is missed between the check and the
         // registration.
-        let mut waiting = self.waiting.lock();
-        let now = open_view()?;
-        let applied = now.applied().position.map_or(0, |last| last.index);
+        let mut waiters = self.waiters.lock();
+        let current = open_view()?;
+        let applied = current.applied().position.map_or(0, |last| last.index);
         let alive = Arc::new(());
         let (sender, view) = sync_channel(1);
         match applied.cmp(&index) {
             Ordering::Greater => return Ok(None),
-            // The channel has room for it.
-            Ordering::Equal => drop(sender.try_send(now)),
+            // Cannot fail, because the channel is empty.
+            Ordering::Equal => drop(sender.try_send(current)),
             Ordering::Less => {
-                waiting.retain(|waiter| waiter.alive.strong_count() > 0);
-                waiting.push(Waiter {
+                waiters.retain(|waiter| waiter.alive.strong_count() > 0);
+                waiters.push(Waiter {
                     index,
                     view: sender,
                     alive: Arc::downgrade(&alive),
@@ -80,10 +80,10 @@ impl IndexWaiters {
 
     /// Returns where to split `entries` so that the first awaited one ends a write, unless it is already last.
     pub(crate) fn split_point(&self, entries: &[(Position, Payload)]) -> Option<usize> {
-        let waiting = self.waiting.lock();
-        let awaited = |at: &Position| waiting.iter().any(|waiter| waiter.index == at.index);
-        let cut = 1 + entries.iter().position(|(at, _)| awaited(at))?;
-        (cut < entries.len()).then_some(cut)
+        let waiters = self.waiters.lock();
+        let awaited = |at: &Position| waiters.iter().any(|waiter| waiter.index == at.index);
+        let split = 1 + entries.iter().position(|(at, _)| awaited(at))?;
+        (split < entries.len()).then_some(split)
     }
 
     /// Sends a view to the waiters for `index`, the entry that was just applied.
@@ -92,7 +92,7 @@ impl IndexWaiters {
         index: u64,
         open_view: impl Fn() -> Result<ReadView, PartitionError>,
     ) {
-        self.waiting.lock().retain(|waiter| {
+        self.waiters.lock().retain(|waiter| {
             if waiter.index == index
                 && let Ok(view) = open_view()
             {
@@ -105,6 +105,6 @@ impl IndexWaiters {
 
     #[cfg(test)]
     pub(crate) fn is_awaited(&self) -> bool {
-        !self.waiting.lock().is_empty()
+        !self.waiters.lock().is_empty()
     }
 }

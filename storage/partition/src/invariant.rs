@@ -25,16 +25,16 @@ pub struct Violation {
 /// # Errors
 /// Fails on a database error or on corrupt or missing rows.
 pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
-    let mut found = Findings::default();
-    sessions::check(reader, &mut found)?;
-    counters::check(reader, &mut found)?;
-    counters::check_unique(reader, &mut found)?;
-    events::check(reader, &mut found)?;
-    twins::check(reader, &mut found)?;
-    queues::check(reader, &mut found)?;
-    feedback::check(reader, &mut found)?;
-    indexes::check(reader, &mut found)?;
-    Ok(found.violations)
+    let mut findings = Findings::default();
+    sessions::check(reader, &mut findings)?;
+    counters::check(reader, &mut findings)?;
+    counters::check_unique(reader, &mut findings)?;
+    events::check(reader, &mut findings)?;
+    twins::check(reader, &mut findings)?;
+    queues::check(reader, &mut findings)?;
+    feedback::check(reader, &mut findings)?;
+    indexes::check(reader, &mut findings)?;
+    Ok(findings.violations)
 }
 
 /// Checks the rules that tie counters to rows, without reading events. A restore into a running cluster relies on them:
@@ -43,11 +43,11 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
 /// # Errors
 /// Same as [`check`].
 pub fn check_counters(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
-    let mut found = Findings::default();
-    counters::check(reader, &mut found)?;
-    queues::check(reader, &mut found)?;
-    feedback::check(reader, &mut found)?;
-    Ok(found.violations)
+    let mut findings = Findings::default();
+    counters::check(reader, &mut findings)?;
+    queues::check(reader, &mut findings)?;
+    feedback::check(reader, &mut findings)?;
+    Ok(findings.violations)
 }
 
 #[derive(Debug, Default)]

@@ -7,18 +7,18 @@
 //! replayed it after a crash or installed a snapshot.
 //!
 //! ```text
-//!  op/*        one command each: inputs, rules, answer
-//!  context     what operations work on: rows as earlier commands left them, counters, sessions
+//!  op/*        one command each: inputs, rules, result
+//!  context     the state during apply: pending writes, counters, sessions
 //!  partition   open, apply, adopt, destroy
-//!  reader      everything that is read, from any thread
-//!  query       answers to queries over twins; index: which paths have an index
+//!  reader      all reads, from any thread
+//!  query       execution of twin queries; index: which paths have an index
 //!  export ─► chunks ─► import     a replica's rows, for another one
 //!  backup      the same for a file, and back; fork: continuing in a new cluster
 //!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
 //!  unit        the data of a whole hub: its shard of the events, its removal
-//!  invariant   what must hold at all times
+//!  invariant   consistency checks
 //! ```
 //!
 //! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be

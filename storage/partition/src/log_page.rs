@@ -47,8 +47,8 @@ impl LogPage {
         if !command.is_empty() {
             let envelope = Envelope::decode(&command)?;
             at = Some(envelope.at);
-            for one in &envelope.commands {
-                if let Command::FileCommand(file) = one
+            for operation in &envelope.commands {
+                if let Command::FileCommand(file) = operation
                     && let FileCommand::Commit(commit) = &**file
                 {
                     self.files.push(commit.content);

@@ -37,7 +37,7 @@ pub fn describe() {
     );
     describe_counter!(
         FEEDBACK_DROPPED,
-        "records or batches of feedback that nobody read in time, or that were too many"
+        "feedback records or batches that expired or were evicted"
     );
 }
 

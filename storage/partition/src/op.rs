@@ -44,7 +44,7 @@ pub use delete_checkpoint::DeleteCheckpoint;
 pub use delete_identity::{DeleteIdentity, Deleted};
 pub use detach::{Detach, Detached};
 pub use edge::EdgeKeys;
-pub(crate) use edge::is_own_module;
+pub(crate) use edge::is_runtime_module;
 pub use entries::EntryCommand;
 pub use file::{
     CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,

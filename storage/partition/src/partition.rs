@@ -26,7 +26,7 @@ use crate::position::Applied;
 use crate::reader::Reader;
 use crate::settings::PartitionSettings;
 use crate::shared::{Published, Shared};
-use crate::table::OF_A_PARTITION;
+use crate::table::PARTITION_TABLES;
 use crate::table::partition_row::PartitionRow;
 use crate::table::pointer;
 use crate::table::prefix::Prefix;
@@ -112,7 +112,7 @@ impl Partition {
     /// # Errors
     /// Fails on a database error.
     pub fn export(&self) -> Result<Export, PartitionError> {
-        Export::new(&self.rows, self.id, &self.shared, &OF_A_PARTITION)
+        Export::new(&self.rows, self.id, &self.shared, &PARTITION_TABLES)
     }
 
     /// Starts importing another replica's export into a subdirectory of `staging`, which must be on the store's file
@@ -153,7 +153,7 @@ impl Partition {
 impl Partition {
     pub(crate) fn dump(&self) -> Vec<(usize, Box<[u8]>, bytes::Bytes)> {
         let mut dump = Vec::new();
-        for table in OF_A_PARTITION {
+        for table in PARTITION_TABLES {
             let rows = self.rows.scan_from(table, &[]);
             dump.extend(
                 rows.map(|row| row.unwrap())

@@ -31,7 +31,7 @@ pub enum Payload {
 pub struct Applied {
     /// The last applied entry; `None` before the first.
     pub position: Option<Position>,
-    /// The last membership, and the entry that brought it.
+    /// The last membership, and the entry that set it.
     pub membership: Option<(Option<Position>, Bytes)>,
 }
 

@@ -1,7 +1,7 @@
 //! Queries over the twins of a partition.
 //!
-//! A query runs in slices. Each starts after a key, scans in key order until it is full or told to stop, and returns a
-//! cursor. Each slice reads its own consistent snapshot.
+//! A query runs in slices. Each starts after a key, scans in key order until it is full or the caller stops it, and
+//! returns a cursor. Each slice reads its own consistent snapshot.
 //!
 //! ```text
 //!  Program ─ plan ─► candidates ─► row ─ keeps? ─► sink ─► QueryPart
@@ -56,7 +56,8 @@ pub(crate) struct RowSource<'a> {
 }
 
 impl Reader {
-    /// Runs one slice of a query. Blocks on disk and CPU. Calls `go_on` after each row and stops if it returns `false`.
+    /// Runs one slice of a query. Blocks on disk and CPU. Calls `should_continue` after each row and stops if it
+    /// returns `false`.
     ///
     /// # Errors
     /// A database error, corrupt rows, [`QueryFailure::TooManyGroups`] and [`QueryFailure::RowTooLarge`].
@@ -64,15 +65,15 @@ impl Reader {
         &self,
         program: &Program,
         slice: &QuerySlice,
-        go_on: &dyn Fn() -> bool,
+        should_continue: &dyn Fn() -> bool,
     ) -> Result<QueryRun, QueryFailure> {
-        if let Some(run) = self.answer_from_counters(program, slice) {
+        if let Some(run) = self.count_from_counters(program, slice) {
             return Ok(run);
         }
         let _guard = self.shared.export_guard();
         // A refusal of the query is passed through `read` as a result, not as a storage error.
         let run = self.read(|rows, _| {
-            match run_slice(rows, &self.shared.sessions, program, slice, go_on) {
+            match run_slice(rows, &self.shared.sessions, program, slice, should_continue) {
                 Err(QueryFailure::Partition(error)) => Err(error),
                 other => Ok(other),
             }
@@ -81,20 +82,20 @@ impl Reader {
     }
 
     /// Serves an unfiltered `COUNT()` from the partition's counters.
-    fn answer_from_counters(&self, program: &Program, slice: &QuerySlice) -> Option<QueryRun> {
+    fn count_from_counters(&self, program: &Program, slice: &QuerySlice) -> Option<QueryRun> {
         let Output::Groups {
             keys, aggregates, ..
         } = &program.output
         else {
             return None;
         };
-        let plain = keys.is_empty()
+        let is_total_count = keys.is_empty()
             && !program.is_filtered()
             && slice.after.is_none()
             && aggregates
                 .iter()
                 .all(|aggregate| *aggregate == (AggregateFunction::Count, None));
-        if !plain {
+        if !is_total_count {
             return None;
         }
         let row = self.row();
@@ -124,7 +125,7 @@ fn run_slice(
     sessions: &RwLock<Sessions>,
     program: &Program,
     slice: &QuerySlice,
-    go_on: &dyn Fn() -> bool,
+    should_continue: &dyn Fn() -> bool,
 ) -> Result<QueryRun, QueryFailure> {
     let view = rows.store.view();
     let source = RowSource {
@@ -145,7 +146,7 @@ fn run_slice(
     candidates::walk(&source, &plan, after, &mut |candidate: Candidate<'_>| {
         looked_at += 1;
         let stop = match evaluate_candidate(&source, program, &candidate, &mut sink) {
-            Ok(ControlFlow::Continue(())) => !go_on(),
+            Ok(ControlFlow::Continue(())) => !should_continue(),
             Ok(ControlFlow::Break(())) => true,
             Err(error) => {
                 failure = Some(error);
@@ -183,8 +184,8 @@ fn evaluate_candidate(
     if !source.has_records && row.is_module() != (program.source == Source::Modules) {
         return Ok(ControlFlow::Continue(()));
     }
-    let kept = program.keeps(&|slot| row.value(program.lookup(*slot)));
-    let flow = if kept {
+    let is_match = program.keeps(&|slot| row.value(program.lookup(*slot)));
+    let flow = if is_match {
         sink.add_row(program, &row)?
     } else {
         ControlFlow::Continue(())

@@ -11,7 +11,7 @@ use crate::error::PartitionError;
 use crate::position::Applied;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
-use crate::table::{self, EVENT, OF_A_PARTITION, PARTITION, membership};
+use crate::table::{self, EVENT, PARTITION, PARTITION_TABLES, membership};
 
 /// A consistent view of one copy, with its decoded partition row.
 #[derive(Debug)]
@@ -70,22 +70,22 @@ impl ReadView {
         Ok(self.view.get(table, &self.prefix.key(tail))?)
     }
 
-    /// Calls `take` with each row's tail and value, starting at `from`, until it returns `false`. Returns whether the
+    /// Calls `visit` with each row's tail and value, starting at `from`, until it returns `false`. Returns whether the
     /// end of the table was reached.
     pub(crate) fn walk(
         &self,
         table: TableId,
         from: &[u8],
-        mut take: impl FnMut(&[u8], &[u8]) -> bool,
+        mut visit: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<bool, PartitionError> {
-        let mut reached = true;
+        let mut is_complete = true;
         self.view.scan(
             table,
             &self.prefix.key(from),
             &self.prefix.end(),
             |key, value| {
-                reached = take(self.prefix.tail(key), value);
-                let next = if reached {
+                is_complete = visit(self.prefix.tail(key), value);
+                let next = if is_complete {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
@@ -93,7 +93,7 @@ impl ReadView {
                 Ok::<_, PartitionError>(next)
             },
         )?;
-        Ok(reached)
+        Ok(is_complete)
     }
 
     /// Calls `visit` with the tail and value of each row in `from..to`, until it breaks. Bypasses the block cache.
@@ -123,7 +123,7 @@ impl ReadView {
     /// Returns a checksum of all rows. Equal replicas at the same position have equal ones.
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();
-        for table in OF_A_PARTITION {
+        for table in PARTITION_TABLES {
             self.walk(table, &self.first_tail(table), |tail, value| {
                 add_row(&mut digest, table, tail, value);
                 true

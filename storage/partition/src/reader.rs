@@ -40,7 +40,7 @@ use crate::scrub::PendingView;
 use crate::shared::{Published, Shared};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
-use crate::table::{EVENT, OF_A_PARTITION};
+use crate::table::{EVENT, PARTITION_TABLES};
 
 /// Reads a partition. Cheap to clone. Reading rows blocks on the disk.
 #[derive(Debug, Clone)]
@@ -92,14 +92,15 @@ impl Reader {
             .transpose()
     }
 
-    /// Asks for a view as of the entry `index`, without waiting for it. `None` when later entries were applied already.
+    /// Requests a view as of the entry `index`, without waiting for it. `None` when later entries were applied already.
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.
     pub fn view_at(&self, index: u64) -> Result<Option<PendingView>, PartitionError> {
         let _guard = self.shared.export_guard();
-        let now = || ReadView::new(self.store.view(), self.shared.published().prefix, self.id);
-        let view = self.shared.index_waiters.await_view(index, now)?;
+        let open_view =
+            || ReadView::new(self.store.view(), self.shared.published().prefix, self.id);
+        let view = self.shared.index_waiters.await_view(index, open_view)?;
         Ok(view.map(|view| PendingView { view, _guard }))
     }
 
@@ -123,7 +124,7 @@ impl Reader {
     pub fn approximate_bytes(&self) -> Result<u64, PartitionError> {
         let prefix = self.shared.published().prefix;
         let mut bytes = self.event_bytes();
-        for table in OF_A_PARTITION.into_iter().filter(|table| *table != EVENT) {
+        for table in PARTITION_TABLES.into_iter().filter(|table| *table != EVENT) {
             bytes += self
                 .store
                 .approximate_size(table, &prefix.start(), &prefix.end())?;

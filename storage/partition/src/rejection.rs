@@ -24,23 +24,25 @@ pub enum Rejection {
     #[error("the device is disabled")]
     Disabled,
     /// The partition has used up the part of the hub's identity quota that the other partitions leave.
-    #[error("the hub holds as many identities as it may")]
+    #[error("the hub has reached its limit of identities")]
     TooManyIdentities,
     /// The device has reached its module limit.
-    #[error("the device has as many modules as it may")]
+    #[error("the device has reached its limit of modules")]
     TooManyModules,
     /// `statusReason` or `managedBy` exceeds its length limit.
     #[error("the status reason or managedBy is too long")]
     ReasonTooLong,
     /// An Edge device's scope names another device or was changed, or a parent scope is invalid.
-    #[error("a scope is that of another edge device, and an edge device keeps its own")]
+    #[error(
+        "a parent scope must be that of another edge device, and an edge device's own scope cannot change"
+    )]
     InvalidScope,
     #[error("a module has no status, scope or edge capability of its own")]
     NotForModules,
     #[error("the identity does not authenticate with keys")]
     NoKeys,
     /// The checkpoint is past the end of the stream, or the consumer group name is invalid.
-    #[error("no such place in the stream, or not a name of a consumer group")]
+    #[error("the checkpoint is past the end of the stream, or the consumer group name is invalid")]
     InvalidCheckpoint,
     /// The twin's expected entity tag does not match.
     #[error("the twin has changed since it was read")]
@@ -52,10 +54,10 @@ pub enum Rejection {
     #[error("the twin's {} would be larger than they may", .0.path())]
     TwinTooLarge(TwinSection),
     /// The session is not the identity's current one.
-    #[error("another session has taken this one's place")]
+    #[error("the session was replaced by a newer one")]
     Superseded,
     /// The device's queue has reached its depth limit.
-    #[error("as many messages wait for the device as may")]
+    #[error("the device's message queue is full")]
     QueueFull,
     #[error("the message is too large")]
     MessageTooLarge,
@@ -63,7 +65,7 @@ pub enum Rejection {
     #[error("the expiry is further ahead than limits.max_devicebound_ttl_seconds allows")]
     InvalidExpiry,
     /// The lock token is unknown or has expired.
-    #[error("nothing is locked under this token, or no longer")]
+    #[error("the lock token is unknown or has expired")]
     LockLost,
     /// The device has a [`roost_model::kv::MoveLock`]. Since level 6.
     #[error("the device is moving to another hub: repeat the change there")]

@@ -26,7 +26,7 @@ use crate::error::PartitionError;
 use crate::fork::save_last_messages;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
-use crate::table::{self, EVENT, OF_A_BACKUP, OF_A_PARTITION, PARTITION};
+use crate::table::{self, BACKUP_TABLES, EVENT, PARTITION, PARTITION_TABLES};
 
 /// The first groups of the sources and the targets. Both belong to the first hub, whose events need no shard.
 const SOURCES: u32 = 1 << 16;
@@ -58,13 +58,14 @@ impl Repartition {
     pub fn discard(&self, source: PartitionId) -> Result<(), PartitionError> {
         let prefix = self.rows(SOURCES, source)?.prefix;
         let mut batch = Batch::default();
-        for table in OF_A_PARTITION {
+        for table in PARTITION_TABLES {
             batch.delete_range(table, &prefix.start(), &prefix.end());
         }
         Ok(self.store.write(batch)?)
     }
 
-    /// Builds the new partitions, once all rows of the fewer `partitions` are written. Returns where their streams end.
+    /// Builds the new partitions, once all rows of the source `partitions` are written. Returns where their streams
+    /// end.
     pub fn convert(
         &self,
         partitions: &[PartitionBackup],
@@ -74,7 +75,7 @@ impl Repartition {
         let mut counters = Vec::new();
         for (id, partition) in (0..).map(PartitionId).zip(partitions) {
             partition.finish_restore(&self.store, group(SOURCES, id))?;
-            // These times come from the events, which the sessions leave behind.
+            // These times come from the events, which do not move with the sessions.
             save_last_messages(&self.store, group(SOURCES, id), id, Level::V0_4)?;
             let source = self.rows(SOURCES, id)?;
             counters.push(PartitionRow::read(&source, id)?);
@@ -88,7 +89,7 @@ impl Repartition {
             files::stage(source, &targets)?;
         }
         jobs::distribute(&sources, &targets)?;
-        derived::start_lanes(&sources, &targets[sources.len()..])?;
+        derived::init_route_workers(&sources, &targets[sources.len()..])?;
         for (index, target) in targets.iter().enumerate() {
             let mut row = derived::partition_row(target, PartitionId(index as u16), &counters)?;
             derived::rebuild_entries(target, &sources)?;
@@ -107,7 +108,7 @@ impl Repartition {
     ) -> Result<(), E> {
         let mut sequence = Sequence::default();
         let target = self.rows(TARGETS, id)?;
-        let count = export(&target, &OF_A_BACKUP, |page| write(sequence.rows(&page)))?;
+        let count = export(&target, &BACKUP_TABLES, |page| write(sequence.rows(&page)))?;
         write(sequence.end(count))
     }
 
@@ -143,7 +144,7 @@ impl Repartition {
     ) -> Result<(), PartitionError> {
         let mut batch = Batch::default();
         let mut bytes = 0;
-        for table in OF_A_BACKUP {
+        for table in BACKUP_TABLES {
             for row in source.scan_from(table, &[]) {
                 let (tail, value) = row?;
                 let owners = match owner(table, &tail, &value, self.count)? {

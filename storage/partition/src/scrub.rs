@@ -8,7 +8,7 @@ use crate::error::PartitionError;
 use crate::index_waiters::AwaitedView;
 use crate::read_view::add_row;
 use crate::shared::ExportGuard;
-use crate::table::OF_A_PARTITION;
+use crate::table::PARTITION_TABLES;
 
 /// Where a slice begins; by default at the first row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -49,7 +49,7 @@ impl PendingView {
         let mut digest = Digest::default();
         let mut read = 0;
         let mut next = None;
-        for (number, table) in (0..).zip(OF_A_PARTITION).skip(from.table.into()) {
+        for (number, table) in (0..).zip(PARTITION_TABLES).skip(from.table.into()) {
             let mut first = view.first_tail(table);
             if number == from.table {
                 first = first.max(from.tail.clone());

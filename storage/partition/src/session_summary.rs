@@ -163,8 +163,8 @@ impl SessionSummary {
         }
     }
 
-    /// Records the last change of desired properties that is due to a session (at a replica), or that was forwarded to
-    /// it (at its node). Does nothing if the session is not present.
+    /// Records the last change of desired properties that must be sent to a session (at a replica), or that was
+    /// forwarded to it (at its node). Does nothing if the session is not present.
     pub fn set_desired_version(&mut self, epoch: ConnectionEpoch, version: u64) {
         if !self.epochs.contains(epoch) {
             return;

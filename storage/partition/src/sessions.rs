@@ -43,7 +43,7 @@ struct Entry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Store,
-    /// Was stored before: acknowledged, and not stored again.
+    /// The record is already stored: it is acknowledged, and not stored again.
     Duplicate,
     Refuse(AppendRejection),
 }
@@ -60,7 +60,11 @@ impl Sessions {
 
     /// Adds the times of a device's plain MQTT clients to its record, and returns whether it has any.
     pub(crate) fn complete_from_clients(&self, key: &[u8], record: &mut IdentityRecord) -> bool {
-        let Some(since) = self.clients_of(key).map(|one| one.connected_since).min() else {
+        let Some(since) = self
+            .clients_of(key)
+            .map(|state| state.connected_since)
+            .min()
+        else {
             return false;
         };
         record.connection_state_updated_at = record.connection_state_updated_at.max(since);
@@ -99,7 +103,7 @@ impl Sessions {
         &self.index
     }
 
-    /// Records that a change of desired properties is due to a session. Returns `false` if none is subscribed.
+    /// Records that a change of desired properties must be sent to a session. Returns `false` if none is subscribed.
     pub(crate) fn set_desired_version(&mut self, key: &[u8], version: u64) -> bool {
         let Some(Entry { state, .. }) = self.by_key.get(key) else {
             return false;
@@ -141,12 +145,12 @@ impl Sessions {
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<SessionState> {
         let device = table::identity::device_part(key);
         let was_connected = self.is_connected(device);
-        let gone = self.by_key.remove(key)?;
-        self.index.remove(&gone.state);
+        let removed = self.by_key.remove(key)?;
+        self.index.remove(&removed.state);
         self.modules.remove(key);
         self.devices -= usize::from(was_connected && !self.is_connected(device));
         debug_assert!(self.devices <= self.by_key.len());
-        Some(gone.state)
+        Some(removed.state)
     }
 
     /// Sets a session's subscriptions and returns its state, or `None` if `epoch` is not current.

@@ -17,7 +17,7 @@ pub struct PartitionSettings {
     /// Called once at open, and after every batch that stored events. Runs on the applying thread:
     /// it must not block.
     pub on_append: AppendHook,
-    /// For the label `hub` of metrics. Runs on the applying thread, too.
+    /// Supplies the `hub` label of metrics. Runs on the applying thread, too.
     pub hub_label: HubLabel,
     /// When session rows are written.
     pub cadence: Cadence,

@@ -72,7 +72,7 @@ impl Shared {
         dead >= MIN_RECLAIMED_BYTES.max(row.appended_bytes - trimmed)
     }
 
-    pub(crate) fn note_reclaimed(&self, row: &PartitionRow) {
+    pub(crate) fn record_reclaimed(&self, row: &PartitionRow) {
         self.reclaimed.store(row.trimmed_bytes, Ordering::Relaxed);
     }
 

@@ -81,7 +81,7 @@ pub(crate) const FEEDBACK: TableId = TableId(9);
 pub(crate) const INDEX: TableId = TableId(10);
 
 /// The tables that make up a copy of a partition, in the order in which snapshots carry them.
-pub(crate) const OF_A_PARTITION: [TableId; 10] = [
+pub(crate) const PARTITION_TABLES: [TableId; 10] = [
     PARTITION,
     IDENTITY,
     SESSION,
@@ -95,7 +95,7 @@ pub(crate) const OF_A_PARTITION: [TableId; 10] = [
 ];
 
 /// The tables that a backup reads at one moment. Events never change and are read later; indexes are built again.
-pub(crate) const OF_A_BACKUP: [TableId; 8] = [
+pub(crate) const BACKUP_TABLES: [TableId; 8] = [
     PARTITION,
     IDENTITY,
     SESSION,
@@ -107,7 +107,7 @@ pub(crate) const OF_A_BACKUP: [TableId; 8] = [
 ];
 
 /// The tables of a backup on which the log is replayed. Entries that build an index depend on its state.
-pub(crate) const OF_A_BASE: [TableId; 9] = [
+pub(crate) const BASE_TABLES: [TableId; 9] = [
     PARTITION,
     IDENTITY,
     SESSION,

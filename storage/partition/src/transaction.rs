@@ -141,12 +141,15 @@ impl<'a> Transaction<'a> {
     pub(crate) fn delete_range(&mut self, table: TableId, range: Range<Vec<u8>>) {
         self.delete_range_unread(table, &range.start, &range.end);
         self.written
-            .retain(|(own, tail), _| *own != table.0 || !range.contains(tail));
+            .retain(|(row_table, tail), _| *row_table != table.0 || !range.contains(tail));
         self.cleared.push((table, range));
     }
 
     fn is_cleared(&self, table: TableId, tail: &[u8]) -> bool {
-        let mut ranges = self.cleared.iter().filter(|(own, _)| *own == table);
+        let mut ranges = self
+            .cleared
+            .iter()
+            .filter(|(row_table, _)| *row_table == table);
         ranges.any(|(_, range)| *range.start <= *tail && *tail < *range.end)
     }
 

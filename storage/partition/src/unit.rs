@@ -10,7 +10,7 @@ use roost_engine::{Batch, EngineError, GroupId, Shard, StateStore};
 use roost_model::UnitId;
 
 use crate::error::PartitionError;
-use crate::table::{EVENT, OF_A_PARTITION, PARTITION};
+use crate::table::{EVENT, PARTITION, PARTITION_TABLES};
 
 /// The key prefix of the first hub. Its events are in the table itself, where releases without shards expect them.
 const FIRST_HUB_PREFIX: u16 = 1;
@@ -20,8 +20,8 @@ const FIRST_HUB_PREFIX: u16 = 1;
 /// Everything written before, such as the record of the hub's deletion, is durable before any of its data is lost.
 /// After a crash [`stored_units`] lists the hub as long as it has rows or a shard.
 ///
-/// A view that is open meanwhile, such as an export of another hub, delays the space of the shared tables until it is
-/// closed; it does not delay that of events.
+/// A view that is open meanwhile, such as an export of another hub, keeps the space in the shared tables in use until
+/// it is closed. The space of events is freed regardless.
 ///
 /// # Errors
 /// Fails on a database error.
@@ -32,7 +32,7 @@ pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionErr
     let from = prefix.to_be_bytes();
     let to = end_of_hub(prefix);
     // A range delete in the shard could start a compaction there, which would hold on to its files.
-    let mut shared_tables = OF_A_PARTITION.to_vec();
+    let mut shared_tables = PARTITION_TABLES.to_vec();
     shared_tables.retain(|&table| !store.has_shard(Shard { table, prefix }));
     let mut batch = Batch::default();
     for table in &shared_tables {
@@ -47,7 +47,7 @@ pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionErr
     Ok(store.drop_shard(event_shard(prefix))?)
 }
 
-/// Returns the hubs of which the store holds anything, ascending. Costs one seek for each.
+/// Returns the hubs that have data in the store, ascending. Costs one seek for each.
 ///
 /// # Errors
 /// Fails on a database error.

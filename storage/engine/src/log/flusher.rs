@@ -101,7 +101,7 @@ impl Flusher {
             self.failure.set(error);
         }
         self.queue.release(batch.iter().map(Operation::cost).sum());
-        let cache_bytes = self.cache.of_a_group();
+        let cache_bytes = self.cache.bytes_per_group();
         if let Some(scheduler) = self.queue.scheduler.get()
             && roost_model::experiment!("WAL_COMPLETE", 1) != 0
             && batch.len() > 1

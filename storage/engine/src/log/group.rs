@@ -8,7 +8,7 @@ use super::GroupId;
 use super::tail::Tail;
 
 /// No group's share of the cache is smaller than this, in bytes.
-const SMALLEST_SHARE: usize = 64 << 10;
+const MIN_SHARE_BYTES: usize = 64 << 10;
 
 /// One group. Two locks, because a change may wait for room in the queue and readers and the
 /// flusher must not wait with it.
@@ -58,8 +58,8 @@ impl CacheShare {
     }
 
     /// Bytes that each group may keep.
-    pub(super) fn of_a_group(&self) -> usize {
+    pub(super) fn bytes_per_group(&self) -> usize {
         let share = self.bytes / self.groups.load(Ordering::Relaxed).max(1);
-        share.max(SMALLEST_SHARE.min(self.bytes))
+        share.max(MIN_SHARE_BYTES.min(self.bytes))
     }
 }

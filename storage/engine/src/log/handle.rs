@@ -67,7 +67,7 @@ impl GroupLog {
         }
     }
 
-    /// The marker that the furthest purge left.
+    /// Returns the marker of the highest purged index.
     pub fn purged(&self) -> Option<Bytes> {
         self.group.tail.lock().purged()
     }
@@ -124,8 +124,8 @@ impl GroupLog {
     }
 
     /// Removes the entries up to and including `index` and keeps `marker` in their place; durable when `done` gets
-    /// `Ok`. `index` may be beyond the end: the log continues after it then. A purge that goes less far than an earlier
-    /// one changes nothing.
+    /// `Ok`. `index` may be beyond the end: the log continues after it then. Does nothing if a higher index has already
+    /// been purged.
     pub fn purge_to(&self, index: u64, marker: Bytes, done: Completion) {
         self.submit(done, |tail| tail.purge(index, marker));
     }
@@ -155,9 +155,9 @@ impl GroupLog {
         max_bytes: usize,
     ) -> Result<Option<Vec<(u64, Bytes)>>, EngineError> {
         let removals = self.group.tail.lock().removals();
-        let overtaken = || self.group.tail.lock().removals() != removals;
+        let has_raced = || self.group.tail.lock().removals() != removals;
         let mut entries: Vec<(u64, Bytes)> = Vec::new();
-        let mut left = max_bytes;
+        let mut budget = max_bytes;
         // Repeats if entries were evicted from memory during a disk read.
         loop {
             let on_disk = {
@@ -165,28 +165,28 @@ impl GroupLog {
                 if tail.removals() != removals {
                     return Ok(None);
                 }
-                let there = tail.range();
-                let first = range.start.max(there.start);
+                let retained = tail.range();
+                let first = range.start.max(retained.start);
                 let start = entries.last().map_or(first, |(last, _)| last + 1);
-                let end = range.end.min(there.end);
+                let end = range.end.min(retained.end);
                 if start >= end {
                     return Ok(Some(entries));
                 }
                 if start >= tail.memory_start() {
-                    entries.extend(tail.read_memory(start, end, left, entries.is_empty()));
+                    entries.extend(tail.read_memory(start, end, budget, entries.is_empty()));
                     return Ok(Some(entries));
                 }
                 start..end.min(tail.memory_start())
             };
-            let read = match self.read_disk(on_disk.clone(), left, entries.is_empty()) {
-                Err(_) if overtaken() => return Ok(None),
+            let read = match self.read_disk(on_disk.clone(), budget, entries.is_empty()) {
+                Err(_) if has_raced() => return Ok(None),
                 read => read?,
             };
             let stopped = (read.len() as u64) < on_disk.end - on_disk.start;
-            left -= left.min(read.iter().map(|(_, entry)| entry.len()).sum());
+            budget -= budget.min(read.iter().map(|(_, entry)| entry.len()).sum());
             entries.extend(read);
             if stopped {
-                return Ok((!overtaken()).then_some(entries));
+                return Ok((!has_raced()).then_some(entries));
             }
         }
     }
@@ -196,12 +196,12 @@ impl GroupLog {
         self.group.tail.lock().memory_start()
     }
 
-    /// Reads up to `budget` bytes of entries from disk. With `first_always`, the first entry may exceed that.
+    /// Reads up to `budget` bytes of entries from disk. With `at_least_one`, the first entry may exceed that.
     fn read_disk(
         &self,
         range: Range<u64>,
         mut budget: usize,
-        mut first_always: bool,
+        mut at_least_one: bool,
     ) -> Result<Vec<(u64, Bytes)>, EngineError> {
         let family = layout::family(&self.store.db, layout::ENTRIES)?;
         let id = self.group.id;
@@ -221,10 +221,10 @@ impl GroupLog {
             };
             match budget.checked_sub(value.len()) {
                 Some(rest) => budget = rest,
-                None if first_always => budget = 0,
+                None if at_least_one => budget = 0,
                 None => break,
             }
-            first_always = false;
+            at_least_one = false;
             entries.push((index, Bytes::copy_from_slice(value)));
             rows.next();
         }

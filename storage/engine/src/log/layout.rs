@@ -87,7 +87,7 @@ pub(super) fn decode_purged(row: &[u8]) -> Option<Purged> {
 
 pub(super) fn family<'a>(db: &'a DB, name: &str) -> Result<&'a ColumnFamily, EngineError> {
     db.cf_handle(name)
-        .ok_or_else(|| EngineError::damaged(format!("column family {name} is gone")))
+        .ok_or_else(|| EngineError::damaged(format!("column family {name} is missing")))
 }
 
 #[cfg(test)]
@@ -115,7 +115,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_that_are_no_key_or_row_are_refused(bytes: Vec<u8>) {
+        fn malformed_keys_and_rows_are_refused(bytes: Vec<u8>) {
             if let Some((group, index)) = parse_entry_key(&bytes) {
                 prop_assert_eq!(&entry_key(group, index)[..], &bytes[..]);
             }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_rows_are_what_earlier_versions_wrote() {
+    fn keys_and_rows_have_a_stable_encoding() {
         assert_eq!(
             entry_key(GroupId(0x0102_0304), 5),
             [1, 2, 3, 4, 0, 0, 0, 0, 0, 0, 0, 5]
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_group_has_an_end() {
+    fn the_highest_group_id_has_an_upper_bound() {
         assert!(end_of(GroupId(u32::MAX))[..] > entry_key(GroupId(u32::MAX), u64::MAX)[..]);
     }
 }

@@ -37,20 +37,20 @@ pub(super) struct Queue {
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Operation>,
+    pending: VecDeque<Operation>,
     /// Bytes of the queued operations and of those being written.
     bytes: usize,
     closed: bool,
-    /// Whether the flusher leaves the waiting operations alone, because more appends are likely to follow.
+    /// Whether flushing is delayed because more appends are likely to follow.
     paused: bool,
-    /// Run when the next batch has been written.
+    /// Callbacks that run when the next batch has been written.
     watchers: Vec<Completion>,
 }
 
 // === impl Operation ===
 
 impl Operation {
-    /// Bytes that it takes in the queue.
+    /// Returns the number of bytes that count against the queue's limit.
     pub(super) fn cost(&self) -> usize {
         OPERATION_OVERHEAD + self.entry_bytes()
     }
@@ -86,13 +86,13 @@ impl State {
     fn enqueue(&mut self, operation: Operation) {
         debug_assert!(!self.closed, "the operation would never complete");
         self.bytes += operation.cost();
-        self.waiting.push_back(operation);
+        self.pending.push_back(operation);
     }
 
     fn move_to(&mut self, batch: &mut Vec<Operation>, max_bytes: usize) {
         let mut bytes = 0;
         while bytes < max_bytes {
-            let Some(operation) = self.waiting.pop_front() else {
+            let Some(operation) = self.pending.pop_front() else {
                 break;
             };
             bytes += operation.cost();
@@ -142,7 +142,7 @@ impl Queue {
             return self.resume(state);
         };
         // Later appends are written with the first one.
-        if state.waiting.len() == 1 {
+        if state.pending.len() == 1 {
             state.paused = true;
             drop(state);
             let queue = Arc::clone(self);
@@ -170,7 +170,7 @@ impl Queue {
     /// and empty. The bytes stay in use until [`Queue::release`].
     pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, max_bytes: usize) -> bool {
         let mut state = self.state.lock();
-        while state.waiting.is_empty() || (state.paused && !state.closed) {
+        while state.pending.is_empty() || (state.paused && !state.closed) {
             if state.closed {
                 return false;
             }
@@ -187,15 +187,15 @@ impl Queue {
 
     /// Returns whether no operations are queued.
     pub(super) fn is_empty(&self) -> bool {
-        self.state.lock().waiting.is_empty()
+        self.state.lock().pending.is_empty()
     }
 
     /// Closes, and discards the queued operations; their completions never run.
     pub(super) fn abandon(&self) {
         self.close();
-        let waiting = std::mem::take(&mut self.state.lock().waiting);
+        let pending = std::mem::take(&mut self.state.lock().pending);
         // Dropped outside of the lock: a completion's destructor may use this queue.
-        drop(waiting);
+        drop(pending);
     }
 
     /// Frees the capacity of operations that have been written.

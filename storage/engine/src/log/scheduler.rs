@@ -3,7 +3,7 @@
 /// Lets the appends of many tasks share one fsync and one wake-up in each direction. See
 /// [`LogStore::set_scheduler`](super::LogStore::set_scheduler).
 pub trait LogScheduler: Send + Sync {
-    /// Runs `job` once the tasks that are ready on the calling thread have had their turn.
+    /// Runs `job` once the tasks that are ready on the calling thread have been polled.
     fn defer(&self, job: LogJob);
 
     /// Runs `job` on the runtime. Called by the flusher thread; must not block.

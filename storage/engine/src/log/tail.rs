@@ -1,4 +1,4 @@
-//! The newest part of a group's log, and everything about it that can be known without the disk.
+//! The newest part of a group's log, and the log's metadata, in memory.
 //!
 //! ```text
 //!   purged │ first ........ durable ........ not durable yet │ next
@@ -15,13 +15,13 @@ use crate::error::EngineError;
 /// Bytes of memory that an entry takes beside its payload.
 const ENTRY_OVERHEAD: usize = 64;
 
-/// The state of one group's log as its owner sees it, ahead of the disk by the queued changes.
+/// The state of one group's log including queued changes that are not on disk yet.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     /// Indexes of the retained entries.
     range: Range<u64>,
     /// The newest entries, up to the end of `range`: at least all that are not durable.
-    newest: VecDeque<Kept>,
+    newest: VecDeque<CachedEntry>,
     newest_bytes: usize,
     /// Number of the last append, and of the last one that is durable. An index says nothing
     /// about durability, because it can be truncated and appended again while the first is queued.
@@ -40,7 +40,7 @@ pub(super) struct Tail {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct CachedEntry {
     entry: Bytes,
     append: u64,
 }
@@ -135,7 +135,7 @@ impl Tail {
     }
 
     /// Returns whether the group has no entries and no marks.
-    pub(super) fn is_blank(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.range.is_empty()
             && self.vote.is_none()
             && self.committed.is_none()
@@ -148,27 +148,27 @@ impl Tail {
         self.range.end - self.newest.len() as u64
     }
 
-    /// Reads up to `budget` bytes of entries in `start..end` from memory. With `first_always`, the first entry may
+    /// Reads up to `budget` bytes of entries in `start..end` from memory. With `at_least_one`, the first entry may
     /// exceed that.
     pub(super) fn read_memory(
         &self,
         start: u64,
         end: u64,
         mut budget: usize,
-        mut first_always: bool,
+        mut at_least_one: bool,
     ) -> Vec<(u64, Bytes)> {
         let Some(skip) = start.checked_sub(self.memory_start()) else {
             return Vec::new();
         };
         let mut entries = Vec::new();
-        for (index, kept) in (start..end).zip(self.newest.iter().skip(skip as usize)) {
-            match budget.checked_sub(kept.entry.len()) {
+        for (index, cached) in (start..end).zip(self.newest.iter().skip(skip as usize)) {
+            match budget.checked_sub(cached.entry.len()) {
                 Some(left) => budget = left,
-                None if first_always => budget = 0,
+                None if at_least_one => budget = 0,
                 None => break,
             }
-            first_always = false;
-            entries.push((index, kept.entry.clone()));
+            at_least_one = false;
+            entries.push((index, cached.entry.clone()));
         }
         entries
     }
@@ -203,7 +203,7 @@ impl Tail {
         self.appends += 1;
         let append = self.appends;
         self.newest_bytes += entries.iter().map(cost).sum::<usize>();
-        self.newest.extend(entries.iter().map(|entry| Kept {
+        self.newest.extend(entries.iter().map(|entry| CachedEntry {
             entry: entry.clone(),
             append,
         }));
@@ -244,8 +244,8 @@ impl Tail {
         }
         self.removals += 1;
         for _ in self.memory_start().max(removed.start)..removed.end {
-            if let Some(kept) = self.newest.pop_back() {
-                self.newest_bytes -= cost(&kept.entry);
+            if let Some(cached) = self.newest.pop_back() {
+                self.newest_bytes -= cost(&cached.entry);
             }
         }
         self.range.end = removed.start;
@@ -268,8 +268,8 @@ impl Tail {
         // Deletes only existing entries: range deletes that contain each other make reads slow.
         let removed = self.range.start..self.range.end.min(start);
         while !self.newest.is_empty() && self.memory_start() < start {
-            if let Some(kept) = self.newest.pop_front() {
-                self.newest_bytes -= cost(&kept.entry);
+            if let Some(cached) = self.newest.pop_front() {
+                self.newest_bytes -= cost(&cached.entry);
             }
         }
         self.range.start = self.range.start.max(start);
@@ -280,7 +280,7 @@ impl Tail {
         Ok(Change::Purge { removed, purged })
     }
 
-    /// Destroys the tail. Returns that of the group's next log, with the vote and the end marker.
+    /// Destroys the tail. Returns the tail of the group's next log, with the vote and the end marker.
     pub(super) fn destroy(&mut self, ended: Option<Bytes>) -> Tail {
         let next = Tail {
             vote: self.vote.take(),
@@ -295,18 +295,18 @@ impl Tail {
         next
     }
 
-    /// Marks an append as durable, and evicts durable entries until no more than `keep` bytes are left.
-    pub(super) fn durable(&mut self, append: u64, keep: usize) {
+    /// Marks an append as durable, and evicts durable entries until no more than `max_bytes` bytes are left.
+    pub(super) fn durable(&mut self, append: u64, max_bytes: usize) {
         debug_assert!(self.destroyed || append <= self.appends);
         self.durable = self.durable.max(append);
-        while self.newest_bytes > keep
+        while self.newest_bytes > max_bytes
             && self
                 .newest
                 .front()
-                .is_some_and(|kept| kept.append <= self.durable)
+                .is_some_and(|cached| cached.append <= self.durable)
         {
-            if let Some(kept) = self.newest.pop_front() {
-                self.newest_bytes -= cost(&kept.entry);
+            if let Some(cached) = self.newest.pop_front() {
+                self.newest_bytes -= cost(&cached.entry);
             }
         }
     }

@@ -61,7 +61,7 @@ fn bounds(log: &GroupLog) -> Option<(u64, u64)> {
 }
 
 /// Makes the flusher wait inside a completion until the sender is dropped.
-fn hold_flusher(store: &LogStore) -> SyncSender<()> {
+fn block_flusher(store: &LogStore) -> SyncSender<()> {
     let (release, held) = sync_channel::<()>(0);
     let (entered, inside) = sync_channel(1);
     let log = store.group(GroupId(u32::MAX)).unwrap();
@@ -75,7 +75,7 @@ fn hold_flusher(store: &LogStore) -> SyncSender<()> {
 }
 
 #[test]
-fn everything_of_every_group_is_there_after_reopening() {
+fn all_groups_survive_reopening() {
     let dir = TempDir::new().unwrap();
     {
         let store = open(dir.path());
@@ -184,8 +184,8 @@ fn destroying_a_group_keeps_its_vote_its_end_marker_and_other_groups() {
     assert_eq!((bounds(&again), again.committed()), (None, None));
     assert_eq!(again.vote(), Some(Bytes::from_static(b"v")));
     assert_eq!(again.ended(), Some(Bytes::from_static(b"e")));
-    append(&again, 40, &["anew"]);
-    assert_eq!(texts(&again, 0..99), ["anew"]);
+    append(&again, 40, &["next"]);
+    assert_eq!(texts(&again, 0..99), ["next"]);
     store.destroy_group(GroupId(9), None).unwrap();
     assert_eq!(store.groups(), [GroupId(0), GroupId(1), GroupId(2)]);
     assert_eq!(texts(&store.group(GroupId(0)).unwrap(), 0..9), ["z"]);
@@ -193,7 +193,7 @@ fn destroying_a_group_keeps_its_vote_its_end_marker_and_other_groups() {
 }
 
 #[test]
-fn a_closed_store_writes_what_was_queued_and_refuses_the_rest() {
+fn closing_writes_queued_changes_and_refuses_later_ones() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     let log = store.group(GroupId(1)).unwrap();
@@ -215,7 +215,7 @@ fn the_last_handle_may_be_dropped_by_a_completion() {
     let store = open(dir.path());
     let log = store.group(GroupId(1)).unwrap();
     let (done, result) = completion();
-    let held = hold_flusher(&store);
+    let held = block_flusher(&store);
     let last = log.clone();
     let finish: Completion = Box::new(move |outcome| {
         drop(last);

@@ -21,7 +21,7 @@ pub(super) enum Contents {
 
 impl Contents {
     /// The number that distinguishes a record's write from later ones: the number of its first change, or the
-    /// number that the database's next file was to get. Some edits at the start of a manifest have none.
+    /// database's next file number. Some edits at the start of a manifest have none.
     pub(super) fn number(self, record: &[u8]) -> Option<u64> {
         match self {
             Contents::Changes => record

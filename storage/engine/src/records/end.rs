@@ -14,9 +14,9 @@ const SECTOR: usize = 512;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     /// The last record is complete.
-    Whole,
-    /// The last write is torn. The complete records take the first `whole` of `length` bytes.
-    Torn { whole: u64, length: u64 },
+    Complete,
+    /// The last write is torn. The complete records take the first `valid_len` of `length` bytes.
+    Torn { valid_len: u64, length: u64 },
     /// A record was changed after it was synced.
     Damaged,
 }
@@ -27,9 +27,9 @@ struct Reader {
     contents: Contents,
     block: Vec<u8>,
     /// File offset of the current block.
-    begin: u64,
+    block_offset: u64,
     /// End offset of the last complete record.
-    whole: u64,
+    valid_len: u64,
     /// The last record whose first fragment was readable.
     last: Option<RecordStart>,
     /// The first record found after the torn one.
@@ -52,8 +52,8 @@ impl End {
             file: File::open(path)?,
             contents,
             block: Vec::with_capacity(BLOCK),
-            begin: 0,
-            whole: 0,
+            block_offset: 0,
+            valid_len: 0,
             last: None,
             first_after_tear: None,
         };
@@ -70,7 +70,7 @@ impl End {
 
 impl Reader {
     fn next_block(&mut self) -> io::Result<bool> {
-        self.begin += self.block.len() as u64;
+        self.block_offset += self.block.len() as u64;
         self.block.clear();
         let mut block = (&mut self.file).take(BLOCK as u64);
         Ok(block.read_to_end(&mut self.block)? > 0)
@@ -88,7 +88,7 @@ impl Reader {
             }
             at += fragment.len();
             if fragment.is_end() {
-                self.whole = self.begin + at as u64;
+                self.valid_len = self.block_offset + at as u64;
             }
         }
         None
@@ -101,7 +101,7 @@ impl Reader {
         let ends_early = self.block.len() < BLOCK && end > self.block.len();
         // Only the fragment's own sectors count, since zeros follow the last record of a log in any case.
         let sectors = &self.block[broken..end.next_multiple_of(SECTOR).min(self.block.len())];
-        let is_torn = ends_early || has_hole(self.begin + broken as u64, sectors);
+        let is_torn = ends_early || has_hole(self.block_offset + broken as u64, sectors);
         if !is_torn || fragment::has_flipped_bit(rest) {
             return Ok(End::Damaged);
         }
@@ -151,20 +151,20 @@ impl Reader {
 
     fn record_start(&self, at: usize, record: &[u8]) -> Option<RecordStart> {
         let number = self.contents.number(record)?;
-        let at = self.begin + at as u64;
+        let at = self.block_offset + at as u64;
         Some(RecordStart { at, number })
     }
 
     fn end(&self) -> End {
-        let whole = self.whole;
-        let length = self.begin;
-        if whole == length {
-            End::Whole
+        let valid_len = self.valid_len;
+        let length = self.block_offset;
+        if valid_len == length {
+            End::Complete
         } else if self.contents == Contents::Edits && self.last.is_none() {
             // A manifest is synced with its first edits before the database uses it.
             End::Damaged
         } else {
-            End::Torn { whole, length }
+            End::Torn { valid_len, length }
         }
     }
 }

@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    fn written(kind: u8, body: &[u8]) -> Vec<u8> {
+    fn encode(kind: u8, body: &[u8]) -> Vec<u8> {
         let length = u16::try_from(body.len()).unwrap();
         let mut bytes = checksum(kind, body).to_le_bytes().to_vec();
         bytes.extend(length.to_le_bytes());
@@ -144,10 +144,10 @@ mod tests {
             kind in WHOLE..=LAST,
             body in prop::collection::vec(any::<u8>(), 0..300),
             rest in prop::collection::vec(any::<u8>(), 0..20),
-            place: prop::sample::Index,
+            position: prop::sample::Index,
         ) {
-            let mut bytes = written(kind, &body);
-            let bit = place.index(bytes.len() * 8);
+            let mut bytes = encode(kind, &body);
+            let bit = position.index(bytes.len() * 8);
             bytes.extend(rest);
             prop_assert_eq!(Fragment::read(&bytes).unwrap().len(), HEADER + body.len());
             bytes[bit / 8] ^= 1 << (bit % 8);
@@ -157,8 +157,8 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_sector_is_no_flipped_bit() {
-        let mut bytes = written(WHOLE, &[7; 2000]);
+    fn a_missing_sector_is_not_mistaken_for_a_flipped_bit() {
+        let mut bytes = encode(WHOLE, &[7; 2000]);
         bytes[600..1112].fill(0);
         assert!(Fragment::read(&bytes).is_none());
         assert!(!has_flipped_bit(&bytes));

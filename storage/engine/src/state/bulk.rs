@@ -105,7 +105,7 @@ impl BulkWriter {
         if self
             .current
             .as_ref()
-            .is_some_and(|(of, file)| *of != table || full(file))
+            .is_some_and(|(open_table, file)| *open_table != table || full(file))
         {
             self.close_file()?;
         }

@@ -50,7 +50,7 @@ struct Handles<'a> {
 // === impl Families ===
 
 impl Families {
-    /// Opens or creates the database with these tables and the shards that it has of them.
+    /// Opens or creates the database with these tables and their existing shards.
     pub(super) fn open(
         path: &Path,
         specs: &[TableSpec],
@@ -68,13 +68,14 @@ impl Families {
                 .iter()
                 .filter_map(|name| Some((name, parse_shard_name(specs, name)?)))
         };
-        let of_tables = specs
+        let table_families = specs
             .iter()
             .map(|spec| ColumnFamilyDescriptor::new(spec.name, options.table(spec, cache)));
-        let of_shards = shards().map(|(name, shard)| {
+        let shard_families = shards().map(|(name, shard)| {
             ColumnFamilyDescriptor::new(name, options.shard(&specs[shard.table.0], cache))
         });
-        let db = Database::open_cf_descriptors(&database, path, of_tables.chain(of_shards))?;
+        let db =
+            Database::open_cf_descriptors(&database, path, table_families.chain(shard_families))?;
         let open = OpenDatabase::try_new(db, |db| {
             let tables = specs.iter().map(|spec| family_named(db, spec.name));
             let shards = shards().map(|(name, shard)| Ok((shard, family_named(db, name)?)));
@@ -104,7 +105,7 @@ impl Families {
     }
 
     /// The column family that holds a key of a table.
-    pub(super) fn of_key(&self, table: TableId, key: &[u8]) -> Result<Family<'_>, EngineError> {
+    pub(super) fn for_key(&self, table: TableId, key: &[u8]) -> Result<Family<'_>, EngineError> {
         let has_shards = self.spec(table)?.large_values;
         Ok(self.open.with_dependent(|_, handles| {
             let sharded = key.first_chunk().filter(|_| has_shards).and_then(|prefix| {
@@ -177,5 +178,5 @@ fn parse_shard_name(specs: &[TableSpec], name: &str) -> Option<Shard> {
 
 fn family_named<'a>(db: &'a Database, name: &str) -> Result<Family<'a>, EngineError> {
     db.cf_handle(name)
-        .ok_or_else(|| EngineError::damaged(format!("column family {name} is gone")))
+        .ok_or_else(|| EngineError::damaged(format!("column family {name} is missing")))
 }

@@ -80,7 +80,7 @@ impl StateStore {
         let Some(last) = last_before(to).filter(|last| from <= &last[..]) else {
             return Ok(());
         };
-        self.inner.views.unless_open(|| {
+        self.inner.views.run_if_none_open(|| {
             self.poison_on_error(self.db().delete_file_in_range_cf(family, from, &last))
         })
     }

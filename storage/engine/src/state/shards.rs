@@ -25,7 +25,7 @@ impl StateStore {
         }
         inner.failure.check()?;
         let spec = inner.families.spec(shard.table)?;
-        if !spec.large_values || self.has_rows_of(shard)? {
+        if !spec.large_values || self.has_rows_in(shard)? {
             return Err(EngineError::refused(format!(
                 "table {} cannot get shard {}: that needs large values and an unused key prefix",
                 spec.name, shard.prefix
@@ -60,7 +60,7 @@ impl StateStore {
         self.inner.families.shards()
     }
 
-    fn has_rows_of(&self, shard: Shard) -> Result<bool, EngineError> {
+    fn has_rows_in(&self, shard: Shard) -> Result<bool, EngineError> {
         let prefix = shard.prefix.to_be_bytes();
         let family = self.family(shard.table, &prefix)?;
         let mut rows = self.db().raw_iterator_cf(&family);

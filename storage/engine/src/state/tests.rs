@@ -124,7 +124,7 @@ fn a_batch_with_an_unknown_table_changes_nothing() {
 }
 
 #[test]
-fn a_view_does_not_see_what_comes_later_and_may_outlive_the_store() {
+fn a_view_ignores_later_writes_and_may_outlive_the_store() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     put(&store, &[(SMALL, "a", "old"), (LARGE, "l", "old")]);
@@ -139,16 +139,16 @@ fn a_view_does_not_see_what_comes_later_and_may_outlive_the_store() {
     );
     store.flush().unwrap();
     drop(store);
-    let elsewhere = std::thread::spawn(move || {
+    let reader = std::thread::spawn(move || {
         assert_eq!(view.get(SMALL, b"a").unwrap().as_deref(), Some(&b"old"[..]));
         assert_eq!(view.get(LARGE, b"l").unwrap().as_deref(), Some(&b"old"[..]));
         assert_eq!(keys_of_view(&view, SMALL), ["a"]);
     });
-    elsewhere.join().unwrap();
+    reader.join().unwrap();
 }
 
 #[test]
-fn a_scan_of_a_view_stops_when_told_and_hands_errors_on() {
+fn a_view_scan_stops_on_break_and_propagates_errors() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     put(
@@ -172,20 +172,20 @@ fn a_scan_of_a_view_stops_when_told_and_hands_errors_on() {
 }
 
 #[test]
-fn flushes_that_have_nothing_to_do_do_nothing() {
+fn a_flush_without_new_writes_is_a_no_op() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     put(&store, &[(SMALL, "a", "1")]);
     store.flush().unwrap();
     store.flush().unwrap();
-    assert_eq!(files_of(&store), 1);
+    assert_eq!(file_count(&store), 1);
 }
 
 #[test]
 fn callers_that_wait_for_a_flush_share_the_next_one() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
-    let running = store.inner.flushed.lock(); // as while a flush runs
+    let running = store.inner.flushed.lock(); // Simulates a flush in progress.
     std::thread::scope(|scope| {
         for caller in 0..8 {
             let store = &store;
@@ -199,11 +199,11 @@ fn callers_that_wait_for_a_flush_share_the_next_one() {
         }
         drop(running);
     });
-    assert_eq!(files_of(&store), 1);
+    assert_eq!(file_count(&store), 1);
 }
 
-/// Files of the small table; each flush that finds something adds one.
-fn files_of(store: &StateStore) -> u64 {
+/// Returns the small table's number of files. Each non-empty flush adds one.
+fn file_count(store: &StateStore) -> u64 {
     let db = store.db();
     let family = &store.family(SMALL, b"").unwrap();
     db.property_int_value_cf(family, "rocksdb.num-files-at-level0")

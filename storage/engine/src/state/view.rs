@@ -29,7 +29,7 @@ self_cell!(
 pub struct View {
     snapshot: OwnedSnapshot,
     failure: Arc<Failure>,
-    _open: Open,
+    _open: ViewGuard,
 }
 
 /// Counts open views. Dropping whole files ignores snapshots, so it must not run while a view is open.
@@ -38,7 +38,7 @@ pub(super) struct Views {
     open: Mutex<usize>,
 }
 
-struct Open(Arc<Views>);
+struct ViewGuard(Arc<Views>);
 
 impl std::fmt::Debug for View {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -50,7 +50,7 @@ impl std::fmt::Debug for View {
 
 impl Views {
     /// Runs `action` if no view is open; none opens until it has run.
-    pub(super) fn unless_open(
+    pub(super) fn run_if_none_open(
         &self,
         action: impl FnOnce() -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
@@ -59,7 +59,7 @@ impl Views {
     }
 }
 
-impl Drop for Open {
+impl Drop for ViewGuard {
     fn drop(&mut self) {
         *self.0.open.lock() -= 1;
     }
@@ -71,7 +71,7 @@ impl View {
     pub(super) fn open(families: Arc<Families>, views: Arc<Views>, failure: Arc<Failure>) -> View {
         *views.open.lock() += 1;
         View {
-            _open: Open(views),
+            _open: ViewGuard(views),
             snapshot: OwnedSnapshot::new(families, |families| families.db().snapshot()),
             failure,
         }
@@ -83,32 +83,32 @@ impl View {
     /// [`EngineError`] when the disk cannot be read.
     pub fn get(&self, table: TableId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = &families.of_key(table, key)?;
+            let family = &families.for_key(table, key)?;
             let row = snapshot.get_cf(family, key);
             let row = row.map_err(|error| self.failure.on_read(error))?;
             Ok(row.map(Bytes::from))
         })
     }
 
-    /// Passes the rows from `from` (inclusive) to `to` (exclusive), ascending, to `take` until it breaks. Does not fill
-    /// the block cache, since full scans are rarely repeated.
+    /// Passes the rows from `from` (inclusive) to `to` (exclusive), ascending, to `visit` until it breaks. Does not
+    /// fill the block cache, since full scans are rarely repeated.
     ///
     /// # Errors
-    /// [`EngineError`] when the disk cannot be read, or what `take` returned.
+    /// [`EngineError`] when the disk cannot be read, or the error from `visit`.
     pub fn scan<E: From<EngineError>>(
         &self,
         table: TableId,
         from: &[u8],
         to: &[u8],
-        mut take: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,
     ) -> Result<(), E> {
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = families.of_key(table, from)?;
+            let family = families.for_key(table, from)?;
             let mut options = bounds(from, to);
             options.fill_cache(false);
             let mut cursor = Cursor::over(snapshot, family, options, &self.failure);
             while let Some((key, value)) = cursor.row() {
-                if take(key, value)?.is_break() {
+                if visit(key, value)?.is_break() {
                     return Ok(());
                 }
                 cursor.advance();
@@ -132,7 +132,7 @@ impl View {
             return Ok(());
         }
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = families.of_key(table, from)?;
+            let family = families.for_key(table, from)?;
             let mut options = bounds(from, to);
             options.fill_cache(false);
             let mut rows = snapshot.raw_iterator_cf_opt(&family, options);
@@ -152,7 +152,7 @@ impl View {
     /// order of the ranges.
     ///
     /// # Errors
-    /// [`EngineError`] for an unknown table, or what `walk` returned.
+    /// [`EngineError`] for an unknown table, or the error from `walk`.
     pub fn walk<T, E: From<EngineError>>(
         &self,
         ranges: &[(TableId, &[u8], &[u8])],
@@ -160,7 +160,7 @@ impl View {
     ) -> Result<T, E> {
         self.snapshot.with_dependent(|families, snapshot| {
             let cursors = ranges.iter().map(|(table, from, to)| {
-                let family = families.of_key(*table, from)?;
+                let family = families.for_key(*table, from)?;
                 let options = bounds(from, to);
                 Ok(Cursor::over(snapshot, family, options, &self.failure))
             });

@@ -13,7 +13,8 @@ use crate::query::TwinRow;
 
 /// The longest time for which a new leader raises no alarm.
 const MAX_GRACE: Duration = Duration::from_secs(600);
-/// How long a new leader waits for a rule that is newer than its copy of the rules. After a restore, it may never come.
+/// How long a new leader waits for a rule that is newer than its copy of the rules. After a restore, the rule may never
+/// arrive.
 const RULES_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A hub's rules, ordered by name.
@@ -32,7 +33,7 @@ struct CompiledRule {
     condition: Option<Program>,
 }
 
-/// What is kept in memory about a device. Bit `i` of a set stands for rule `i`.
+/// The in-memory state of a device. Bit `i` of a set stands for rule `i`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct DeviceState {
     pub(super) matched: u128,
@@ -77,8 +78,11 @@ impl CompiledRules {
     }
 
     /// Returns whether a condition depends on reported properties.
-    pub(super) fn read_reported(&self) -> bool {
-        let conditions = self.all.iter().filter_map(|one| one.condition.as_ref());
+    pub(super) fn depend_on_reported(&self) -> bool {
+        let conditions = self
+            .all
+            .iter()
+            .filter_map(|compiled| compiled.condition.as_ref());
         conditions
             .flat_map(Program::lookups)
             .any(|lookup| matches!(lookup, Lookup::Reported(_)))
@@ -107,18 +111,18 @@ impl CompiledRules {
             return (state, changes);
         };
         let last = row.last_message_at();
-        for (index, one) in self
+        for (index, compiled) in self
             .all
             .iter()
             .enumerate()
-            .filter(|(_, one)| one.matches(row))
+            .filter(|(_, compiled)| compiled.matches(row))
         {
             state.matched |= 1 << index;
-            let grace = one.rule.silent_for.min(MAX_GRACE);
-            let due = one
+            let grace = compiled.rule.silent_for.min(MAX_GRACE);
+            let due = compiled
                 .deadline(row, last)
                 .max(self.available_since.saturating_add(grace));
-            if open.iter().any(|alarm| alarm.rule == one.name) {
+            if open.iter().any(|alarm| alarm.rule == compiled.name) {
                 state.open |= 1 << index;
             } else if now < due {
                 state.schedule(due);
@@ -127,8 +131,8 @@ impl CompiledRules {
                 changes.push(AlarmChange::Raise(Alarm::new(
                     device,
                     row.generation(),
-                    &one.name,
-                    &one.rule,
+                    &compiled.name,
+                    &compiled.rule,
                     last,
                 )));
             }
@@ -146,21 +150,21 @@ impl CompiledRules {
         let Some(row) = row.filter(|row| row.generation() == alarm.generation) else {
             return Some(ClearReason::DeviceDeleted);
         };
-        let Some(one) = self
+        let Some(compiled) = self
             .all
             .iter()
-            .find(|one| one.rule.created_at == alarm.rule_created_at)
+            .find(|compiled| compiled.rule.created_at == alarm.rule_created_at)
         else {
             return Some(ClearReason::RuleDeleted);
         };
         if !row.is_enabled() {
             Some(ClearReason::DeviceDisabled)
-        } else if !one.matches(row) {
+        } else if !compiled.matches(row) {
             Some(ClearReason::NoLongerMatched)
         } else if row.last_message_at().max(event_at) > alarm.last_message_at {
             Some(ClearReason::MessageReceived)
-        } else if one.rule.silent_for > alarm.silent_for
-            && now < one.deadline(row, alarm.last_message_at)
+        } else if compiled.rule.silent_for > alarm.silent_for
+            && now < compiled.deadline(row, alarm.last_message_at)
         {
             Some(ClearReason::RuleChanged)
         } else {

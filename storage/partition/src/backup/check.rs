@@ -14,19 +14,19 @@ use crate::table::{
 };
 
 /// Far above any real counter, and low enough that counters cannot overflow.
-const HIGHEST_COUNTER: u64 = 1 << 62;
+const MAX_COUNTER: u64 = 1 << 62;
 
 /// Decodes a row of any table but those of identities and twins.
 pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
     match table {
-        // The reader of the backup has decoded it.
+        // `PartitionBackup::read_rows` has already decoded this row.
         PARTITION if tail[..] == partition_row::TAIL => Ok(()),
         PARTITION if tail[..] == membership::TAIL => membership::decode(value).map(drop),
         PARTITION if tail.first() == Some(&lane::TAG) => StoredLane::decode(value).map(drop),
         PARTITION if tail.first() == Some(&lane::DEAD_LETTER_TAG) => {
             lane::decode_dead_letter(value).map(drop)
         }
-        PARTITION if tail.first() == Some(&file::TAG) => file::check(tail, value, HIGHEST_COUNTER),
+        PARTITION if tail.first() == Some(&file::TAG) => file::check(tail, value, MAX_COUNTER),
         PARTITION if tail.first() == Some(&job::TAG) => job::check(tail, value),
         PARTITION if tail.first() == Some(&entry::TAG) => entry::check(tail, value),
         PARTITION if tail.first() == Some(&window::TAG) => window::check(tail, value),
@@ -39,7 +39,7 @@ pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), Par
             Some(RowKind::Message(_)) => queue::decode_message(value).map(drop),
             Some(RowKind::Content(_)) => queue::decode_content(value).map(drop),
             Some(RowKind::DeadLetter(_)) => queue::decode_dead_letter(value).map(drop),
-            None => Err(PartitionError::row("queue", "a key of no known kind")),
+            None => Err(PartitionError::row("queue", "unknown kind of key")),
         },
         QUEUE_EXPIRY => queue_expiry::parse(tail).map(drop),
         FEEDBACK if tail[..] == feedback::record_tail(feedback::number_of(tail)?) => {
@@ -79,7 +79,7 @@ pub(super) fn counters(row: &PartitionRow) -> Result<(), PartitionError> {
     let is_ordered = row.begin <= row.next
         && row.trimmed_bytes <= row.appended_bytes
         && row.feedback_begin <= row.feedback_next;
-    if is_ordered && counters.iter().all(|counter| *counter <= HIGHEST_COUNTER) {
+    if is_ordered && counters.iter().all(|counter| *counter <= MAX_COUNTER) {
         Ok(())
     } else {
         Err(PartitionError::row(

@@ -1,4 +1,4 @@
-//! Keeps count of the files whose bytes a backup should hold.
+//! Tracks the files whose contents a backup should hold.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ impl BackupFiles {
         self.received += u64::from(self.missing.remove(content));
     }
 
-    pub(super) fn note_row(&mut self, tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+    pub(super) fn track_row(&mut self, tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
         let local = file::file_in(tail, value)?.filter(|file| file.object.is_none());
         if let Some(file) = local {
             self.missing.insert(file.content);

@@ -217,7 +217,11 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 fn version_one_has_a_stable_encoding() {
     let commands = commands();
-    assert_eq!(commands.len(), GOLDEN.len(), "each command has its bytes");
+    assert_eq!(
+        commands.len(),
+        GOLDEN.len(),
+        "every command needs golden bytes"
+    );
     for (command, golden) in commands.into_iter().zip(GOLDEN) {
         let envelope = Envelope {
             at: Timestamp(1000),
@@ -266,7 +270,7 @@ fn an_envelope_of_a_higher_level_is_refused() {
 }
 
 #[test]
-fn an_envelope_cut_anywhere_is_refused() {
+fn a_truncated_envelope_is_refused() {
     let bytes = Envelope {
         at: Timestamp(1),
         commands: commands(),
@@ -286,7 +290,7 @@ proptest! {
 }
 
 #[test]
-fn a_will_counts_among_the_bytes_of_an_entry() {
+fn the_size_hint_includes_the_will() {
     let commands = commands();
     let attach = commands.into_iter().find_map(|command| match command {
         Command::Attach(attach) => Some(attach),

@@ -18,7 +18,7 @@ use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
 
 /// These events are attributed to the hub, not the device.
-const HUB: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
+const HUB_AUTH: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
 
 /// Flush threshold for pending events, because a row is transferred whole. A row exceeds it by at most one event.
 const ROW_BYTES: usize = 1 << 20;
@@ -105,10 +105,10 @@ impl Context<'_> {
         !identity.is_module() && self.emits(MessageSource::DigitalTwinChange)
     }
 
-    /// Returns whether the hub wants the events of a source.
+    /// Returns whether events of this source are enabled.
     pub(crate) fn emits(&self, source: MessageSource) -> bool {
-        let is_wanted = |hub: &HubEvents| hub.contains(source);
-        self.hub.as_ref().is_some_and(is_wanted)
+        let is_enabled = |hub: &HubEvents| hub.contains(source);
+        self.hub.as_ref().is_some_and(is_enabled)
     }
 
     fn announce_patch(
@@ -309,15 +309,15 @@ impl Context<'_> {
             (SystemProperty::ContentType, content_type.to_owned()),
             (SystemProperty::ContentEncoding, "utf-8".to_owned()),
         ];
-        let mut properties = vec![text("deviceId", announcement.identity.device.as_str())];
+        let mut properties = vec![property("deviceId", announcement.identity.device.as_str())];
         if let Some(module) = &announcement.identity.module {
-            properties.push(text("moduleId", module.as_str()));
+            properties.push(property("moduleId", module.as_str()));
         }
         properties.extend([
-            text("hubName", hub),
-            text("opType", announcement.operation),
-            text("operationTimestamp", &self.at.to_iso()),
-            text("iothub-message-schema", announcement.schema),
+            property("hubName", hub),
+            property("opType", announcement.operation),
+            property("operationTimestamp", &self.at.to_iso()),
+            property("iothub-message-schema", announcement.schema),
         ]);
         let event = Event {
             system,
@@ -327,7 +327,7 @@ impl Context<'_> {
         let origin = Origin {
             identity: announcement.identity,
             generation: announcement.generation,
-            auth: HUB,
+            auth: HUB_AUTH,
             source,
             // Not one of a session's numbered events.
             epoch: ConnectionEpoch(0),
@@ -348,6 +348,6 @@ struct ConnectionBody {
     sequence_number: String,
 }
 
-fn text(name: &str, value: &str) -> (String, Option<String>) {
+fn property(name: &str, value: &str) -> (String, Option<String>) {
     (name.to_owned(), Some(value.to_owned()))
 }

@@ -20,11 +20,17 @@ impl Context<'_> {
         if before == after {
             return Ok(());
         }
-        for one in before.iter().filter(|one| !after.contains(one)) {
-            self.count_configuration(one, |counter| counter.saturating_sub(1))?;
+        for configuration in before
+            .iter()
+            .filter(|configuration| !after.contains(configuration))
+        {
+            self.count_configuration(configuration, |counter| counter.saturating_sub(1))?;
         }
-        for one in after.iter().filter(|one| !before.contains(one)) {
-            self.count_configuration(one, |counter| counter + 1)?;
+        for configuration in after
+            .iter()
+            .filter(|configuration| !before.contains(configuration))
+        {
+            self.count_configuration(configuration, |counter| counter + 1)?;
         }
         match after {
             [] => self.tx.delete(PARTITION, &tail),
@@ -44,9 +50,9 @@ impl Context<'_> {
         }
         if identity.is_module() {
             let device = Identity::device(identity.device.clone());
-            self.invalidate_matching(&device, |one| one.is_deployment)?;
+            self.invalidate_matching(&device, |configuration| configuration.is_deployment)?;
         }
-        self.invalidate_matching(identity, |one| !one.is_deployment)
+        self.invalidate_matching(identity, |configuration| !configuration.is_deployment)
     }
 
     /// Returns whether `after` marks as overwritten a configuration that an import has invalidated since the leader read
@@ -77,24 +83,24 @@ impl Context<'_> {
         let Some(mut applied) = self.job_row::<Vec<AppliedConfiguration>>(&tail)? else {
             return Ok(());
         };
-        for one in &mut applied {
-            if is_affected(one) {
-                one.invalidate();
+        for configuration in &mut applied {
+            if is_affected(configuration) {
+                configuration.invalidate();
             }
         }
-        self.note_change(identity);
+        self.record_change(identity);
         self.put_configurations(identity, &applied)
     }
 
     fn count_configuration(
         &mut self,
-        one: &AppliedConfiguration,
+        configuration: &AppliedConfiguration,
         change: impl Fn(u64) -> u64,
     ) -> Result<(), PartitionError> {
-        let tail = Kind::Counts.numbered(one.instance);
+        let tail = Kind::Counts.numbered(configuration.instance);
         let mut counts: ConfigurationCounts = self.job_row(&tail)?.unwrap_or_default();
         counts.targeted = change(counts.targeted);
-        match one.status {
+        match configuration.status {
             ConfigurationStatus::Targeted => {}
             ConfigurationStatus::Applied => counts.applied = change(counts.applied),
             ConfigurationStatus::Refused => counts.refused = change(counts.refused),

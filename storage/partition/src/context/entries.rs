@@ -15,12 +15,12 @@ impl Context<'_> {
     /// Reads a value from one of the state machine's own keyspaces.
     pub(crate) fn entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
         let row = self.tx.get(PARTITION, &entry::tail(key))?;
-        row.map(|row| entry::decode_own(&row)).transpose()
+        row.map(|row| entry::decode_internal(&row)).transpose()
     }
 
     pub(crate) fn put_entry(&mut self, key: &Key, value: &impl Encode) {
         self.tx
-            .put(PARTITION, &entry::tail(key), entry::encode_own(value));
+            .put(PARTITION, &entry::tail(key), entry::encode_internal(value));
     }
 
     pub(crate) fn delete_entry(&mut self, key: &Key) {

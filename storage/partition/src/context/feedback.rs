@@ -12,8 +12,8 @@ impl Context<'_> {
     /// Queues a feedback record, if any, evicting the oldest when the queue is full.
     pub(crate) fn add_feedback(&mut self, record: Option<FeedbackRecord>, limits: &QueueLimits) {
         let Some(record) = record else { return };
-        let waiting = self.row.feedback_next - self.row.feedback_begin;
-        if waiting >= u64::from(limits.feedback_records.max(1)) {
+        let pending = self.row.feedback_next - self.row.feedback_begin;
+        if pending >= u64::from(limits.feedback_records.max(1)) {
             let oldest = feedback::record_tail(self.row.feedback_begin);
             self.tx.delete(FEEDBACK, &oldest);
             self.row.feedback_begin += 1;

@@ -95,7 +95,7 @@ impl Context<'_> {
     }
 
     /// Ends the session if the key or authentication method that it used is no longer valid.
-    pub(crate) fn end_session_without_key(
+    pub(crate) fn end_session_if_revoked(
         &mut self,
         record: &mut IdentityRecord,
     ) -> Result<Option<EndedSession>, PartitionError> {
@@ -104,17 +104,17 @@ impl Context<'_> {
             .sessions
             .read()
             .get(&key)
-            .filter(|one| !matches!(one.grant, Grant::Password | Grant::Gateway(_)))
-            .map(|one| (one.key, one.auth.scope));
-        let Some((used, scope)) = session else {
+            .filter(|state| !matches!(state.grant, Grant::Password | Grant::Gateway(_)))
+            .map(|state| (state.key, state.auth.scope));
+        let Some((fingerprint, scope)) = session else {
             return Ok(None);
         };
-        let holds = match (&record.authentication, used) {
-            (Authentication::Sas(keys), Some(used)) => keys.have(used),
+        let is_valid = match (&record.authentication, fingerprint) {
+            (Authentication::Sas(keys), Some(fingerprint)) => keys.have(fingerprint),
             (Authentication::Sas(_), None) => scope == AuthScope::Hub,
             _ => false,
         };
-        if holds {
+        if is_valid {
             return Ok(None);
         }
         self.end_session(record, DetachReason::Revoked)

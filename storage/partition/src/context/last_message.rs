@@ -43,7 +43,7 @@ impl Context<'_> {
     }
 
     /// Records telemetry that an identity sent without a session.
-    pub(crate) fn note_sessionless_message(
+    pub(crate) fn record_sessionless_message(
         &mut self,
         key: &[u8],
         at: Timestamp,

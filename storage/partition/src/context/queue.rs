@@ -119,7 +119,7 @@ impl<'q> Queue<'q> {
         sequence: Sequence,
         message: &QueuedMessage,
     ) {
-        self.take_out(context, sequence, message);
+        self.unlink_message(context, sequence, message);
         self.remove_content(context, sequence);
     }
 
@@ -132,7 +132,7 @@ impl<'q> Queue<'q> {
         reason: DeadLetterReason,
         limits: &QueueLimits,
     ) -> Result<(), PartitionError> {
-        self.take_out(context, sequence, &message);
+        self.unlink_message(context, sequence, &message);
         let feedback = message.feedback(self.identity, reason.status(), context.at);
         context.add_feedback(feedback, limits);
         context.tally.dead_lettered();
@@ -141,7 +141,7 @@ impl<'q> Queue<'q> {
             let Some((oldest, _)) = self.dead_letters(context).next().transpose()? else {
                 break;
             };
-            self.forget(context, oldest);
+            self.delete_dead_letter(context, oldest);
         }
         let letter = DeadLetter {
             reason,
@@ -161,13 +161,13 @@ impl<'q> Queue<'q> {
     }
 
     /// Deletes a dead letter and its content.
-    pub(crate) fn forget(&mut self, context: &mut Context<'_>, sequence: Sequence) {
-        self.take_dead(context, sequence);
+    pub(crate) fn delete_dead_letter(&mut self, context: &mut Context<'_>, sequence: Sequence) {
+        self.unlink_dead_letter(context, sequence);
         self.remove_content(context, sequence);
     }
 
     /// Removes a dead letter but keeps its content.
-    pub(crate) fn take_dead(&mut self, context: &mut Context<'_>, sequence: Sequence) {
+    pub(crate) fn unlink_dead_letter(&mut self, context: &mut Context<'_>, sequence: Sequence) {
         let tail = queue::dead_letter_tail(&self.key, sequence);
         context.tx.delete(QUEUE, &tail);
         let header = &mut self.header;
@@ -206,7 +206,12 @@ impl<'q> Queue<'q> {
         }
     }
 
-    fn take_out(&mut self, context: &mut Context<'_>, sequence: Sequence, message: &QueuedMessage) {
+    fn unlink_message(
+        &mut self,
+        context: &mut Context<'_>,
+        sequence: Sequence,
+        message: &QueuedMessage,
+    ) {
         let tail = queue::message_tail(&self.key, sequence);
         context.tx.delete(QUEUE, &tail);
         let due = queue_expiry::tail(message.expires_at, sequence, &self.key);
@@ -239,7 +244,7 @@ impl Context<'_> {
         if queue.header.dead > 0 {
             let letters: Vec<_> = queue.dead_letters(self).collect::<Result<_, _>>()?;
             for (sequence, _) in letters {
-                queue.forget(self, sequence);
+                queue.delete_dead_letter(self, sequence);
             }
         }
         queue.close(self);

@@ -13,7 +13,7 @@ use super::Context;
 use crate::error::PartitionError;
 use crate::table::entry::{self, RefusedRecords};
 
-const NOTHING: RetainedLimits = RetainedLimits {
+const ZERO_USAGE: RetainedLimits = RetainedLimits {
     topics: 0,
     bytes: 0,
 };
@@ -129,11 +129,11 @@ impl Context<'_> {
 
     fn retained_usage(&self, device: &DeviceId) -> Result<RetainedLimits, PartitionError> {
         let usage = self.entry(&entry::key_of_device(Keyspace::RetainedUsage, device))?;
-        Ok(usage.unwrap_or(NOTHING))
+        Ok(usage.unwrap_or(ZERO_USAGE))
     }
 
     /// Records the refusal, so that a resend is not acknowledged as a duplicate.
-    pub(crate) fn note_refused(&mut self, record: &Record) -> Result<(), PartitionError> {
+    pub(crate) fn record_refusal(&mut self, record: &Record) -> Result<(), PartitionError> {
         let epoch = record.epoch();
         let last = record.sequence();
         let first = self
@@ -157,7 +157,8 @@ impl Context<'_> {
     }
 }
 
-/// Clears a row. It keeps its time, so it hides the same rows of other partitions until the sweep has removed them.
+/// Converts a row to a tombstone with the same time, which hides the topic's older rows in other partitions until the
+/// sweep has removed them.
 fn tombstone(row: Retained) -> Result<Retained, PartitionError> {
     let identity = Identity::device(row.device.clone());
     let origin = Origin {

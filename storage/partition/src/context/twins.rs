@@ -24,7 +24,7 @@ impl Context<'_> {
         self.put_twin_as(identity, twin, Change::Document)
     }
 
-    /// Stores a twin, and tells the change feeds what kind of change that is.
+    /// Stores a twin, and records `change` for the change feeds.
     pub(crate) fn put_twin_as(
         &mut self,
         identity: &Identity,
@@ -42,7 +42,7 @@ impl Context<'_> {
     }
 
     /// Buffers a change of desired properties if the device has subscribed to them.
-    pub(crate) fn remember_desired(
+    pub(crate) fn buffer_desired_change(
         &mut self,
         identity: &Identity,
         from: u64,

@@ -89,7 +89,7 @@ impl Context<'_> {
             .collect::<Result<Vec<_>, _>>()?;
         for (tail, row) in due {
             self.tx.delete(PARTITION, &tail);
-            self.resolve_pending_will(&entry::decode_own::<Identity>(&row)?, false)?;
+            self.resolve_pending_will(&entry::decode_internal::<Identity>(&row)?, false)?;
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl Context<'_> {
             &entry::end_of_prefix(&prefix),
         )?;
         for row in rows {
-            let will: PendingWill = entry::decode_own(&row)?;
+            let will: PendingWill = entry::decode_internal(&row)?;
             self.resolve_pending_will(&will.identity, false)?;
         }
         Ok(())
@@ -143,7 +143,8 @@ impl Context<'_> {
         Ok(rules.is_none_or(|rules| rules.allows_will(device, &will.event)))
     }
 
-    /// Returns whether a retained will would overwrite what its client has retained after reconnecting under another id.
+    /// Returns whether a retained will would overwrite a message that its client retained after reconnecting under
+    /// another id.
     fn is_will_outdated(&self, will: &PendingWill) -> Result<bool, PartitionError> {
         let Some(topic) = retained_topic(&will.event) else {
             return Ok(false);
@@ -157,7 +158,8 @@ impl Context<'_> {
         if row.enqueued_at > will.last_seen_at {
             return Ok(true);
         }
-        // A half-open connection ends long after its successor has begun, which is recognized by its own will.
+        // A half-open connection ends long after its client has reconnected. The new session is recognized by having a
+        // will on the same topic.
         let sessions = self.sessions.read();
         let successor = sessions.get(row.record.identity_key());
         let other_will = successor.and_then(|state| state.will.as_ref());

@@ -2,12 +2,12 @@
 
 use roost_model::file::{FileOverhead, Upload, UploadId};
 
-use super::{FileRows, count};
+use super::{FileRows, adjust};
 use crate::error::PartitionError;
 use crate::table::PARTITION;
 use crate::table::file::{self, Charge, Kind, StagedBlocks};
 
-/// The least space that a block takes on disk.
+/// The minimum space that a block takes on disk.
 const PAGE_BYTES: u64 = 4096;
 /// The estimated size of an upload's or file's rows, without its name and headers.
 const ROW_BYTES: u64 = 256;
@@ -28,8 +28,8 @@ impl FileRows<'_, '_> {
             overhead: FileOverhead::default(),
         });
         if let Some(size) = block {
-            count(&mut charge.written, size, true);
-            count(&mut charge.padding, PAGE_BYTES.saturating_sub(size), true);
+            adjust(&mut charge.written, size, true);
+            adjust(&mut charge.padding, PAGE_BYTES.saturating_sub(size), true);
         }
         self.put_charge(upload.id, charge)
     }
@@ -53,7 +53,7 @@ impl FileRows<'_, '_> {
                     .is_none_or(|upload| upload.is_finished)
             {
                 let charge = self.charge_of(staged.upload)?;
-                count(
+                adjust(
                     &mut bytes,
                     charge.map_or(0, |charge| charge.overhead.block_bytes),
                     false,
@@ -94,10 +94,10 @@ impl FileRows<'_, '_> {
             overhead.metadata_bytes = ROW_BYTES + (charge.name.as_str().len() + headers) as u64;
         }
         if keeps_blocks || local.is_some() {
-            let of_file = local.map_or(0, |_| PAGE_BYTES.saturating_sub(listed));
-            count(
+            let file_padding = local.map_or(0, |_| PAGE_BYTES.saturating_sub(listed));
+            adjust(
                 &mut overhead.metadata_bytes,
-                charge.padding.max(of_file),
+                charge.padding.max(file_padding),
                 true,
             );
         }
@@ -105,8 +105,8 @@ impl FileRows<'_, '_> {
         let tail = Kind::Overhead.tail(&[]);
         let mut sum: FileOverhead = self.get(&tail)?.unwrap_or_default();
         for (part, is_added) in [(charge.overhead, false), (overhead, true)] {
-            count(&mut sum.block_bytes, part.block_bytes, is_added);
-            count(&mut sum.metadata_bytes, part.metadata_bytes, is_added);
+            adjust(&mut sum.block_bytes, part.block_bytes, is_added);
+            adjust(&mut sum.metadata_bytes, part.metadata_bytes, is_added);
         }
         self.set(&tail, file::encode(&sum), sum.total() > 0);
         charge.overhead = overhead;

@@ -32,8 +32,8 @@ pub(crate) fn entry_of(
     let digest = match path.value(twin)? {
         ValueRef::Null => digest(0, &[]),
         ValueRef::Bool(value) => digest(1, &[u8::from(value)]),
-        ValueRef::Integer(value) => of_number(Number::Int(value)),
-        ValueRef::Double(value) => of_number(Number::Float(value)),
+        ValueRef::Integer(value) => number_digest(Number::Int(value)),
+        ValueRef::Double(value) => number_digest(Number::Float(value)),
         ValueRef::Text(text) => digest(3, text.as_bytes()),
         ValueRef::Array(_) | ValueRef::Object(_) => return None,
     };
@@ -47,7 +47,7 @@ pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     let digest = match literal {
         Literal::Null => digest(0, &[]),
         Literal::Bool(value) => digest(1, &[u8::from(*value)]),
-        Literal::Number(number) => of_number(*number),
+        Literal::Number(number) => number_digest(*number),
         Literal::Text(text) => digest(3, text.as_bytes()),
         Literal::Undefined | Literal::Array(_) => return None,
     };
@@ -97,7 +97,7 @@ pub(crate) fn count(
 }
 
 /// Numbers that compare as equal have equal digests.
-fn of_number(number: Number) -> u64 {
+fn number_digest(number: Number) -> u64 {
     // Adding 0.0 normalizes negative zero.
     digest(2, &(number.as_f64() + 0.0).to_bits().to_be_bytes())
 }
@@ -133,13 +133,19 @@ mod tests {
 
     #[test]
     fn equal_numbers_have_equal_digests() {
-        assert_eq!(of_number(Number::Int(2)), of_number(Number::Float(2.0)));
-        assert_eq!(of_number(Number::Int(0)), of_number(Number::Float(-0.0)));
-        assert_ne!(of_number(Number::Int(2)), of_number(Number::Int(3)));
+        assert_eq!(
+            number_digest(Number::Int(2)),
+            number_digest(Number::Float(2.0))
+        );
+        assert_eq!(
+            number_digest(Number::Int(0)),
+            number_digest(Number::Float(-0.0))
+        );
+        assert_ne!(number_digest(Number::Int(2)), number_digest(Number::Int(3)));
     }
 
     #[test]
-    fn the_end_of_a_prefix_is_after_all_that_begins_with_it() {
+    fn end_of_returns_the_upper_bound_of_a_prefix() {
         assert_eq!(end_of(&[1, 2]), [1, 3]);
         assert_eq!(end_of(&[1, 0xff, 0xff]), [2]);
     }

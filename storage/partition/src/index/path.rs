@@ -68,11 +68,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_indexed_up_to_its_longest_and_no_further() {
-        // Each name counts for one byte more.
-        let of =
+    fn only_paths_within_the_length_limit_are_indexed() {
+        // Each name counts one extra byte for its separator.
+        let path =
             |bytes: usize| IndexPath::of(&Lookup::Tags(vec!["a".into(), "b".repeat(bytes - 3)]));
-        assert!(of(MAX_INDEX_PATH_BYTES).is_some());
-        assert!(of(MAX_INDEX_PATH_BYTES + 1).is_none());
+        assert!(path(MAX_INDEX_PATH_BYTES).is_some());
+        assert!(path(MAX_INDEX_PATH_BYTES + 1).is_none());
     }
 }

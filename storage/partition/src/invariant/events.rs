@@ -12,7 +12,7 @@ use crate::reader::Reader;
 use crate::table::entry::RefusedRecords;
 use crate::table::event;
 
-pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
+pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let row = reader.row();
     let mut at = row.begin;
     let mut time = Timestamp::NEVER;
@@ -22,30 +22,34 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
         .read(|rows, row| event::scan(rows, row.begin, row.next).collect::<Result<Vec<_>, _>>())?;
     for batch in batches {
         let header = batch.header;
-        found.require(header.base_sequence == at, "events have no gaps", || {
+        findings.require(header.base_sequence == at, "events have no gaps", || {
             format!("{header:?} at {at}")
         });
-        found.require(header.enqueued_at >= time, "time does not go back", || {
-            format!("{header:?} after {time:?}")
-        });
+        findings.require(
+            header.enqueued_at >= time,
+            "event times are monotonic",
+            || format!("{header:?} after {time:?}"),
+        );
         at = header.next_sequence();
         time = header.enqueued_at;
         bytes += batch.records.len() as u64;
         if !event::is_gap(&batch) {
-            order(reader, &batch, &mut sent, found)?;
+            check_order(reader, &batch, &mut sent, findings)?;
         }
     }
-    found.require(at == row.next, "events reach to the end", || {
+    findings.require(at == row.next, "events reach to the end", || {
         format!("{at} of {}", row.next)
     });
-    found.require(time <= row.last_enqueued_at, "time is kept", || {
-        format!("{time:?}")
+    findings.require(
+        time <= row.last_enqueued_at,
+        "no event is later than the last enqueue time",
+        || format!("{time:?}"),
+    );
+    let counted = reader.event_bytes();
+    findings.require(bytes <= counted, "bytes are counted", || {
+        format!("{bytes} of {counted}")
     });
-    let kept = reader.event_bytes();
-    found.require(bytes <= kept, "bytes are counted", || {
-        format!("{bytes} of {kept}")
-    });
-    found.require(
+    findings.require(
         row.begin <= row.sessions_written_at,
         "session progress is recoverable",
         || format!("{} after {}", row.begin, row.sessions_written_at),
@@ -57,10 +61,10 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
             .unwrap_or(state.last_sequence);
         let missing = last + 1..state.last_sequence + 1;
         let refused = reader.refused_records(&identity)?;
-        found.require(
+        findings.require(
             last == state.last_sequence
                 || refused.is_some_and(|refused| covers(refused, state.epoch, &missing)),
-            "a session knows its progress",
+            "a session's sequence number matches its events",
             || format!("{identity}: {last} but {}", state.last_sequence),
         );
     }
@@ -68,11 +72,11 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
 }
 
 /// Checks that each session's sequence numbers are consecutive, except for those of refused retained publishes.
-fn order(
+fn check_order(
     reader: &Reader,
     batch: &StoredBatch,
     sent: &mut BTreeMap<ConnectionEpoch, u64>,
-    found: &mut Findings,
+    findings: &mut Findings,
 ) -> Result<(), PartitionError> {
     for record in batch {
         let (sequence, record) = record.map_err(|error| PartitionError::row("event", error))?;
@@ -87,7 +91,7 @@ fn order(
             Some(before) => before + 1 == record.sequence(),
             None => true,
         };
-        found.require(follows, "a session's events are in order", || {
+        findings.require(follows, "a session's events are in order", || {
             format!("event {sequence}: {} after {before:?}", record.sequence())
         });
     }

@@ -5,7 +5,7 @@ use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::{FEEDBACK, feedback};
 
-pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
+pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let row = reader.row();
     let (from, to) = feedback::batches();
     let rows: Vec<_> =
@@ -15,20 +15,20 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
         let number = feedback::number_of(&tail)?;
         if (from.as_slice()..to.as_slice()).contains(&&*tail) {
             let batch = feedback::decode_batch(&value)?;
-            found.require(
+            findings.require(
                 !batch.records.is_empty() && number < row.feedback_begin,
-                "a batch of feedback holds what waited before",
+                "a feedback batch is not empty and precedes the pending records",
                 || format!("{number}: {batch:?}"),
             );
             continue;
         }
         feedback::decode_record(&value)?;
-        found.require(number == next, "feedback waits without gaps", || {
+        findings.require(number == next, "pending feedback has no gaps", || {
             format!("{number} at {next}")
         });
         next = number + 1;
     }
-    found.require(next == row.feedback_next, "feedback is counted", || {
+    findings.require(next == row.feedback_next, "feedback is counted", || {
         format!("{next} of {}", row.feedback_next)
     });
     Ok(())

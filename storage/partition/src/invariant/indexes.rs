@@ -10,7 +10,7 @@ use crate::index::{self, Catalog, Progress};
 use crate::reader::Reader;
 use crate::table::{INDEX, TWIN};
 
-pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
+pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let (catalog, mut entries, twins) = reader.read(|rows, _| {
         let tails = rows
             .scan_from(INDEX, &[1])
@@ -25,20 +25,20 @@ pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), Partiti
             let Some(tail) = index::entry_of(index.id, &index.path, &twin, key) else {
                 continue;
             };
-            let there = entries.remove(&tail);
-            let due = match &index.progress {
+            let is_indexed = entries.remove(&tail);
+            let is_expected = match &index.progress {
                 Progress::UpTo(done) => **key <= **done,
                 Progress::Built => true,
             };
-            found.require(there || !due, "an index has every twin", || {
-                format!("{} of {}", index.path, String::from_utf8_lossy(key))
-            });
+            findings.require(
+                is_indexed || !is_expected,
+                "an index has every twin",
+                || format!("{} of {}", index.path, String::from_utf8_lossy(key)),
+            );
         }
     }
-    found.require(
-        entries.is_empty(),
-        "an index row says what a twin says",
-        || format!("{entries:?}"),
-    );
+    findings.require(entries.is_empty(), "every index row matches a twin", || {
+        format!("{entries:?}")
+    });
     Ok(())
 }

@@ -10,30 +10,32 @@ use crate::reader::Reader;
 use crate::session::SessionState;
 use crate::table::{self, SESSION};
 
-pub(super) fn check(reader: &Reader, found: &mut Findings) -> Result<(), PartitionError> {
+pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let last_epoch = reader.row().last_epoch;
     let mut stored = rows(reader)?;
     let mut epochs = BTreeSet::new();
     for (identity, state) in reader.sessions()? {
         let epoch = state.epoch;
-        found.require(epochs.insert(epoch), "epochs are unique", || {
+        findings.require(epochs.insert(epoch), "epochs are unique", || {
             format!("{epoch}")
         });
-        found.require(epoch <= last_epoch, "epochs are counted", || {
-            format!("{epoch}")
-        });
-        owner(reader, &identity, &state, found)?;
+        findings.require(
+            epoch <= last_epoch,
+            "epochs do not exceed their counter",
+            || format!("{epoch}"),
+        );
+        check_owner(reader, &identity, &state, findings)?;
         let row = stored.remove(&identity_key(&identity));
-        let behind = row.as_ref().is_some_and(|row| {
+        let is_consistent = row.as_ref().is_some_and(|row| {
             row.last_sequence <= state.last_sequence
                 && row.last_activity_at <= state.last_activity_at
-                && *row == same_progress(&state, row)
+                && *row == with_progress_of(&state, row)
         });
-        found.require(behind, "a session has its row", || {
+        findings.require(is_consistent, "a session has its row", || {
             format!("{identity}: {row:?}")
         });
     }
-    found.require(stored.is_empty(), "a session row has its session", || {
+    findings.require(stored.is_empty(), "a session row has its session", || {
         format!("{stored:?}")
     });
     Ok(())
@@ -50,29 +52,29 @@ fn rows(reader: &Reader) -> Result<BTreeMap<Vec<u8>, SessionState>, PartitionErr
     })
 }
 
-fn owner(
+fn check_owner(
     reader: &Reader,
     identity: &Identity,
     state: &SessionState,
-    found: &mut Findings,
+    findings: &mut Findings,
 ) -> Result<(), PartitionError> {
     let record = reader.identity(identity)?;
     let same = record
         .as_ref()
         .is_some_and(|record| record.generation == state.generation);
-    found.require(same, "a session's identity is of its generation", || {
+    findings.require(same, "a session has its identity's generation", || {
         format!("{identity}")
     });
     let device = reader.identity(&Identity::device(identity.device.clone()))?;
     let enabled = device.is_some_and(|device| device.is_enabled());
-    found.require(enabled, "a session's device is enabled", || {
+    findings.require(enabled, "a session's device is enabled", || {
         format!("{identity}")
     });
     Ok(())
 }
 
 /// Returns `state` with the progress fields of `row`.
-fn same_progress(state: &SessionState, row: &SessionState) -> SessionState {
+fn with_progress_of(state: &SessionState, row: &SessionState) -> SessionState {
     SessionState {
         last_sequence: row.last_sequence,
         last_activity_at: row.last_activity_at,

@@ -41,9 +41,9 @@ impl AppendEvents {
         let at = context.enqueue_time();
         let mut exceptions = Vec::new();
         let mut filter = RecordFilter {
-            all: &self.records,
-            passed: 0,
-            kept: None,
+            input: &self.records,
+            consumed: 0,
+            accepted: None,
             stored: 0,
         };
         let mut rest = self.records.clone();
@@ -72,7 +72,7 @@ impl AppendEvents {
                 }
                 match verdict {
                     Verdict::Store if record.epoch() == ConnectionEpoch(0) => {
-                        context.note_sessionless_message(record.identity_key(), at)?;
+                        context.record_sessionless_message(record.identity_key(), at)?;
                     }
                     Verdict::Store => {}
                     Verdict::Duplicate => context.tally.duplicate(),
@@ -106,7 +106,7 @@ fn retain(
     match verdict {
         Verdict::Duplicate if context.may_have_been_refused(record)? => Ok(refused),
         Verdict::Store if !context.retain(record, sequence)? => {
-            context.note_refused(record)?;
+            context.record_refusal(record)?;
             // Persist the consumed sequence number: there is no event from which to recover it after a restart.
             if let Some(state) = sessions.get(record.identity_key()) {
                 context.tx.put_unread(
@@ -139,31 +139,31 @@ fn admit_without_session(
 
 /// Collects the records to store, copying only once one is dropped or shortened.
 struct RecordFilter<'a> {
-    all: &'a [u8],
-    /// Bytes looked at so far.
-    passed: usize,
+    input: &'a [u8],
+    /// Input bytes processed so far.
+    consumed: usize,
     /// The accepted records; `None` until one is dropped or shortened.
-    kept: Option<Vec<u8>>,
+    accepted: Option<Vec<u8>>,
     stored: u32,
 }
 
 impl RecordFilter<'_> {
     /// Adds a record that has `length` bytes in the input.
     fn push(&mut self, record: &[u8], length: usize, store: bool) {
-        if self.kept.is_none() && (!store || record.len() != length) {
-            self.kept = Some(self.all.get(..self.passed).unwrap_or_default().to_vec());
+        if self.accepted.is_none() && (!store || record.len() != length) {
+            self.accepted = Some(self.input.get(..self.consumed).unwrap_or_default().to_vec());
         }
         if store {
             self.stored += 1;
-            if let Some(kept) = &mut self.kept {
-                kept.extend_from_slice(record);
+            if let Some(accepted) = &mut self.accepted {
+                accepted.extend_from_slice(record);
             }
         }
-        self.passed += length;
+        self.consumed += length;
     }
 
     fn records(&self) -> &[u8] {
-        self.kept.as_deref().unwrap_or(self.all)
+        self.accepted.as_deref().unwrap_or(self.input)
     }
 }
 

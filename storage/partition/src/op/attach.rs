@@ -65,7 +65,7 @@ impl Attach {
         self.begin_session(&record, context)
     }
 
-    /// Refuses unless `record` is what the credential was checked against, and enabled.
+    /// Fails if `record` is disabled or has changed since the credential was checked.
     pub(super) fn check(&self, record: &IdentityRecord, context: &Context<'_>) -> Result<(), Stop> {
         if record.generation != self.generation || record.etag != self.identity_etag {
             return Err(Rejection::IdentityChanged.into());
@@ -94,8 +94,8 @@ impl Attach {
         if before.is_none() {
             context.announce_connection(&self.identity, record.generation, epoch, true)?;
         }
-        let (connected_since, remembered) = before.unwrap_or((context.at, record.subscriptions));
-        let resumed = remembered.filter(|_| !self.clean);
+        let (connected_since, subscriptions) = before.unwrap_or((context.at, record.subscriptions));
+        let resumed = subscriptions.filter(|_| !self.clean);
         let state = SessionState {
             epoch,
             generation: record.generation,
@@ -117,7 +117,7 @@ impl Attach {
         context
             .tx
             .put_unread(SESSION, &key, &table::session::encode(&state));
-        context.note_session(&self.identity);
+        context.record_session_change(&self.identity);
         let replaced = context.sessions.write().insert(&key, state);
         if let Some(old) = &replaced {
             debug_assert!(

@@ -37,7 +37,7 @@ pub enum IndexStep {
 
 impl BuildIndex {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<IndexStep, Stop> {
-        if context.catalog.find(&self.path).is_none() && !self.make(context) {
+        if context.catalog.find(&self.path).is_none() && !self.create(context) {
             return Ok(IndexStep::NoRoom);
         }
         let Some(index) = context.catalog.find(&self.path) else {
@@ -77,7 +77,7 @@ impl BuildIndex {
     }
 
     /// Creates the index, evicting `instead_of` if needed. Returns `false` if there is no room.
-    fn make(&self, context: &mut Context<'_>) -> bool {
+    fn create(&self, context: &mut Context<'_>) -> bool {
         if context.catalog.indexes.len() >= self.most as usize {
             let Some(id) = self
                 .instead_of

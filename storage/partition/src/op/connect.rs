@@ -12,7 +12,7 @@ use crate::history;
 use crate::rejection::Rejection;
 use crate::table::entry;
 
-/// Fails as [`Attach`] does.
+/// Attaches a connection and records it in the history. Fails as [`Attach`] does.
 ///
 /// A plain MQTT session of a module is a *client* of its device: the credential was checked against the device, the
 /// module is created here and deleted when the session ends, and the connection joins the device's history. That also
@@ -67,7 +67,7 @@ impl Connect {
         let replaced = attached.replaced.as_ref().map(|session| session.epoch);
         if let Some(connection) = connections
             .iter_mut()
-            .find(|one| Some(one.epoch) == replaced)
+            .find(|item| Some(item.epoch) == replaced)
         {
             connection.end = Some((context.at, ConnectionEnd::Replaced(peer.clone(), node)));
         }

@@ -30,13 +30,13 @@ pub struct NewIdentity {
 /// Registry size limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegistryLimits {
-    /// The most devices and modules in this partition: the hub's quota less those of the other partitions.
+    /// The maximum number of devices and modules in this partition: the hub's quota less those of the other partitions.
     pub identities: u64,
-    /// Modules of one device.
+    /// The maximum number of modules of one device.
     pub modules_per_device: u32,
 }
 
-/// Fails with [`Rejection::DeviceAlreadyExists`], [`Rejection::ModuleAlreadyExists`],
+/// Creates an identity. Fails with [`Rejection::DeviceAlreadyExists`], [`Rejection::ModuleAlreadyExists`],
 /// [`Rejection::DeviceNotFound`] (of a module), [`Rejection::NotForModules`],
 /// [`Rejection::ReasonTooLong`], [`Rejection::InvalidScope`], [`Rejection::TooManyIdentities`] and
 /// [`Rejection::TooManyModules`].
@@ -59,14 +59,14 @@ impl CreateIdentity {
     ) -> Result<IdentityRecord, Stop> {
         let Self { mut draft, limits } = self;
         let edge = draft.edge.take();
-        check_texts(draft.status_reason.as_deref(), draft.managed_by.as_deref())?;
+        check_field_lengths(draft.status_reason.as_deref(), draft.managed_by.as_deref())?;
         if draft.identity.is_module() {
             check_module(&draft, edge.is_some(), limits, context)?;
         } else if context.identity(&draft.identity)?.is_some() {
             return Err(Rejection::DeviceAlreadyExists.into());
         }
-        let wanted = if edge.is_some() { 3 } else { 1 };
-        if context.row.devices + context.row.modules + wanted > limits.identities {
+        let added = if edge.is_some() { 3 } else { 1 };
+        if context.row.devices + context.row.modules + added > limits.identities {
             return Err(Rejection::TooManyIdentities.into());
         }
         let record = record(draft, edge.is_some(), context)?;
@@ -78,7 +78,7 @@ impl CreateIdentity {
         }
         context.put_identity(&record);
         context.reparent(&record.identity.device, &[], &record.parent_scopes)?;
-        context.note_change(&record.identity);
+        context.record_change(&record.identity);
         context.announce_lifecycle(&record, true, twin)?;
         if let Some(keys) = edge {
             keys.add_modules(&record, context)?;
@@ -88,7 +88,7 @@ impl CreateIdentity {
 }
 
 /// Source: IoT Hub developer guide, identity registry, `statusReason`.
-pub(super) fn check_texts(
+pub(super) fn check_field_lengths(
     status_reason: Option<&str>,
     managed_by: Option<&str>,
 ) -> Result<(), Rejection> {
@@ -106,11 +106,11 @@ fn check_module(
     limits: RegistryLimits,
     context: &Context<'_>,
 ) -> Result<(), Stop> {
-    let plain = draft.status == Status::Enabled
+    let is_valid = draft.status == Status::Enabled
         && !edge
         && draft.device_scope.is_none()
         && draft.parent_scopes.is_empty();
-    if !plain {
+    if !is_valid {
         return Err(Rejection::NotForModules.into());
     }
     let device = context.existing(&Identity::device(draft.identity.device.clone()))?;
@@ -133,12 +133,12 @@ fn record(
     let mut row = context.row;
     let generation = row.next_generation(context.at);
     let device = &draft.identity.device;
-    let given = draft.device_scope;
+    let requested_scope = draft.device_scope;
     let parents = draft.parent_scopes;
     let scopes = if edge {
-        Scopes::of_edge(device, generation, None, given, parents)?
+        Scopes::of_edge(device, generation, None, requested_scope, parents)?
     } else {
-        Scopes::of_leaf(device, given, context.level)?
+        Scopes::of_leaf(device, requested_scope, context.level)?
     };
     context.row = row;
     Ok(IdentityRecord {

@@ -76,6 +76,6 @@ pub(super) fn remove(
     context.delete_twin(identity)?;
     context.put_configurations(identity, &[])?;
     context.delete_entries_of(record)?;
-    context.note_change(identity);
+    context.record_change(identity);
     context.drop_queue(identity)
 }

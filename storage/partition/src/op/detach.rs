@@ -13,7 +13,7 @@ use crate::error::PartitionError;
 use crate::session::EndedSession;
 use crate::table::entry;
 
-/// Never refused: a session that is not the current one has ended already.
+/// Ends a session. Never refused: a session that is not the current one has ended already.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Detach {
     pub identity: Identity,
@@ -89,7 +89,7 @@ pub(super) fn end_and_store(
     if context.level >= Level::V0_4 {
         copy_times_to_device(&record, &history, context)?;
     }
-    if let Some(connection) = history.iter_mut().find(|one| one.epoch == ended.epoch) {
+    if let Some(connection) = history.iter_mut().find(|item| item.epoch == ended.epoch) {
         connection.end = Some((context.at, ConnectionEnd::Detached(reason)));
         context.put_entry(&key, &history);
     }
@@ -110,7 +110,7 @@ fn copy_times_to_device(
     // Until the next connect, only the record has the time at which the device's own connection ended.
     let holds_own_end = history
         .iter()
-        .any(|one| one.client.is_none() && one.end.is_none());
+        .any(|item| item.client.is_none() && item.end.is_none());
     if !holds_own_end && !context.sessions.read().is_connected(&key) {
         device.connection_state_updated_at = client.connection_state_updated_at;
     }

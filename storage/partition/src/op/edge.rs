@@ -61,7 +61,7 @@ pub(super) fn remove_modules(
 }
 
 /// Returns whether `identity` is an Edge runtime module.
-pub(crate) fn is_own_module(identity: &Identity) -> bool {
+pub(crate) fn is_runtime_module(identity: &Identity) -> bool {
     let module = identity.module.as_ref().map(ModuleId::as_str);
     module.is_some_and(|name| [EDGE_AGENT, EDGE_HUB].contains(&name))
 }

@@ -23,7 +23,7 @@ const INDEX_STEP: usize = 2048;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum EntryCommand {
-    /// Fails with [`Rejection::PreconditionFailed`], also for a keyspace that it may not write.
+    /// Fails with [`Rejection::PreconditionFailed`], also for a read-only keyspace.
     Commit(Transaction),
     /// Removes the retained messages of these topics that still have these sequence numbers.
     RemoveRetained(Vec<(String, SequenceNumber)>),
@@ -132,11 +132,12 @@ fn record_close_cause(
 ) -> Result<(), PartitionError> {
     let history_key = entry::key_of_identity(Keyspace::History, identity);
     let history: Vec<Connection> = context.entry(&history_key)?.unwrap_or_default();
-    let is_kept = |epoch: ConnectionEpoch| history.iter().any(|one| one.epoch == epoch);
-    if is_kept(epoch) {
+    let is_in_history =
+        |epoch: ConnectionEpoch| history.iter().any(|connection| connection.epoch == epoch);
+    if is_in_history(epoch) {
         let key = entry::key_of_identity(Keyspace::CloseCauses, identity);
         let mut causes: CloseCauses = context.entry(&key)?.unwrap_or_default();
-        causes.retain(|epoch, _| is_kept(*epoch));
+        causes.retain(|epoch, _| is_in_history(*epoch));
         causes.insert(epoch, cause);
         context.put_entry(&key, &causes);
     }

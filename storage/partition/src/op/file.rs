@@ -47,7 +47,7 @@ pub enum FileCommand {
     LockNotification(LockFileNotification),
     SettleNotification(SettleFileNotification),
     /// Like `Finish`, but also ends an upload that is reported as successful and has written nothing. That succeeds if
-    /// the name has a file, and is otherwise answered with [`FileRefusal::NothingWritten`].
+    /// the name has a file, and otherwise fails with [`FileRefusal::NothingWritten`].
     Report(FinishUpload),
     /// Records a block and offers it to the device's other uploads of the same name, until the next commit of that name
     /// or until `retention` after the upload's expiry.
@@ -91,7 +91,7 @@ pub enum FileOutcome {
     Refused(FileRefusal),
 }
 
-/// The hub's settings for notifications, as the proposer knows them.
+/// The hub's settings for notifications, at the time of the proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct NotificationLimits {
     pub ttl: Duration,

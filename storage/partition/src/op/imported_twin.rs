@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use roost_model::twin::{ChangeNotice, Patch, TwinLimits, TwinUpdate};
 use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
 
-use super::update_twin::stop;
+use super::update_twin::map_update_error;
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
@@ -25,7 +25,7 @@ pub struct ImportedTwin {
 /// The updated twin, computed but not yet stored.
 pub(super) struct Prepared<'p> {
     twin: Twin,
-    /// `$version` of the desired properties before.
+    /// `$version` of the desired properties before the import.
     from: u64,
     tags: Option<Cow<'p, Patch>>,
     desired: Option<Cow<'p, Patch>>,
@@ -55,7 +55,7 @@ impl ImportedTwin {
             Some(before) => self.update.apply(before, context.at, self.limits),
             None => self.update.create(context.at, self.limits),
         };
-        let updated = updated.map_err(stop)?;
+        let updated = updated.map_err(map_update_error)?;
         let before = before.unwrap_or(TwinRef::NEW);
         Ok(Prepared {
             twin: table::twin::decode(updated.bytes.into())?,
@@ -81,11 +81,11 @@ impl Prepared<'_> {
     ) -> Result<(), PartitionError> {
         let twin = self.twin.view();
         let versions = (twin.desired_version, twin.reported_version);
-        let is_plain = versions == (1, 1)
+        let is_default = versions == (1, 1)
             && twin.tags.is_empty()
             && twin.desired.is_empty()
             && twin.reported.is_empty();
-        if !is_plain {
+        if !is_default {
             context.put_twin(&record.identity, &self.twin)?;
         }
         Ok(())
@@ -103,8 +103,14 @@ impl Prepared<'_> {
         let notice = ChangeNotice {
             version: new.version,
             tags: self.tags.as_deref(),
-            desired: self.desired.as_deref().map(|one| (one, desired_version)),
-            reported: self.reported.as_deref().map(|one| (one, reported_version)),
+            desired: self
+                .desired
+                .as_deref()
+                .map(|patch| (patch, desired_version)),
+            reported: self
+                .reported
+                .as_deref()
+                .map(|patch| (patch, reported_version)),
             at: context.at,
         };
         context.announce_twin_change(record, true, &notice)?;
@@ -114,7 +120,7 @@ impl Prepared<'_> {
             patch: self.replaced.unwrap_or_else(|| patch.into_owned()),
         });
         if let Some(change) = &change {
-            context.remember_desired(&record.identity, self.from, change);
+            context.buffer_desired_change(&record.identity, self.from, change);
             context.invalidate_configurations(&record.identity)?;
         }
         Ok(change)
@@ -122,7 +128,7 @@ impl Prepared<'_> {
 }
 
 /// Refuses a twin that has changed since its tag was read.
-pub(super) fn check_tag(imported: &ImportedTwin, before: TwinRef<'_>) -> Result<(), Rejection> {
+pub(super) fn check_etag(imported: &ImportedTwin, before: TwinRef<'_>) -> Result<(), Rejection> {
     if imported.precondition.allows(Some(before.etag)) {
         Ok(())
     } else {

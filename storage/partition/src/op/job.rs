@@ -33,7 +33,7 @@ pub enum JobCommand {
     Drop(DropShare),
     Reconcile(ReconcileTwins),
     Deploy(DeployModules),
-    /// Has, for each twin, the versions of desired properties that must be unchanged. Since level 7.
+    /// Like `Reconcile`, but conditional on each twin's expected versions of desired properties. Since level 7.
     ReconcileIfUnchanged(ReconcileTwins, Vec<Vec<(Identity, u64)>>),
 }
 

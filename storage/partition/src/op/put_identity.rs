@@ -3,7 +3,7 @@
 use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
-use super::imported_twin::{ImportedTwin, Prepared, check_tag};
+use super::imported_twin::{ImportedTwin, Prepared, check_etag};
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
 
@@ -66,7 +66,7 @@ impl PutIdentity {
         if let Some(twin) = &twin
             && let Some(record) = context.identity(&self.draft.identity)?
         {
-            check_tag(twin, before.view())?;
+            check_etag(twin, before.view())?;
             context.check_not_moving(&record)?;
         }
         let mut updated = self.update(context)?;

@@ -47,7 +47,7 @@ impl RegenerateKeys {
         };
         record.authentication = Authentication::Sas(SymmetricKeys { primary, secondary });
         record.etag = context.row.next_etag();
-        let ended = context.end_session_without_key(&mut record)?;
+        let ended = context.end_session_if_revoked(&mut record)?;
         context.put_identity(&record);
         Ok(Updated {
             record,

@@ -3,7 +3,7 @@
 use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{ConnectionEpoch, Identity, MessageSource, identity_key};
 
-use super::update_twin::stop;
+use super::update_twin::map_update_error;
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
@@ -19,7 +19,7 @@ pub struct ReportTwin {
     pub identity: Identity,
     /// The session that reports; must be the current one.
     pub epoch: ConnectionEpoch,
-    /// `$version` that the device expects, if it does.
+    /// `$version` that the device expects, if any.
     pub expected: Option<u64>,
     /// The patch of the reported properties.
     pub patch: Patch,
@@ -55,7 +55,9 @@ impl ReportTwin {
             reported: Some(SectionChange::Merge(self.patch)),
             ..TwinUpdate::default()
         };
-        let updated = update.apply(&old, context.at, self.limits).map_err(stop)?;
+        let updated = update
+            .apply(&old, context.at, self.limits)
+            .map_err(map_update_error)?;
         let twin = table::twin::decode(updated.bytes.into())?;
         let new = twin.view();
         debug_assert_eq!(new.reported_version, old.reported_version.saturating_add(1));

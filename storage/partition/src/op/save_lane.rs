@@ -10,15 +10,16 @@ use crate::table::lane::{self, StoredLane};
 /// Each save deletes up to this many dead letters of trimmed events, plus one for each that it adds.
 const EXPIRED_PER_SAVE: usize = 1000;
 
-/// Never refused. A record that is behind the stored one changes nothing, so that a late one cannot undo a seal.
+/// Stores a route worker's progress. Never refused. A record with less progress than the stored one is ignored, so that
+/// a delayed save cannot undo the sealing of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SaveLane(pub StoredLane);
 
-/// Never refused.
+/// Deletes a route worker's progress and dead letters. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteLane(pub LaneId);
 
-/// Never refused.
+/// Adds and removes a route worker's dead letters. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SaveLaneDeadLetters {
     pub lane: LaneId,
@@ -54,7 +55,7 @@ impl SaveLaneDeadLetters {
     }
 
     pub(crate) fn size_hint(&self) -> usize {
-        let reasons = self.added.iter().map(|one| one.reason.len());
+        let reasons = self.added.iter().map(|letter| letter.reason.len());
         reasons.sum::<usize>() + 16 * (self.added.len() + self.removed.len())
     }
 }
@@ -73,7 +74,7 @@ impl SaveLane {
 
     pub(crate) fn size_hint(&self) -> usize {
         let set_aside = self.0.record.set_aside.iter();
-        set_aside.map(|one| one.reason.len()).sum()
+        set_aside.map(|letter| letter.reason.len()).sum()
     }
 }
 

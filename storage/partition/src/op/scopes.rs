@@ -20,17 +20,17 @@ impl Scopes {
     /// Returns a leaf device's scopes: both are its parent's scope, or free text.
     pub(super) fn of_leaf(
         device: &DeviceId,
-        given: Option<String>,
+        requested: Option<String>,
         level: Level,
     ) -> Result<Self, Rejection> {
-        if let Some(parent) = &given
+        if let Some(parent) = &requested
             && (level < Level::V0_4 || !EdgeScope::is_free_text(parent))
         {
             check_parent(device, parent)?;
         }
         Ok(Self {
-            parents: given.iter().cloned().collect(),
-            own: given,
+            parents: requested.iter().cloned().collect(),
+            own: requested,
         })
     }
 
@@ -38,8 +38,8 @@ impl Scopes {
     pub(super) fn of_edge(
         device: &DeviceId,
         generation: Generation,
-        kept: Option<&str>,
-        given: Option<String>,
+        existing_scope: Option<&str>,
+        requested: Option<String>,
         parents: Vec<String>,
     ) -> Result<Self, Rejection> {
         if parents.len() > MAX_PARENT_SCOPES {
@@ -48,12 +48,14 @@ impl Scopes {
         for parent in &parents {
             check_parent(device, parent)?;
         }
-        let own = match (kept, given) {
-            (Some(kept), Some(given)) if kept != given => return Err(Rejection::InvalidScope),
-            (Some(kept), _) => kept.to_owned(),
+        let own = match (existing_scope, requested) {
+            (Some(existing_scope), Some(requested)) if existing_scope != requested => {
+                return Err(Rejection::InvalidScope);
+            }
+            (Some(existing_scope), _) => existing_scope.to_owned(),
             (None, None) => EdgeScope::new(device.clone(), generation).to_string(),
-            (None, Some(given)) => match EdgeScope::parse(&given) {
-                Ok(scope) if scope.device == *device => given,
+            (None, Some(requested)) => match EdgeScope::parse(&requested) {
+                Ok(scope) if scope.device == *device => requested,
                 _ => return Err(Rejection::InvalidScope),
             },
         };
@@ -82,13 +84,19 @@ mod tests {
     }
 
     fn edge(
-        kept: Option<&str>,
-        given: Option<&str>,
+        existing_scope: Option<&str>,
+        requested: Option<&str>,
         parents: &[&str],
     ) -> Result<Scopes, Rejection> {
         let parents = parents.iter().map(ToString::to_string).collect();
-        let given = given.map(str::to_owned);
-        Scopes::of_edge(&id("edge"), Generation(7), kept, given, parents)
+        let requested = requested.map(str::to_owned);
+        Scopes::of_edge(
+            &id("edge"),
+            Generation(7),
+            existing_scope,
+            requested,
+            parents,
+        )
     }
 
     #[test]
@@ -119,11 +127,11 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_device_is_given_a_scope_or_brings_its_own_from_another_hub() {
-        let own = |given| edge(None, given, &[]).unwrap().own;
+    fn an_edge_scope_is_generated_or_imported() {
+        let own = |requested| edge(None, requested, &[]).unwrap().own;
         assert_eq!(own(None).as_deref(), Some("ms-azure-iot-edge://edge-7"));
-        let brought = "ms-azure-iot-edge://edge-637";
-        assert_eq!(own(Some(brought)).as_deref(), Some(brought));
+        let imported = "ms-azure-iot-edge://edge-637";
+        assert_eq!(own(Some(imported)).as_deref(), Some(imported));
         for wrong in ["edge-637", "ms-azure-iot-edge://other-637"] {
             assert_eq!(edge(None, Some(wrong), &[]), Err(Rejection::InvalidScope));
         }
@@ -131,15 +139,18 @@ mod tests {
 
     #[test]
     fn an_edge_device_keeps_its_scope() {
-        let kept = "ms-azure-iot-edge://edge-637";
+        let existing_scope = "ms-azure-iot-edge://edge-637";
         assert_eq!(
-            edge(Some(kept), None, &[]).unwrap().own.as_deref(),
-            Some(kept)
+            edge(Some(existing_scope), None, &[])
+                .unwrap()
+                .own
+                .as_deref(),
+            Some(existing_scope)
         );
-        assert!(edge(Some(kept), Some(kept), &[PARENT]).is_ok());
+        assert!(edge(Some(existing_scope), Some(existing_scope), &[PARENT]).is_ok());
         let other = "ms-azure-iot-edge://edge-638";
         assert_eq!(
-            edge(Some(kept), Some(other), &[]),
+            edge(Some(existing_scope), Some(other), &[]),
             Err(Rejection::InvalidScope)
         );
     }

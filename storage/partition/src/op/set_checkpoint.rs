@@ -8,7 +8,8 @@ use crate::rejection::Rejection;
 use crate::table::checkpoint::Checkpoint;
 use crate::table::{self, CHECKPOINT};
 
-/// A checkpoint may go back: consumers rewind. Fails with [`Rejection::InvalidCheckpoint`].
+/// Stores a checkpoint, which may move backwards so that consumers can rewind. Fails with
+/// [`Rejection::InvalidCheckpoint`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SetCheckpoint {
     /// The consumer group's name, 1 to [`MAX_CONSUMER_GROUP_CHARS`] characters.
@@ -19,8 +20,8 @@ pub struct SetCheckpoint {
 
 impl SetCheckpoint {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Checkpoint, Stop> {
-        let named = (1..=MAX_CONSUMER_GROUP_CHARS).contains(&self.group.chars().count());
-        if !named || self.sequence >= context.row.next {
+        let is_valid_name = (1..=MAX_CONSUMER_GROUP_CHARS).contains(&self.group.chars().count());
+        if !is_valid_name || self.sequence >= context.row.next {
             return Err(Rejection::InvalidCheckpoint.into());
         }
         let checkpoint = Checkpoint {

@@ -17,7 +17,7 @@ use crate::table::entry;
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SetLogin {
     pub device: DeviceId,
-    /// On the identity's entity tag.
+    /// The condition on the identity's entity tag.
     pub precondition: Precondition,
     pub login: Login,
 }

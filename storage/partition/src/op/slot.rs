@@ -8,7 +8,7 @@ use crate::rejection::Rejection;
 use crate::table::PARTITION;
 use crate::table::slot::{Slot, Slots, TAIL};
 
-/// A change to one slot. Each can be repeated. The order of variants is the encoding: append only.
+/// An idempotent change to one slot. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum SlotChange {

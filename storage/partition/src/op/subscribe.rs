@@ -5,7 +5,7 @@ use roost_model::{Channels, ConnectionEpoch, Identity, identity_key};
 use crate::context::{Context, Stop};
 use crate::table::{self, SESSION};
 
-/// Never refused. A no-op unless the session is the current one.
+/// Stores a session's subscriptions. Never refused, but a no-op unless the session is the current one.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Subscribe {
     pub identity: Identity,
@@ -26,7 +26,7 @@ pub enum Subscribed {
 impl Subscribe {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Subscribed, Stop> {
         let key = identity_key(&self.identity);
-        context.note_session(&self.identity);
+        context.record_session_change(&self.identity);
         let mut sessions = context.sessions.write();
         let Some(state) = sessions.subscribe(&key, self.epoch, self.channels) else {
             return Ok(Subscribed::NotCurrent);

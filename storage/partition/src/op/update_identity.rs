@@ -5,7 +5,7 @@ use roost_model::{
     identity_key,
 };
 
-use super::create_identity::check_texts;
+use super::create_identity::check_field_lengths;
 use super::detach::end_and_store;
 use super::edge::{self, EdgeKeys};
 use super::scopes::Scopes;
@@ -54,7 +54,7 @@ pub struct Updated {
 
 impl UpdateIdentity {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Updated, Stop> {
-        check_texts(self.status_reason.as_deref(), self.managed_by.as_deref())?;
+        check_field_lengths(self.status_reason.as_deref(), self.managed_by.as_deref())?;
         let before = context.existing(&self.identity)?;
         if !self.precondition.allows(Some(before.etag)) {
             return Err(Rejection::PreconditionFailed.into());
@@ -85,10 +85,10 @@ impl UpdateIdentity {
 
         let mut ended = Vec::new();
         let is_moved = record.parent_scopes != before.parent_scopes;
-        if disables || is_moved && is_behind_parent(&record.identity, context) {
+        if disables || is_moved && is_connected_through_parent(&record.identity, context) {
             ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
         } else if record.authentication != before.authentication {
-            ended.extend(context.end_session_without_key(&mut record)?);
+            ended.extend(context.end_session_if_revoked(&mut record)?);
         }
         context.put_identity(&record);
         context.reparent(
@@ -96,7 +96,7 @@ impl UpdateIdentity {
             &before.parent_scopes,
             &record.parent_scopes,
         )?;
-        context.note_change(&record.identity);
+        context.record_change(&record.identity);
         match self.edge {
             Some(keys) => keys.add_modules(&record, context)?,
             None if before.iot_edge => ended.extend(edge::remove_modules(&record, context)?),
@@ -107,7 +107,7 @@ impl UpdateIdentity {
         }
         if disables || is_moved {
             for module in context.modules(&record.identity.device)? {
-                if disables || is_behind_parent(&module.identity, context) {
+                if disables || is_connected_through_parent(&module.identity, context) {
                     ended.extend(end_and_store(module, DetachReason::Revoked, context)?);
                 }
             }
@@ -121,13 +121,13 @@ impl UpdateIdentity {
 
     /// Returns the updated scopes. An Edge device keeps its own.
     fn scopes(&self, before: &IdentityRecord, level: Level) -> Result<Scopes, Rejection> {
-        let given = self.device_scope.clone();
+        let requested = self.device_scope.clone();
         if self.identity.is_module() {
-            let plain = self.status == Status::Enabled
+            let is_valid = self.status == Status::Enabled
                 && self.edge.is_none()
-                && given.is_none()
+                && requested.is_none()
                 && self.parent_scopes.is_empty();
-            return if plain {
+            return if is_valid {
                 Scopes::of_leaf(&self.identity.device, None, level)
             } else {
                 Err(Rejection::NotForModules)
@@ -135,16 +135,22 @@ impl UpdateIdentity {
         }
         let device = &self.identity.device;
         if self.edge.is_none() {
-            return Scopes::of_leaf(device, given, level);
+            return Scopes::of_leaf(device, requested, level);
         }
-        let kept = before.device_scope.as_deref().filter(|_| before.iot_edge);
+        let existing_scope = before.device_scope.as_deref().filter(|_| before.iot_edge);
         let parents = self.parent_scopes.clone();
-        Scopes::of_edge(device, before.generation, kept, given, parents)
+        Scopes::of_edge(
+            device,
+            before.generation,
+            existing_scope,
+            requested,
+            parents,
+        )
     }
 }
 
 /// Returns whether a gateway above the identity's device has opened its session.
-fn is_behind_parent(identity: &Identity, context: &Context<'_>) -> bool {
+fn is_connected_through_parent(identity: &Identity, context: &Context<'_>) -> bool {
     let sessions = context.sessions.read();
     let grant = sessions
         .get(&identity_key(identity))

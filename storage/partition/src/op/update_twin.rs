@@ -63,7 +63,9 @@ impl UpdateTwin {
             });
         }
         context.check_not_moving(&record)?;
-        let updated = update.apply(&old, context.at, self.limits).map_err(stop)?;
+        let updated = update
+            .apply(&old, context.at, self.limits)
+            .map_err(map_update_error)?;
         let twin = table::twin::decode(updated.bytes.into())?;
         let new = twin.view();
         debug_assert_eq!(new.version, old.version.saturating_add(1));
@@ -86,7 +88,7 @@ impl UpdateTwin {
             patch: updated.replaced.unwrap_or_else(|| patch.into_owned()),
         });
         if let Some(change) = &desired {
-            context.remember_desired(&self.identity, old.desired_version, change);
+            context.buffer_desired_change(&self.identity, old.desired_version, change);
         }
         Ok(TwinUpdated {
             record,
@@ -97,7 +99,7 @@ impl UpdateTwin {
 }
 
 /// Maps an oversized twin to a rejection, and a corrupt one to a fatal error.
-pub(super) fn stop(error: TwinUpdateError) -> Stop {
+pub(super) fn map_update_error(error: TwinUpdateError) -> Stop {
     match error {
         TwinUpdateError::TooLarge(refused) => Rejection::TwinTooLarge(refused.section).into(),
         TwinUpdateError::Invalid(error) => PartitionError::row("twin", error).into(),

@@ -17,8 +17,8 @@ impl Partition {
     /// moment leaves one or the other. Durable when it returns.
     ///
     /// # Errors
-    /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the replica has gone
-    /// further meanwhile, corrupt rows, a database error. Nothing has changed then.
+    /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the replica has advanced
+    /// past the snapshot, corrupt rows, a database error. Nothing has changed then.
     pub fn adopt(&mut self, import: Import) -> Result<(), PartitionError> {
         let staged = import.into_staged()?;
         if staged.applied.position < self.applied.position

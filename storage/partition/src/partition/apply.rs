@@ -27,33 +27,33 @@ struct Prepared {
     batch: Batch,
     desired_changes: Vec<BufferedChange>,
     changes: Vec<(Identity, Change)>,
-    answers: Vec<Answer>,
+    results: Vec<Answer>,
 }
 
 impl Partition {
     /// Applies entries in order, in one write, or in a few when a waiter needs a view as of one of them.
     /// Entries at or below the applied position are skipped.
     ///
-    /// Refusals are outcomes. How entries are grouped into calls has no influence on what is stored.
+    /// Refusals are outcomes. How entries are grouped into calls does not affect the stored data.
     ///
     /// # Errors
     /// An entry that cannot be read, a gap in the log, corrupt rows, a database error. The replica has stopped then:
-    /// every further call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
+    /// every later call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
     /// [`Partition::open`].
     pub fn apply(
         &mut self,
         mut entries: Vec<(Position, Payload)>,
     ) -> Result<Vec<Answer>, PartitionError> {
-        let Some(cut) = self.shared.index_waiters.split_point(&entries) else {
-            return self.apply_at_once(entries);
+        let Some(split) = self.shared.index_waiters.split_point(&entries) else {
+            return self.apply_batch(entries);
         };
-        let rest = entries.split_off(cut);
-        let mut answers = self.apply_at_once(entries)?;
-        answers.extend(self.apply(rest)?);
-        Ok(answers)
+        let rest = entries.split_off(split);
+        let mut results = self.apply_batch(entries)?;
+        results.extend(self.apply(rest)?);
+        Ok(results)
     }
 
-    fn apply_at_once(
+    fn apply_batch(
         &mut self,
         entries: Vec<(Position, Payload)>,
     ) -> Result<Vec<Answer>, PartitionError> {
@@ -79,13 +79,13 @@ impl Partition {
             self.settings.cadence,
         );
         let mut last_membership = None;
-        let mut answers = Vec::with_capacity(entries.len());
+        let mut results = Vec::with_capacity(entries.len());
         for (position, payload) in entries {
             if self.is_applied(context.row.position, position)? {
-                answers.push(vec![Outcome::Skipped]);
+                results.push(vec![Outcome::Skipped]);
                 continue;
             }
-            answers.push(match payload {
+            results.push(match payload {
                 Payload::Blank => Answer::new(),
                 Payload::Membership(bytes) => {
                     last_membership = Some((Some(position), bytes));
@@ -110,7 +110,7 @@ impl Partition {
         let hub = (self.settings.hub_label)();
         context
             .tally
-            .publish(&mut self.counters, hub, answers.len());
+            .publish(&mut self.counters, hub, results.len());
         self.shared.add_expired_messages(context.tally.expired);
         let row = context.row;
         let batch = context.tx.into_batch();
@@ -121,7 +121,7 @@ impl Partition {
             changes: context.changes,
             membership: last_membership,
             batch,
-            answers,
+            results,
         })
     }
 
@@ -131,17 +131,17 @@ impl Partition {
         applied: Option<Position>,
         found: Position,
     ) -> Result<bool, PartitionError> {
-        let due = applied.map_or(found.index.min(1), |applied| applied.index + 1);
-        if found.index > due && !self.settings.allow_gaps {
+        let expected = applied.map_or(found.index.min(1), |applied| applied.index + 1);
+        if found.index > expected && !self.settings.allow_gaps {
             return Err(PartitionError::Gap { applied, found });
         }
-        Ok(found.index < due)
+        Ok(found.index < expected)
     }
 
     fn commit(&mut self, prepared: Prepared) -> Result<Vec<Answer>, PartitionError> {
         if prepared.row == self.row {
             // Every entry was applied before.
-            return Ok(prepared.answers);
+            return Ok(prepared.results);
         }
         prepared.row.debug_assert_follows(&self.row);
         {
@@ -166,21 +166,23 @@ impl Partition {
             (self.settings.on_append)(self.row.next);
         }
         if let Some(last) = self.row.position {
-            let now = || ReadView::new(self.rows.store.view(), self.rows.prefix, self.id);
-            self.shared.index_waiters.notify_applied(last.index, now);
+            let open_view = || ReadView::new(self.rows.store.view(), self.rows.prefix, self.id);
+            self.shared
+                .index_waiters
+                .notify_applied(last.index, open_view);
         }
-        Ok(prepared.answers)
+        Ok(prepared.results)
     }
 }
 
 fn apply_envelope(envelope: Envelope, context: &mut Context<'_>) -> Result<Answer, PartitionError> {
     context.at = envelope.at;
     context.hub = envelope.hub;
-    let answer = envelope
+    let outcomes = envelope
         .commands
         .into_iter()
         .map(|command| command.apply(context))
         .collect::<Result<_, _>>()?;
     context.store_announcements()?;
-    Ok(answer)
+    Ok(outcomes)
 }

@@ -13,10 +13,10 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::{self, Prefix};
 use crate::table::rows::Rows;
 use crate::table::window::OpenWindow;
-use crate::table::{self, OF_A_PARTITION, SESSION};
+use crate::table::{self, PARTITION_TABLES, SESSION};
 
-/// A session's row does not say which changes of desired properties were due to it. No node has forwarded this version,
-/// so a comparison of digests makes the session catch up.
+/// Placeholder for a loaded session, whose row does not record its last change of desired properties. It matches no
+/// forwarded version, so the next comparison of digests resynchronizes the session.
 const UNKNOWN_DESIRED_VERSION: u64 = 0;
 
 /// The in-memory state loaded from one copy of a partition.
@@ -81,21 +81,21 @@ pub(super) fn clear_other_copies(
 
 /// Removes a range of keys from a partition's tables, if there is anything in it.
 ///
-/// If `files` is set, first drops whole files; pass `false` while a view may need them. The tombstone is written
+/// If `drop_files` is set, first drops whole files; pass `false` while a view may need them. The tombstone is written
 /// afterwards, because a dropped file may have held the tombstone for rows in another file.
 pub(super) fn clear(
     store: &StateStore,
     from: &[u8],
     to: &[u8],
-    files: bool,
+    drop_files: bool,
 ) -> Result<(), EngineError> {
     let mut batch = Batch::default();
     let mut found = false;
-    for table in OF_A_PARTITION {
+    for table in PARTITION_TABLES {
         if from >= to || store.first_from(table, from, to)?.is_none() {
             continue;
         }
-        if files {
+        if drop_files {
             store.drop_files_in_range(table, from, to)?;
         }
         batch.delete_range(table, from, to);

@@ -85,7 +85,7 @@ pub enum QueryFailure {
     #[error("the answer has more than {limit} groups, or they are too large")]
     TooManyGroups { limit: usize },
     /// The columns of one row exceed [`MAX_QUERY_ROW_BYTES`].
-    #[error("a row of the answer is larger than {} MiB; select fewer or smaller columns", MAX_QUERY_ROW_BYTES >> 20)]
+    #[error("a row of the result is larger than {} MiB; select fewer or smaller columns", MAX_QUERY_ROW_BYTES >> 20)]
     RowTooLarge,
 }
 

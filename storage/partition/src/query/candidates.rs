@@ -5,15 +5,15 @@ use std::ops::ControlFlow;
 
 use roost_engine::Cursor;
 
-use super::plan::{KeyRange, Plan, Way};
+use super::plan::{Access, KeyRange, Plan};
 use super::{QueryFailure, RowSource};
 use crate::index;
 use crate::table::{IDENTITY, INDEX, PARTITION, TWIN, job};
 
-/// Keys that are read from an index before the first row is looked at.
+/// The minimum number of keys in the first read from an index.
 const FIRST_BATCH: usize = 64;
-/// Keys that are read from an index at once, at most.
-const LARGEST_BATCH: usize = 4096;
+/// The maximum number of keys in one read from an index.
+const MAX_BATCH: usize = 4096;
 
 /// A row that may match.
 #[derive(Debug, Clone, Copy)]
@@ -22,40 +22,40 @@ pub(super) struct Candidate<'a> {
     pub(super) key: &'a [u8],
     /// Its twin's row; `None` if the twin was never changed.
     pub(super) twin: Option<&'a [u8]>,
-    /// Its registry row, where it was read anyway.
+    /// Its registry row, if already read.
     pub(super) identity: Option<&'a [u8]>,
 }
 
-type Take<'t> = &'t mut dyn FnMut(Candidate<'_>) -> ControlFlow<()>;
+type Visitor<'t> = &'t mut dyn FnMut(Candidate<'_>) -> ControlFlow<()>;
 
-/// Calls `take` with each candidate after `after` until it breaks.
+/// Calls `visit` with each candidate after `after` until it breaks.
 pub(super) fn walk(
     source: &RowSource<'_>,
     plan: &Plan,
     after: Option<&[u8]>,
-    take: Take<'_>,
+    visit: Visitor<'_>,
 ) -> Result<(), QueryFailure> {
-    match &plan.way {
-        Way::Index(prefixes) => indexed(source, prefixes, after, take),
-        Way::Records(ranges) => records(source, ranges, after, take),
-        Way::Ranges {
+    match &plan.access {
+        Access::Index(prefixes) => indexed(source, prefixes, after, visit),
+        Access::Records(ranges) => records(source, ranges, after, visit),
+        Access::Ranges {
             ranges,
             stored_twins,
         } => {
             // Appending a zero byte yields a key's successor.
-            let behind = after
+            let start = after
                 .map(|after| [after, &[0]].concat())
                 .unwrap_or_default();
             for KeyRange { from, to } in ranges {
-                let from = source.prefix.key(from.max(&behind));
+                let from = source.prefix.key(from.max(&start));
                 let to = match to {
                     Some(to) => source.prefix.key(to),
                     None => source.prefix.end().to_vec(),
                 };
                 let flow = if *stored_twins {
-                    twins(source, &from, &to, take)?
+                    twins(source, &from, &to, visit)?
                 } else {
-                    identities(source, &from, &to, take)?
+                    identities(source, &from, &to, visit)?
                 };
                 if flow.is_break() {
                     return Ok(());
@@ -71,7 +71,7 @@ fn records(
     source: &RowSource<'_>,
     ranges: &[std::ops::Range<Vec<u8>>],
     after: Option<&[u8]>,
-    take: Take<'_>,
+    visit: Visitor<'_>,
 ) -> Result<(), QueryFailure> {
     let next = after
         .map(|after| job::Kind::Record.tail(&[after, &[0]].concat()))
@@ -91,7 +91,7 @@ fn records(
                         twin: Some(record),
                         identity: None,
                     };
-                    if take(candidate).is_break() {
+                    if visit(candidate).is_break() {
                         return Ok(ControlFlow::Break(()));
                     }
                     rows.advance();
@@ -110,7 +110,7 @@ fn twins(
     source: &RowSource<'_>,
     from: &[u8],
     to: &[u8],
-    take: Take<'_>,
+    visit: Visitor<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
     source.view.walk(&[(TWIN, from, to)], |mut cursors| {
         let Some(twins) = cursors.first_mut() else {
@@ -122,7 +122,7 @@ fn twins(
                 twin: Some(twin),
                 identity: None,
             };
-            if take(candidate).is_break() {
+            if visit(candidate).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
             twins.advance();
@@ -137,7 +137,7 @@ fn identities(
     source: &RowSource<'_>,
     from: &[u8],
     to: &[u8],
-    take: Take<'_>,
+    visit: Visitor<'_>,
 ) -> Result<ControlFlow<()>, QueryFailure> {
     let ranges = [(IDENTITY, from, to), (TWIN, from, to)];
     source.view.walk(&ranges, |mut cursors| {
@@ -154,7 +154,7 @@ fn identities(
                 twin: twin.map(|(_, bytes)| bytes),
                 identity: Some(identity),
             };
-            if take(candidate).is_break() {
+            if visit(candidate).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
             identities.advance();
@@ -172,10 +172,10 @@ fn indexed(
     source: &RowSource<'_>,
     prefixes: &[Vec<u8>],
     after: Option<&[u8]>,
-    take: Take<'_>,
+    visit: Visitor<'_>,
 ) -> Result<(), QueryFailure> {
     // Start small, because the caller may stop early, but scale with the number of values.
-    let mut size = (prefixes.len() * 2).clamp(FIRST_BATCH, LARGEST_BATCH);
+    let mut size = (prefixes.len() * 2).clamp(FIRST_BATCH, MAX_BATCH);
     let mut after = after.map(<[u8]>::to_vec);
     loop {
         let keys = first_keys(source, prefixes, after.as_deref(), size)?;
@@ -186,7 +186,7 @@ fn indexed(
                 twin: twin.as_deref(),
                 identity: None,
             };
-            if take(candidate).is_break() {
+            if visit(candidate).is_break() {
                 return Ok(());
             }
         }
@@ -194,7 +194,7 @@ fn indexed(
             return Ok(());
         }
         after = keys.last().cloned();
-        size = (size * 4).min(LARGEST_BATCH);
+        size = (size * 4).min(MAX_BATCH);
     }
 }
 

@@ -24,9 +24,9 @@ impl RowSource<'_> {
     pub(super) fn facts(
         &self,
         key: &[u8],
-        known: Option<&[u8]>,
+        prefetched: Option<&[u8]>,
     ) -> Result<Option<Facts>, PartitionError> {
-        let stored = match known {
+        let stored = match prefetched {
             Some(bytes) => Some(Bytes::copy_from_slice(bytes)),
             None => self.view.get(IDENTITY, &self.prefix.key(key))?,
         };
@@ -49,7 +49,7 @@ impl RowSource<'_> {
     }
 
     /// Returns the identity's queue depth, including locked messages.
-    pub(super) fn waiting_messages(&self, key: &[u8]) -> Result<u32, PartitionError> {
+    pub(super) fn queue_depth(&self, key: &[u8]) -> Result<u32, PartitionError> {
         let tail = queue::header_tail(key);
         match self.view.get(QUEUE, &self.prefix.key(&tail))? {
             Some(bytes) => Ok(QueueHeader::decode(&bytes)?.depth),
@@ -62,7 +62,7 @@ impl RowSource<'_> {
         let current = self.sessions.read().last_message_at(device);
         let tail = entry::tail(&Key::new(Keyspace::LastMessage, device));
         match self.view.get(PARTITION, &self.prefix.key(&tail))? {
-            Some(row) => Ok(current.max(entry::decode_own(&row)?)),
+            Some(row) => Ok(current.max(entry::decode_internal(&row)?)),
             None => Ok(current),
         }
     }

@@ -42,13 +42,13 @@ impl fmt::Display for QueryPlan {
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) name: QueryPlan,
-    pub(super) way: Way,
+    pub(super) access: Access,
     /// The index used, if any.
     pub(super) index: Option<IndexPath>,
 }
 
 #[derive(Debug)]
-pub(super) enum Way {
+pub(super) enum Access {
     /// Sorted, disjoint key ranges.
     Ranges {
         ranges: Vec<KeyRange>,
@@ -82,7 +82,7 @@ impl Plan {
         if let Some(ranges) = ids(program) {
             return Ok(Self {
                 name: QueryPlan::Ids,
-                way: Way::Ranges {
+                access: Access::Ranges {
                     ranges,
                     stored_twins: false,
                 },
@@ -108,7 +108,7 @@ impl Plan {
             if best.as_ref().is_none_or(|(fewest, _)| rows < *fewest) {
                 let plan = Self {
                     name: QueryPlan::Index(path.to_string()),
-                    way: Way::Index(prefixes),
+                    access: Access::Index(prefixes),
                     index: Some(path),
                 };
                 best = Some((rows, plan));
@@ -128,7 +128,7 @@ impl Plan {
         };
         Self {
             name,
-            way: Way::Records(ranges),
+            access: Access::Records(ranges),
             index: None,
         }
     }
@@ -136,7 +136,7 @@ impl Plan {
     fn scan(program: &Program) -> Self {
         Self {
             name: QueryPlan::Scan,
-            way: Way::Ranges {
+            access: Access::Ranges {
                 ranges: vec![KeyRange {
                     from: Vec::new(),
                     to: None,
@@ -165,10 +165,10 @@ impl Plan {
 /// Returns the keys of the identities that the condition names, if it does.
 fn ids(program: &Program) -> Option<Vec<KeyRange>> {
     let range = |device: &DeviceId| {
-        let (first_module, behind) = table::identity::module_range(device);
+        let (first_module, end) = table::identity::module_range(device);
         let (from, to) = match program.source {
             Source::Devices => (table::identity::device_key(device).to_vec(), first_module),
-            Source::Modules | Source::Jobs => (first_module, behind),
+            Source::Modules | Source::Jobs => (first_module, end),
         };
         KeyRange { from, to: Some(to) }
     };

@@ -23,7 +23,7 @@ pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
         record: &facts.record,
         status: facts.status,
         connected: facts.connected,
-        cloud_to_device_messages: row.waiting_messages(),
+        cloud_to_device_messages: row.queue_depth(),
     };
     let statuses = row.json_at(&[]).cloned().unwrap_or_default();
     json(&document.with_configurations(statuses)).map(Some)
@@ -100,7 +100,7 @@ impl Serialize for ValueAt<'_> {
             Lookup::Tags(names) | Lookup::Desired(names) | Lookup::Reported(names) => {
                 match row.twin.lookup(section, names.iter().map(String::as_str)) {
                     Some(value) => value.serialize(serializer),
-                    None => serialize_system_member(row, section, names, serializer),
+                    None => serialize_system_field(row, section, names, serializer),
                 }
             }
             Lookup::Field(RootField::Properties) => {
@@ -122,7 +122,7 @@ impl Serialize for ValueAt<'_> {
 }
 
 /// Serializes `$version`, `$metadata` or a path below it; these are not stored in the section.
-fn serialize_system_member<S: Serializer>(
+fn serialize_system_field<S: Serializer>(
     row: &Row<'_>,
     section: TwinSection,
     names: &[String],
@@ -163,7 +163,7 @@ fn object<S: Serializer>(
         RootField::ParentScopes => {
             let facts = row
                 .facts()
-                .ok_or_else(|| S::Error::custom("an identity is gone"))?;
+                .ok_or_else(|| S::Error::custom("the identity no longer exists"))?;
             return facts.record.parent_scopes.serialize(serializer);
         }
         _ => return SortValue::whole(&row.value(&Lookup::Field(field))).serialize(serializer),

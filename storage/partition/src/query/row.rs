@@ -80,8 +80,8 @@ impl<'a> Row<'a> {
     }
 
     /// Returns the queue depth. On error, sets `first_error` and returns 0.
-    pub(super) fn waiting_messages(&self) -> u32 {
-        match self.source.waiting_messages(self.key) {
+    pub(super) fn queue_depth(&self) -> u32 {
+        match self.source.queue_depth(self.key) {
             Ok(count) => count,
             Err(error) => {
                 self.source.first_error.borrow_mut().get_or_insert(error);
@@ -121,7 +121,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Returns whether it is the record of a job.
+    /// Returns whether this row is the record of a job.
     pub(super) fn is_record(&self) -> bool {
         self.source.has_records
     }
@@ -136,7 +136,7 @@ impl<'a> Row<'a> {
             // Deployments are recorded with the device.
             if let Some(module) = self.module {
                 statuses = self.configurations_of(self.device.as_bytes());
-                statuses.retain(|one| one.is_deployed_to(module));
+                statuses.retain(|status| status.is_deployed_to(module));
             }
             statuses.extend(self.configurations());
             AppliedConfiguration::twin_field(statuses)
@@ -193,7 +193,7 @@ impl<'a> Row<'a> {
             && first.starts_with('$')
             && section != TwinSection::Tags
         {
-            return self.system_member(section, first, &names[1..]);
+            return self.system_field(section, first, &names[1..]);
         }
         self.twin
             .lookup(section, names.iter().map(String::as_str))
@@ -201,7 +201,7 @@ impl<'a> Row<'a> {
     }
 
     /// Returns the value of `$version` or a path in `$metadata`.
-    fn system_member(&self, section: TwinSection, first: &str, names: &[String]) -> Value<'_> {
+    fn system_field(&self, section: TwinSection, first: &str, names: &[String]) -> Value<'_> {
         match (first, names) {
             ("$version", []) => {
                 let version = match section {
@@ -262,15 +262,19 @@ impl<'a> Row<'a> {
                 text(record.connection_state_updated_at.to_iso())
             }
             RootField::LastActivityTime => text(record.last_activity_at.to_iso()),
-            RootField::CloudToDeviceMessageCount => number(self.waiting_messages().into()),
+            RootField::CloudToDeviceMessageCount => number(self.queue_depth().into()),
             RootField::AuthenticationType => borrowed(record.authentication.type_name()),
             RootField::X509Thumbprint | RootField::Capabilities => Value::Object,
             RootField::PrimaryThumbprint => match &record.authentication {
-                Authentication::SelfSigned(known) => borrowed(known.primary.as_deref()?),
+                Authentication::SelfSigned(thumbprints) => {
+                    borrowed(thumbprints.primary.as_deref()?)
+                }
                 _ => Value::Null,
             },
             RootField::SecondaryThumbprint => match &record.authentication {
-                Authentication::SelfSigned(known) => borrowed(known.secondary.as_deref()?),
+                Authentication::SelfSigned(thumbprints) => {
+                    borrowed(thumbprints.secondary.as_deref()?)
+                }
                 _ => Value::Null,
             },
             RootField::IotEdge => Value::Bool(record.iot_edge),

@@ -8,14 +8,14 @@ use roost_model::query::{Lookup, Program, Source, Value};
 use roost_model::{Generation, Identity, Status, Timestamp, TwinRef, identity_key};
 
 use super::candidates::{self, Candidate};
-use super::plan::{KeyRange, Plan, QueryPlan, Way};
+use super::plan::{Access, KeyRange, Plan, QueryPlan};
 use super::row::Row;
 use super::{QueryFailure, QueryPart, QuerySlice, RowSource};
 use crate::error::PartitionError;
 use crate::reader::{Reader, TargetPage};
 use crate::table::{self, IDENTITY, TWIN};
 
-/// Rows that one call of [`Reader::select_targets`] looks at.
+/// The maximum number of rows that one call of [`Reader::select_targets`] scans.
 const SELECTION_ROWS: usize = 32_768;
 
 /// A consistent snapshot of an identity and its twin.
@@ -91,7 +91,7 @@ impl std::fmt::Debug for TwinRow<'_> {
 
 /// All of these block on the disk, and fail on a database error or a corrupt row.
 impl Reader {
-    /// Returns the next identities after a cursor that meet a condition, found as a query finds them.
+    /// Returns the next identities after a cursor that meet a condition, using the query planner.
     pub fn select_targets(
         &self,
         condition: &Program,
@@ -104,9 +104,11 @@ impl Reader {
             limit: max_rows,
             bytes: u32::MAX,
         };
-        let looked_at = Cell::new(0);
-        let go_on = || looked_at.replace(looked_at.get() + 1) < SELECTION_ROWS;
-        let run = self.query(condition, &slice, &go_on).map_err(unreadable)?;
+        let scanned = Cell::new(0);
+        let should_continue = || scanned.replace(scanned.get() + 1) < SELECTION_ROWS;
+        let run = self
+            .query(condition, &slice, &should_continue)
+            .map_err(to_partition_error)?;
         let QueryPart::Rows { rows, .. } = run.part else {
             return Ok((Vec::new(), None));
         };
@@ -116,18 +118,18 @@ impl Reader {
         Ok((targets.collect::<Result<_, _>>()?, run.next))
     }
 
-    /// Maps each identity's index and twin through `look`, passing `None` if it does not exist.
+    /// Maps each identity's index and twin through `map`, passing `None` if it does not exist.
     pub fn map_twins<T>(
         &self,
         identities: &[Identity],
-        look: impl Fn(usize, Option<&TwinRow<'_>>) -> T,
+        map: impl Fn(usize, Option<&TwinRow<'_>>) -> T,
     ) -> Result<Vec<T>, PartitionError> {
         self.with_source(|source| {
-            let each = identities.iter().enumerate().map(|(index, identity)| {
+            let results = identities.iter().enumerate().map(|(index, identity)| {
                 let key = identity_key(identity);
                 let stored = source.prefix.key(&key);
                 let Some(record) = source.view.get(IDENTITY, &stored)? else {
-                    return Ok(look(index, None));
+                    return Ok(map(index, None));
                 };
                 let twin = source.view.get(TWIN, &stored)?;
                 let candidate = Candidate {
@@ -139,19 +141,19 @@ impl Reader {
                     row: Row::new(source, &candidate)?,
                     identity: identity.clone(),
                 };
-                Ok(look(index, Some(&row)))
+                Ok(map(index, Some(&row)))
             });
-            each.collect()
+            results.collect()
         })
     }
 
-    /// Filter-maps up to `max_rows` twins after a cursor through `look`. Also returns the next cursor, or `None` at the
+    /// Filter-maps up to `max_rows` twins after a cursor through `map`. Also returns the next cursor, or `None` at the
     /// end.
     pub fn scan_twins<T>(
         &self,
         after: &[u8],
         max_rows: usize,
-        look: impl Fn(&TwinRow<'_>) -> Option<T>,
+        map: impl Fn(&TwinRow<'_>) -> Option<T>,
     ) -> Result<(Vec<T>, Option<Vec<u8>>), PartitionError> {
         let ranges = vec![KeyRange {
             from: Vec::new(),
@@ -159,7 +161,7 @@ impl Reader {
         }];
         let plan = Plan {
             name: QueryPlan::Scan,
-            way: Way::Ranges {
+            access: Access::Ranges {
                 ranges,
                 stored_twins: false,
             },
@@ -178,7 +180,7 @@ impl Reader {
                 });
                 seen += 1;
                 cursor = row.map(|row| {
-                    found.extend(look(&row));
+                    found.extend(map(&row));
                     (seen >= max_rows).then(|| candidate.key.to_vec())
                 });
                 match cursor {
@@ -186,7 +188,7 @@ impl Reader {
                     _ => ControlFlow::Break(()),
                 }
             });
-            walked.map_err(unreadable)?;
+            walked.map_err(to_partition_error)?;
             Ok((found, cursor?))
         })
     }
@@ -212,7 +214,7 @@ impl Reader {
     }
 }
 
-fn unreadable(failure: QueryFailure) -> PartitionError {
+fn to_partition_error(failure: QueryFailure) -> PartitionError {
     match failure {
         QueryFailure::Partition(error) => error,
         other => PartitionError::row("twin", other),

@@ -11,7 +11,7 @@ use crate::error::PartitionError;
 use crate::export::Export;
 use crate::read_view::ReadView;
 use crate::table::slot::{self, Slots};
-use crate::table::{EVENT, OF_A_BACKUP, OF_A_BASE, PARTITION, event};
+use crate::table::{BACKUP_TABLES, BASE_TABLES, EVENT, PARTITION, event};
 
 impl Reader {
     /// Exports the current state, except events and indexes.
@@ -19,7 +19,7 @@ impl Reader {
     /// # Errors
     /// Fails on a database error or corrupt rows.
     pub fn backup_rows(&self) -> Result<Export, PartitionError> {
-        self.read(|rows, _| Export::new(rows, self.id, &self.shared, &OF_A_BACKUP))
+        self.read(|rows, _| Export::new(rows, self.id, &self.shared, &BACKUP_TABLES))
             .map(Export::without_slots)
     }
 
@@ -28,7 +28,7 @@ impl Reader {
     /// # Errors
     /// Fails on a database error or corrupt rows.
     pub fn base_rows(&self) -> Result<Export, PartitionError> {
-        self.read(|rows, _| Export::new(rows, self.id, &self.shared, &OF_A_BASE))
+        self.read(|rows, _| Export::new(rows, self.id, &self.shared, &BASE_TABLES))
             .map(Export::without_slots)
     }
 

@@ -62,7 +62,7 @@ impl Reader {
     }
 
     pub fn login(&self, device: &DeviceId) -> Result<Option<Login>, PartitionError> {
-        self.own_entry(&entry::key_of_device(Keyspace::Login, device))
+        self.internal_entry(&entry::key_of_device(Keyspace::Login, device))
     }
 
     /// Returns when the device or one of its modules last sent telemetry.
@@ -73,13 +73,13 @@ impl Reader {
             .read()
             .last_message_at(device.as_str().as_bytes());
         let saved: Option<Timestamp> =
-            self.own_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
+            self.internal_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
         Ok(current.max(saved.unwrap_or(Timestamp::NEVER)))
     }
 
     /// Returns the retained-message limits, or `None` if the defaults apply.
     pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
-        self.own_entry(&entry::retained_limits_key())
+        self.internal_entry(&entry::retained_limits_key())
     }
 
     /// Returns whether the delay of a pending will ends in `since..=now`.
@@ -93,7 +93,7 @@ impl Reader {
 
     /// Returns whether [`Keyspace::Child`] has all devices.
     pub fn has_child_index(&self) -> Result<bool, PartitionError> {
-        Ok(self.own_entry(&entry::child_index_key())? == Some(ChildIndex::Complete))
+        Ok(self.internal_entry(&entry::child_index_key())? == Some(ChildIndex::Complete))
     }
 
     /// Returns an identity's last connections, the newest first; `None` if there is no such identity.
@@ -101,7 +101,7 @@ impl Reader {
         &self,
         identity: &Identity,
     ) -> Result<Option<Vec<Connection>>, PartitionError> {
-        let stored = self.own_entry(&entry::key_of_identity(Keyspace::History, identity))?;
+        let stored = self.internal_entry(&entry::key_of_identity(Keyspace::History, identity))?;
         let mut connections: Vec<Connection> = stored.unwrap_or_default();
         let Some((record, session)) = self.identity_with_session(identity)? else {
             return Ok(None);
@@ -112,7 +112,7 @@ impl Reader {
             session.map(|session| session.epoch),
         );
         // Restores and module deletions end client sessions without updating the history.
-        for connection in connections.iter_mut().filter(|one| one.end.is_none()) {
+        for connection in connections.iter_mut().filter(|item| item.end.is_none()) {
             let client = connection
                 .client
                 .clone()
@@ -128,16 +128,16 @@ impl Reader {
         Ok(Some(connections))
     }
 
-    /// The range of retained publishes that were refused in the identity's latest session that had any refused.
+    /// Returns the range of refused retained publishes in the identity's most recent session with a refusal.
     pub(crate) fn refused_records(
         &self,
         identity: &Identity,
     ) -> Result<Option<RefusedRecords>, PartitionError> {
-        self.own_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity))
+        self.internal_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity))
     }
 
-    fn own_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
+    fn internal_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
         let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::tail(key))?))?;
-        row.map(|row| entry::decode_own(&row)).transpose()
+        row.map(|row| entry::decode_internal(&row)).transpose()
     }
 }

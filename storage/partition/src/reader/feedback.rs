@@ -19,11 +19,11 @@ impl Reader {
     /// Fails on a database error or a corrupt row.
     pub fn has_feedback(&self, at: Timestamp, wait: Duration) -> Result<bool, PartitionError> {
         self.read(|rows, row| {
-            let waiting = row.feedback_next - row.feedback_begin;
-            if waiting >= FEEDBACK_BATCH_RECORDS as u64 {
+            let pending = row.feedback_next - row.feedback_begin;
+            if pending >= FEEDBACK_BATCH_RECORDS as u64 {
                 return Ok(true);
             }
-            if waiting > 0 {
+            if pending > 0 {
                 let tail = feedback::record_tail(row.feedback_begin);
                 if let Some(bytes) = rows.get(FEEDBACK, &tail)?
                     && feedback::decode_record(&bytes)?.at.saturating_add(wait) <= at

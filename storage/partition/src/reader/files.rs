@@ -14,7 +14,7 @@ use crate::table::PARTITION;
 use crate::table::file::{self, Counters, Kind, NOTIFICATION_WINDOW, StagedBlocks};
 use crate::table::rows::Rows;
 
-/// Change counters that tell a replica when to fetch or delete file content.
+/// Change counters from which a replica detects when to fetch or delete file content.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FileMarks {
     /// The entity tag of the newest commit.
@@ -69,7 +69,7 @@ impl Reader {
         Ok(is_open || self.read(|rows, _| staged(rows, id))?.is_some())
     }
 
-    /// Returns the uploads with staged blocks that have the device and the name of this one, which may be among them.
+    /// Returns the uploads with staged blocks for the same device and file name as upload `id`, possibly including it.
     pub fn staged_uploads(&self, id: UploadId) -> Result<StagedUploads, PartitionError> {
         let Some(Upload {
             name,
@@ -80,7 +80,7 @@ impl Reader {
             return Ok(StagedUploads::default());
         };
         let from = file::device_tail(Kind::StagedOfDevice, &uploader);
-        let to = file::past_ids(&from);
+        let to = file::end_of_ids(&from);
         self.read(|rows, _| {
             let mut found = StagedUploads::default();
             for row in rows.scan(PARTITION, &from, &to) {
@@ -137,14 +137,14 @@ impl Reader {
         self.read(|rows, _| indexed(rows, Kind::Uncopied, etag, limit))
     }
 
-    /// Returns the first uploads that have expired, or whose staged blocks have, from `from` to `at`.
+    /// Returns the first uploads whose own expiry or that of their staged blocks is in `from..=at`.
     pub fn expired_uploads(
         &self,
         from: Timestamp,
         at: Timestamp,
         limit: usize,
     ) -> Result<Vec<UploadId>, PartitionError> {
-        let to = file::past_ids(&Kind::Expiry.numbered(at.0));
+        let to = file::end_of_ids(&Kind::Expiry.numbered(at.0));
         let from = Kind::Expiry.numbered(from.min(at).0);
         self.read(|rows, _| {
             let found = rows.scan(PARTITION, &from, &to).take(limit);
@@ -152,16 +152,16 @@ impl Reader {
         })
     }
 
-    /// Returns whether a notification near the head of the queue satisfies `is_wanted`.
+    /// Returns whether a notification near the head of the queue satisfies `predicate`.
     pub fn has_file_notification(
         &self,
-        is_wanted: impl Fn(&FileNotification) -> bool,
+        predicate: impl Fn(&FileNotification) -> bool,
     ) -> Result<bool, PartitionError> {
         self.read(|rows, _| {
             let from = Kind::Notification.numbered(counters(rows)?.first_notification);
             let window = rows.scan(PARTITION, &from, &Kind::Notification.end());
             for row in window.take(NOTIFICATION_WINDOW) {
-                if is_wanted(&file::decode(&row?.1)?) {
+                if predicate(&file::decode(&row?.1)?) {
                     return Ok(true);
                 }
             }
@@ -176,7 +176,7 @@ fn counters(rows: &Rows) -> Result<Counters, PartitionError> {
 
 fn block_records(rows: &Rows, id: UploadId) -> Result<Vec<BlockRecord>, PartitionError> {
     let from = Kind::BlockRecords.tail(id.as_bytes());
-    let to = file::past_ids(&from);
+    let to = file::end_of_ids(&from);
     let mut records = Vec::new();
     for row in rows.scan(PARTITION, &from, &to) {
         records.extend(file::decode::<Vec<BlockRecord>>(&row?.1)?);

@@ -74,7 +74,7 @@ impl Reader {
         let Some((mut record, stored)) = found else {
             return Ok(None);
         };
-        let session = stored.map(|stored| self.progressed(&key, stored));
+        let session = stored.map(|stored| self.latest_session_state(&key, stored));
         if let Some(session) = &session {
             session.complete(&mut record);
         }
@@ -159,7 +159,7 @@ impl Reader {
     }
 
     /// Returns the newer in-memory state of `stored`, if it is still the current session.
-    fn progressed(&self, key: &[u8], stored: SessionState) -> SessionState {
+    fn latest_session_state(&self, key: &[u8], stored: SessionState) -> SessionState {
         let sessions = self.shared.sessions.read();
         let current = sessions
             .get(key)

@@ -5,7 +5,7 @@ use roost_model::{Identity, Precondition, identity_key};
 use super::Reader;
 use crate::command::Command;
 use crate::error::PartitionError;
-use crate::op::is_own_module;
+use crate::op::is_runtime_module;
 use crate::table::TWIN;
 
 impl Reader {
@@ -60,8 +60,9 @@ fn may_change(command: &Command, identity: &Identity) -> bool {
     match command {
         Command::PutIdentity(put) => {
             let other = &put.draft.identity;
-            let ends_edge = put.draft.edge.is_none() && other.device == identity.device;
-            other == identity || (ends_edge && !other.is_module() && is_own_module(identity))
+            let removes_edge_modules = put.draft.edge.is_none() && other.device == identity.device;
+            other == identity
+                || (removes_edge_modules && !other.is_module() && is_runtime_module(identity))
         }
         Command::DeleteIdentity(delete) => {
             let other = &delete.identity;

@@ -18,7 +18,8 @@ pub type TargetPage = (Vec<Identity>, Option<Vec<u8>>);
 
 /// All of these fail on a database error or a corrupt row.
 impl Reader {
-    /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if asked.
+    /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if
+    /// `with_sessions` is set.
     pub fn follow_changes(&self, with_sessions: bool) -> ChangeFeed {
         self.shared.change_feeds.open(with_sessions)
     }

@@ -117,35 +117,35 @@ impl Reader {
     /// A corrupt key.
     pub fn session_names_where(
         &self,
-        mut wanted: impl FnMut(&SessionState) -> bool,
+        mut predicate: impl FnMut(&SessionState) -> bool,
     ) -> Result<Vec<EndedSession>, PartitionError> {
         let mut found = {
             let sessions = self.shared.sessions.read();
-            let wanted = sessions.iter().filter(|(_, state)| wanted(state));
+            let matching = sessions.iter().filter(|(_, state)| predicate(state));
             let names =
-                wanted.map(|(key, state)| Ok(state.ended(table::identity::parse_key(key)?)));
+                matching.map(|(key, state)| Ok(state.ended(table::identity::parse_key(key)?)));
             names.collect::<Result<Vec<_>, PartitionError>>()?
         };
         found.sort_unstable_by_key(|session| session.epoch);
         Ok(found)
     }
 
-    /// Returns the sessions that satisfy `wanted`, which runs under the sessions lock and must be fast. No disk I/O.
+    /// Returns the sessions that satisfy `predicate`, which runs under the sessions lock and must be fast. No disk I/O.
     ///
     /// # Errors
     /// A corrupt key.
     pub fn sessions_where(
         &self,
-        wanted: impl Fn(&SessionState) -> bool,
+        predicate: impl Fn(&SessionState) -> bool,
     ) -> Result<Vec<(Identity, SessionState)>, PartitionError> {
         let mut found: Vec<(Box<[u8]>, SessionState)> = {
             let sessions = self.shared.sessions.read();
-            let wanted = sessions.iter().filter(|(_, state)| wanted(state));
-            wanted
+            let matching = sessions.iter().filter(|(_, state)| predicate(state));
+            matching
                 .map(|(key, state)| (key.into(), state.clone()))
                 .collect()
         };
-        found.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        found.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
         found
             .into_iter()
             .map(|(key, state)| Ok((table::identity::parse_key(&key)?, state)))

@@ -37,7 +37,7 @@ struct Scan<'a, F> {
     events: u32,
     bytes: u64,
     /// The time of the last batch that was read.
-    reached: Timestamp,
+    last_read_at: Timestamp,
     is_exhausted: bool,
 }
 
@@ -70,7 +70,7 @@ impl Reader {
             remaining,
             events: 0,
             bytes: 0,
-            reached: Timestamp::NEVER,
+            last_read_at: Timestamp::NEVER,
             is_exhausted: false,
         };
         while !scan.remaining.is_empty() && scan.read_span(&lookup)?.is_continue() {}
@@ -79,9 +79,9 @@ impl Reader {
         if scan.is_exhausted {
             let after = |time: Timestamp| Timestamp(time.0.saturating_add(1));
             summary.within_budget = Some(if query.newest_first {
-                after(scan.reached)..times.end.min(after(newest))
+                after(scan.last_read_at)..times.end.min(after(newest))
             } else {
-                times.start..scan.reached
+                times.start..scan.last_read_at
             });
         }
         summary.remaining = scan.remaining;
@@ -91,15 +91,15 @@ impl Reader {
         Ok(summary)
     }
 
-    /// Returns the first batch in `range` that may have an event of a device with a wanted [hash](window::hash), or the
-    /// end of `range`. Reads only the index. `range` must begin with a batch.
-    pub(crate) fn skip_unwanted(
+    /// Returns the first batch in `range` that may have an event of a device whose [hash](window::hash) satisfies
+    /// `predicate`, or the end of `range`. Reads only the index. `range` must begin with a batch.
+    pub(crate) fn skip_to_match(
         &self,
         range: Range<SequenceNumber>,
-        is_wanted: &impl Fn(u32) -> bool,
+        predicate: &impl Fn(u32) -> bool,
     ) -> Result<SequenceNumber, PartitionError> {
-        let at = self.read(|rows, _| Window::skip_unwanted(rows, range.clone(), is_wanted))?;
-        let at = self.shared.open_window.read().skip_unwanted(at, is_wanted);
+        let at = self.read(|rows, _| Window::skip_to_match(rows, range.clone(), predicate))?;
+        let at = self.shared.open_window.read().skip_to_match(at, predicate);
         Ok(at.min(range.end))
     }
 
@@ -127,10 +127,10 @@ impl Reader {
 }
 
 fn intersection(
-    one: &Range<SequenceNumber>,
-    other: &Range<SequenceNumber>,
+    left: &Range<SequenceNumber>,
+    right: &Range<SequenceNumber>,
 ) -> Range<SequenceNumber> {
-    one.start.max(other.start)..one.end.min(other.end)
+    left.start.max(right.start)..left.end.min(right.end)
 }
 
 // === impl Lookup ===
@@ -221,7 +221,7 @@ fn decode_header(batch: &[u8]) -> Result<BatchHeader, PartitionError> {
 // === impl Scan ===
 
 impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F> {
-    /// Returns the next event in the order of the query. Some must remain.
+    /// Returns the next event in the order of the query. `remaining` must not be empty.
     fn position(&self) -> SequenceNumber {
         if self.query.newest_first {
             SequenceNumber(self.remaining.end.get() - 1)
@@ -305,7 +305,7 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
             return Ok(ControlFlow::Break(()));
         }
         self.bytes += records.len() as u64;
-        self.reached = header.enqueued_at;
+        self.last_read_at = header.enqueued_at;
         for (sequence, record) in self.matches(header, records)? {
             self.is_exhausted = self.events >= self.budget.max_events_per_query;
             if self.is_exhausted || (self.visit)(sequence, header.enqueued_at, record).is_break() {

@@ -22,6 +22,9 @@ impl Reader {
     /// buffer that holds only recent changes of subscribed devices.
     pub fn desired_changes(&self, identity: &Identity, version: u64) -> Option<Vec<DesiredChange>> {
         let key = identity_key(identity);
-        self.shared.desired_changes.read().behind(&key, version)
+        self.shared
+            .desired_changes
+            .read()
+            .changes_after(&key, version)
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn partition_row(
 }
 
 /// Makes every route begin at the first event of each added partition.
-pub(super) fn start_lanes(sources: &[Rows], added: &[Rows]) -> Result<(), PartitionError> {
+pub(super) fn init_route_workers(sources: &[Rows], added: &[Rows]) -> Result<(), PartitionError> {
     for source in sources {
         for mut stored in StoredLane::all(source)? {
             stored.record = LaneRecord::default();
@@ -80,7 +80,7 @@ pub(super) fn has_later_retained(
     let Some(topic) = tail.strip_prefix(&[entry::TAG, Keyspace::Retained as u8]) else {
         return Ok(false);
     };
-    let message: Retained = entry::decode_own(value)?;
+    let message: Retained = entry::decode_internal(value)?;
     let other = read::<Retained>(target, &Key::new(Keyspace::Retained, topic))?;
     Ok(other.is_some_and(|other| other.enqueued_at > message.enqueued_at))
 }
@@ -99,21 +99,21 @@ pub(super) fn rebuild_entries(target: &Rows, sources: &[Rows]) -> Result<(), Par
     target.put(
         PARTITION,
         &entry::tail(&key),
-        &entry::encode_own(&ChildIndex::Complete),
+        &entry::encode_internal(&ChildIndex::Complete),
     )
 }
 
 fn count_profiles(target: &Rows) -> Result<(), PartitionError> {
     let mut counts = BTreeMap::<String, u64>::new();
     for row in scan(target, Keyspace::Login) {
-        let login: Login = entry::decode_own(&row?.1)?;
+        let login: Login = entry::decode_internal(&row?.1)?;
         if let Some(profile) = login.profile.as_deref() {
             *counts.entry(profile.to_owned()).or_default() += 1;
         }
     }
     for (profile, count) in counts {
         let tail = entry::tail(&Key::new(Keyspace::ProfileUse, profile));
-        target.put(PARTITION, &tail, &entry::encode_own(&count))?;
+        target.put(PARTITION, &tail, &entry::encode_internal(&count))?;
     }
     Ok(())
 }
@@ -139,14 +139,18 @@ fn count_retained(target: &Rows) -> Result<(), PartitionError> {
         });
         usage.topics += 1;
         usage.bytes += message.record.raw().len() as u64;
-        target.put(PARTITION, &entry::tail(&key), &entry::encode_own(&usage))?;
+        target.put(
+            PARTITION,
+            &entry::tail(&key),
+            &entry::encode_internal(&usage),
+        )?;
     }
     Ok(())
 }
 
 fn read<T: Decode<()>>(rows: &Rows, key: &Key) -> Result<Option<T>, PartitionError> {
     let row = rows.get(PARTITION, &entry::tail(key))?;
-    row.map(|row| entry::decode_own(&row)).transpose()
+    row.map(|row| entry::decode_internal(&row)).transpose()
 }
 
 fn scan(rows: &Rows, keyspace: Keyspace) -> impl Iterator<Item = Result<Row, PartitionError>> {

@@ -65,8 +65,8 @@ fn distribute_job(id: &JobId, sources: &[Rows], targets: &[Rows]) -> Result<(), 
     share.cursor = (is_active && !is_selected).then(Vec::new);
     let mut spec = read::<JobSpec>(source, &Kind::ShareSpec.of(id))?
         .ok_or_else(|| PartitionError::row("partition", "a job has no specification"))?;
-    if is_active && let Some(whole) = read::<JobSpec>(&targets[0], &Kind::Spec.of(id))? {
-        spec.targets = whole.targets;
+    if is_active && let Some(catalog_spec) = read::<JobSpec>(&targets[0], &Kind::Spec.of(id))? {
+        spec.targets = catalog_spec.targets;
     }
 
     let mut counts = vec![JobCounts::default(); targets.len()];
@@ -76,12 +76,16 @@ fn distribute_job(id: &JobId, sources: &[Rows], targets: &[Rows]) -> Result<(), 
     for (index, target) in targets.iter().enumerate() {
         share.counts = counts[index];
         share.directive.allowance = share.counts.started;
-        let mut own = spec.clone();
-        own.targets = spec
+        let mut share_spec = spec.clone();
+        share_spec.targets = spec
             .targets
             .in_partition(PartitionId(index as u16), targets.len() as u16);
         target.put(PARTITION, &Kind::Share.of(id), &job::encode(&share))?;
-        target.put(PARTITION, &Kind::ShareSpec.of(id), &job::encode(&own))?;
+        target.put(
+            PARTITION,
+            &Kind::ShareSpec.of(id),
+            &job::encode(&share_spec),
+        )?;
         if !share.is_done() {
             target.put(PARTITION, &Kind::OpenShare.of(id), &job::encode(id))?;
         }
@@ -95,14 +99,14 @@ fn move_records(
     targets: &[Rows],
     counts: &mut [JobCounts],
 ) -> Result<(), PartitionError> {
-    let home = |identity: &Identity| {
+    let target_index = |identity: &Identity| {
         usize::from(partition_of(&identity.device, targets.len() as u16).get())
     };
     let records = Kind::Record.targets_of(share.id.as_str());
     for row in scan(source, records.clone()) {
         let (tail, value) = row?;
         let key = &tail[records.start.len()..];
-        let index = home(&identity::parse_key(key)?);
+        let index = target_index(&identity::parse_key(key)?);
         let record: TargetRecord = job::decode(&value)?;
         job::count(&mut counts[index], &record, |count| count + 1);
         targets[index].put(PARTITION, &tail, &value)?;
@@ -116,7 +120,7 @@ fn move_records(
     ) {
         let (tail, value) = row?;
         let (_, identity): (JobId, Identity) = job::decode(&value)?;
-        let target = &targets[home(&identity)];
+        let target = &targets[target_index(&identity)];
         let mut tail = tail.into_vec();
         tail.truncate(job::LINK_TAIL_BYTES);
         if target.get(PARTITION, &tail)?.is_some() {

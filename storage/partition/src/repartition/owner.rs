@@ -8,18 +8,18 @@ use roost_model::{DeviceId, Identity, PartitionId, partition_of};
 use crate::error::PartitionError;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{
-    CHECKPOINT, FEEDBACK, IDENTITY, OF_A_BACKUP, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
+    BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
     entry, file, identity, job, lane, queue, queue_expiry, slot, window,
 };
 
-const _: () = assert!(OF_A_BACKUP.len() == 8, "a new table needs an owner");
+const _: () = assert!(BACKUP_TABLES.len() == 8, "a new table needs an owner");
 
 /// The destination of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     /// The partition to which its name hashes.
     Partition(PartitionId),
-    /// It stays where it is.
+    /// The row keeps its partition number.
     Source,
     /// Every partition has a copy.
     All,
@@ -79,18 +79,19 @@ fn of_entry(tail: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionErr
         return Ok(Owner::Partition(id));
     }
     Ok(match key.keyspace {
-        Keyspace::Partition if key.bytes.starts_with(pending_will::PREFIX) => {
-            of_identity(&entry::decode_own::<PendingWill>(value)?.identity, count)
-        }
+        Keyspace::Partition if key.bytes.starts_with(pending_will::PREFIX) => of_identity(
+            &entry::decode_internal::<PendingWill>(value)?.identity,
+            count,
+        ),
         Keyspace::Partition if key.bytes.starts_with(pending_will::DUE_PREFIX) => {
-            of_identity(&entry::decode_own::<Identity>(value)?, count)
+            of_identity(&entry::decode_internal::<Identity>(value)?, count)
         }
         Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,
         Keyspace::Retained => Owner::Partition(partition_of(
-            &entry::decode_own::<Retained>(value)?.device,
+            &entry::decode_internal::<Retained>(value)?.device,
             count,
         )),
         _ => return Err(unknown()),
@@ -104,6 +105,6 @@ fn of_identity(identity: &Identity, count: u16) -> Owner {
 fn unknown() -> PartitionError {
     PartitionError::row(
         "partition",
-        "a key of no known kind cannot be assigned to a partition",
+        "an unknown kind of key cannot be assigned to a partition",
     )
 }

@@ -46,7 +46,11 @@ impl SessionIndex {
             Grant::Authority(_) => self.certificates += 1,
             Grant::Gateway(grant) => increment(&mut self.gateways, &**grant),
             Grant::Policy { .. } => {
-                match self.policies.iter_mut().find(|(known, _)| known == grant) {
+                match self
+                    .policies
+                    .iter_mut()
+                    .find(|(existing, _)| existing == grant)
+                {
                     Some((_, count)) => *count += 1,
                     None => self.policies.push((grant.clone(), 1)),
                 }
@@ -59,8 +63,8 @@ impl SessionIndex {
             Grant::Own | Grant::Password => {}
             Grant::Authority(_) => self.certificates -= 1,
             Grant::Gateway(grant) => decrement(&mut self.gateways, &**grant),
-            Grant::Policy { .. } => self.policies.retain_mut(|(known, count)| {
-                *count -= usize::from(*known == *grant);
+            Grant::Policy { .. } => self.policies.retain_mut(|(existing, count)| {
+                *count -= usize::from(*existing == *grant);
                 *count > 0
             }),
         }

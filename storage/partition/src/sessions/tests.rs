@@ -110,7 +110,7 @@ fn a_session_admits_its_next_number_only() {
 }
 
 #[test]
-fn rows_are_written_for_sessions_that_progressed_and_are_still_there() {
+fn only_dirty_attached_sessions_are_written() {
     let mut sessions = Sessions::default();
     for key in [b"dev".as_slice(), b"idle", b"gone", b"again"] {
         sessions.insert(key, state(5));

@@ -45,7 +45,7 @@ pub(crate) enum ChildIndex {
     Complete,
 }
 
-/// The first and the last record of a session that were refused for the limits of retained messages.
+/// The first and the last record of a session that were refused because of the limits on retained messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RefusedRecords {
     pub(crate) epoch: ConnectionEpoch,
@@ -111,11 +111,11 @@ pub(crate) fn decode(key: Key, row: &[u8]) -> Result<Entry, PartitionError> {
 }
 
 /// Returns the row of a value in one of the state machine's own keyspaces.
-pub(crate) fn encode_own(value: &impl Encode) -> Vec<u8> {
+pub(crate) fn encode_internal(value: &impl Encode) -> Vec<u8> {
     encode(ETag::default(), &codec::encode(VERSION, value))
 }
 
-pub(crate) fn decode_own<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionError> {
+pub(crate) fn decode_internal<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionError> {
     let (_, value): (ETag, Vec<u8>) = decode_value(row)?;
     decode_value(&value)
 }
@@ -129,26 +129,26 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
     match parse_tail(tail)?.keyspace {
         Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {
-            decode_own::<ChildIndex>(row).map(drop)
+            decode_internal::<ChildIndex>(row).map(drop)
         }
         Keyspace::Partition if key_bytes(tail).starts_with(pending_will::PREFIX) => {
-            decode_own::<PendingWill>(row).map(drop)
+            decode_internal::<PendingWill>(row).map(drop)
         }
         Keyspace::Partition if key_bytes(tail).starts_with(pending_will::DUE_PREFIX) => {
-            decode_own::<Identity>(row).map(drop)
+            decode_internal::<Identity>(row).map(drop)
         }
         Keyspace::Partition | Keyspace::RetainedUsage => {
-            decode_own::<RetainedLimits>(row).map(drop)
+            decode_internal::<RetainedLimits>(row).map(drop)
         }
-        Keyspace::History => decode_own::<Vec<Connection>>(row).map(drop),
-        Keyspace::LastMessage => decode_own::<Timestamp>(row).map(drop),
-        Keyspace::Alarm => decode_own::<Alarm>(row).map(drop),
-        Keyspace::CloseCauses => decode_own::<CloseCauses>(row).map(drop),
-        Keyspace::Login => decode_own::<Login>(row).map(drop),
-        Keyspace::PublishRules => decode_own::<PublishRules>(row).map(drop),
-        Keyspace::ProfileUse => decode_own::<u64>(row).map(drop),
-        Keyspace::Retained => decode_own::<Retained>(row).map(drop),
-        Keyspace::RetainedRefusal => decode_own::<RefusedRecords>(row).map(drop),
+        Keyspace::History => decode_internal::<Vec<Connection>>(row).map(drop),
+        Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
+        Keyspace::Alarm => decode_internal::<Alarm>(row).map(drop),
+        Keyspace::CloseCauses => decode_internal::<CloseCauses>(row).map(drop),
+        Keyspace::Login => decode_internal::<Login>(row).map(drop),
+        Keyspace::PublishRules => decode_internal::<PublishRules>(row).map(drop),
+        Keyspace::ProfileUse => decode_internal::<u64>(row).map(drop),
+        Keyspace::Retained => decode_internal::<Retained>(row).map(drop),
+        Keyspace::RetainedRefusal => decode_internal::<RefusedRecords>(row).map(drop),
         _ => decode_value::<(ETag, Vec<u8>)>(row).map(drop),
     }
 }

@@ -9,13 +9,13 @@
 //! 5, 4, name                                    StoredFile
 //! 5, 5, entity tag                              name: files in the order of their commits
 //! 5, 6, upload id                               name: files whose bytes the nodes hold
-//! 5, 7, entity tag                              name: files that an object store would get
+//! 5, 7, entity tag                              name: files not yet copied to an object store
 //! 5, 8, number                                  FileNotification
 //! 5, 9, upload id                               StagedBlocks
 //! 5, 10, device id, 0, generation, upload id    nothing: StagedBlocks of a device
 //! 5, 11, upload id                              Timestamp: the expiry of the URL of an extended upload
 //! 5, 12, upload id, bucket (u8)                 the BlockRecords of StagedBlocks, by a hash of their ids
-//! 5, 20, upload id                              DeviceCredential: what the upload was started with
+//! 5, 20, upload id                              DeviceCredential: the credential that started the upload
 //! 5, 13, upload id                              Charge
 //! 5, 14                                         FileOverhead: the sum of all Charges
 //! ```
@@ -134,7 +134,7 @@ pub(crate) fn staged_expiry_tail(staged: &StagedBlocks) -> Vec<u8> {
 }
 
 /// Returns the first tail past all that begin with `tail` and end with an upload's id.
-pub(crate) fn past_ids(tail: &[u8]) -> Vec<u8> {
+pub(crate) fn end_of_ids(tail: &[u8]) -> Vec<u8> {
     [tail, &[u8::MAX; 17]].concat()
 }
 
@@ -166,10 +166,10 @@ pub(crate) fn file_in(tail: &[u8], value: &[u8]) -> Result<Option<StoredFile>, P
     is_file.then(|| decode(value)).transpose()
 }
 
-/// Decodes a row of a backup, and checks what operations rely on.
-pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), PartitionError> {
-    let is_name = |name: &FileName| FileName::parse(name.as_str()).is_ok();
-    let is_sound = match tail.get(1) {
+/// Decodes a row of a backup, and checks the invariants that operations rely on.
+pub(crate) fn check(tail: &[u8], value: &[u8], max_counter: u64) -> Result<(), PartitionError> {
+    let is_valid_name = |name: &FileName| FileName::parse(name.as_str()).is_ok();
+    let is_valid = match tail.get(1) {
         Some(0) => {
             let counters: Counters = decode(value)?;
             let totals = counters.totals;
@@ -184,31 +184,34 @@ pub(crate) fn check(tail: &[u8], value: &[u8], highest: u64) -> Result<(), Parti
                 counters.releases,
                 counters.next_notification,
             ];
-            counts.iter().all(|count| *count <= highest)
+            counts.iter().all(|count| *count <= max_counter)
         }
         Some(1) => {
             let upload: Upload = decode(value)?;
-            is_name(&upload.name) && tail == Kind::Upload.tail(upload.id.as_bytes())
+            is_valid_name(&upload.name) && tail == Kind::Upload.tail(upload.id.as_bytes())
         }
         Some(2 | 3 | 10) => id_of(tail).is_ok(),
         Some(4) => {
             let file: StoredFile = decode(value)?;
-            is_name(&file.name) && tail == name_tail(&file.name)
+            is_valid_name(&file.name) && tail == name_tail(&file.name)
         }
-        Some(5..=7) => is_name(&decode(value)?) && number_of(tail).is_ok(),
-        Some(8) => is_name(&decode::<FileNotification>(value)?.name) && number_of(tail)? <= highest,
+        Some(5..=7) => is_valid_name(&decode(value)?) && number_of(tail).is_ok(),
+        Some(8) => {
+            is_valid_name(&decode::<FileNotification>(value)?.name)
+                && number_of(tail)? <= max_counter
+        }
         Some(9) => {
             let staged: StagedBlocks = decode(value)?;
-            is_name(&staged.name) && tail == Kind::Staged.tail(staged.upload.as_bytes())
+            is_valid_name(&staged.name) && tail == Kind::Staged.tail(staged.upload.as_bytes())
         }
         Some(12) => decode::<Vec<BlockRecord>>(value).is_ok(),
         Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
-        Some(13) => is_name(&decode::<Charge>(value)?.name) && id_of(tail).is_ok(),
+        Some(13) => is_valid_name(&decode::<Charge>(value)?.name) && id_of(tail).is_ok(),
         Some(14) => decode::<FileOverhead>(value).is_ok(),
         Some(20) => decode::<DeviceCredential>(value).is_ok() && id_of(tail).is_ok(),
         _ => false,
     };
-    is_sound
+    is_valid
         .then_some(())
         .ok_or_else(|| PartitionError::row("partition", "a row of files is malformed"))
 }

@@ -130,7 +130,7 @@ pub(crate) fn split_record_key(rest: &[u8]) -> Result<(JobId, &[u8]), PartitionE
         .next()
         .and_then(|id| std::str::from_utf8(id).ok()?.parse().ok());
     id.zip(parts.next())
-        .ok_or_else(|| PartitionError::row("partition", "a key names no job"))
+        .ok_or_else(|| PartitionError::row("partition", "a key has no job id"))
 }
 
 pub(crate) fn ended_tail(job: &Job) -> Option<Vec<u8>> {
@@ -182,37 +182,37 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 
 /// Decodes a row of a backup, and checks that no sum of its counters can overflow.
 pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
-    const HIGHEST_COUNT: u64 = 1 << 40;
-    const HIGHEST_REVISION: u64 = 1 << 62;
-    let are_small = |counts: &[u64]| counts.iter().all(|count| *count <= HIGHEST_COUNT);
-    let is_counted = |one: JobCounts| {
-        are_small(&[
-            one.pending,
-            one.running,
-            one.succeeded,
-            one.failed,
-            one.canceled,
-            one.started,
-            one.untouched,
+    const MAX_COUNT: u64 = 1 << 40;
+    const MAX_REVISION: u64 = 1 << 62;
+    let are_in_range = |counts: &[u64]| counts.iter().all(|count| *count <= MAX_COUNT);
+    let are_counts_valid = |totals: JobCounts| {
+        are_in_range(&[
+            totals.pending,
+            totals.running,
+            totals.succeeded,
+            totals.failed,
+            totals.canceled,
+            totals.started,
+            totals.untouched,
         ])
     };
-    let is_id = |id: &JobId| JobId::parse(id.as_str()).is_ok();
-    let is_sound = match tail.get(1) {
+    let is_valid_id = |id: &JobId| JobId::parse(id.as_str()).is_ok();
+    let is_valid = match tail.get(1) {
         Some(0) => {
             let job: Job = decode(value)?;
-            let is_bounded = job.revision.max(job.number) <= HIGHEST_REVISION && job.wave < 1 << 16;
+            let is_bounded = job.revision.max(job.number) <= MAX_REVISION && job.wave < 1 << 16;
             is_bounded
-                && is_counted(job.counts)
-                && are_small(&job.allowances)
+                && are_counts_valid(job.counts)
+                && are_in_range(&job.allowances)
                 && tail == Kind::Job.of(&job.id)
         }
         Some(1 | 7) => decode::<JobSpec>(value).map(|_| true)?,
-        Some(2..=4 | 8) => is_id(&decode(value)?),
-        Some(5) => decode::<TransferJob>(value)?.revision <= HIGHEST_REVISION,
+        Some(2..=4 | 8) => is_valid_id(&decode(value)?),
+        Some(5) => decode::<TransferJob>(value)?.revision <= MAX_REVISION,
         Some(6) => {
             let share: JobShare = decode(value)?;
-            is_counted(share.counts)
-                && share.number <= HIGHEST_REVISION
+            are_counts_valid(share.counts)
+                && share.number <= MAX_REVISION
                 && tail == Kind::Share.of(&share.id)
         }
         Some(9) => {
@@ -220,17 +220,17 @@ pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
             decode::<TargetRecord>(value).map(|_| true)?
         }
         Some(10 | 11) => true,
-        Some(12) => is_id(&decode::<(JobId, Identity)>(value)?.0),
+        Some(12) => is_valid_id(&decode::<(JobId, Identity)>(value)?.0),
         Some(13) => decode::<Vec<AppliedConfiguration>>(value).map(|_| true)?,
         Some(14) => {
             let counts: ConfigurationCounts = decode(value)?;
-            are_small(&[counts.targeted, counts.applied, counts.refused])
+            are_in_range(&[counts.targeted, counts.applied, counts.refused])
         }
         Some(15) => decode::<u64>(value).map(|_| true)?,
         Some(16) => decode::<Timestamp>(value).map(|_| true)?,
         _ => false,
     };
-    is_sound
+    is_valid
         .then_some(())
         .ok_or_else(|| PartitionError::row("partition", "a row of jobs is malformed"))
 }

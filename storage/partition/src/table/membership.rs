@@ -11,7 +11,7 @@ use crate::position::Position;
 const VERSION: u8 = 1;
 pub(crate) const TAIL: [u8; 1] = [1];
 
-/// The entry that brought the membership, and its bytes.
+/// The entry that set the membership, and its bytes.
 pub(crate) type Membership = (Option<Position>, Bytes);
 
 pub(crate) fn encode(membership: &Membership) -> Vec<u8> {

@@ -22,7 +22,7 @@ pub(crate) struct PartitionRow {
     pub(crate) begin: SequenceNumber,
     /// The sequence number of the next event.
     pub(crate) next: SequenceNumber,
-    /// Enqueued times never go back.
+    /// The latest enqueue time, which never decreases.
     pub(crate) last_enqueued_at: Timestamp,
     /// Total bytes ever appended. `trimmed_bytes` is the total trimmed, rounded down to a mark.
     pub(crate) appended_bytes: u64,

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_of_one_identity_lie_in_the_order_of_their_numbers_and_apart_from_others() {
+    fn a_message_range_covers_only_one_identitys_messages() {
         let key = b"dev".as_slice();
         let (from, to) = messages_from(key, 3);
         for (tail, inside) in [
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_tells_whose_row_it_is_and_of_what_kind() {
+    fn a_tail_splits_into_identity_and_kind() {
         let key = b"dev\0mod".as_slice();
         let table = [
             (header_tail(key), RowKind::Header),

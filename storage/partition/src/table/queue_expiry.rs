@@ -1,4 +1,4 @@
-//! Rows that name messages by the time at which they expire: `time u64 BE, sequence u64 BE, identity
+//! The index of messages by expiry time: `time u64 BE, sequence u64 BE, identity
 //! key`. A sweep thus reads only the rows that are due.
 
 use roost_model::{Identity, Timestamp};
@@ -29,9 +29,9 @@ pub(crate) fn after(at: Timestamp) -> [u8; 8] {
 
 /// Returns the message that a tail names.
 pub(crate) fn parse(tail: &[u8]) -> Result<(Identity, Sequence), PartitionError> {
-    let cut_off = || PartitionError::row("queue expiry", "a key is cut off");
-    let rest = tail.get(8..).ok_or_else(cut_off)?;
-    let (sequence, identity) = rest.split_first_chunk().ok_or_else(cut_off)?;
+    let truncated = || PartitionError::row("queue expiry", "a key is truncated");
+    let rest = tail.get(8..).ok_or_else(truncated)?;
+    let (sequence, identity) = rest.split_first_chunk().ok_or_else(truncated)?;
     let identity = super::identity::parse_key(identity)?;
     Ok((identity, u64::from_be_bytes(*sequence)))
 }

@@ -20,7 +20,7 @@ use crate::error::PartitionError;
 pub(crate) const TAG: u8 = 8;
 const VERSION: u8 = 1;
 const BUCKETS: u8 = 64;
-/// Bounds the work of [`Window::skip_unwanted`].
+/// Bounds the work of [`Window::skip_to_match`].
 const MAX_SKIPPED_WINDOWS: usize = 64;
 
 type Tail = [u8; 10];
@@ -40,7 +40,7 @@ pub(crate) struct OpenWindow {
     buckets: Vec<Vec<Posting>>,
 }
 
-/// Hashes a device id. The partition hash would not do: a partition's devices share part of it.
+/// Hashes a device id. The partition hash is unsuitable: a partition's devices share part of it.
 pub(crate) fn hash(device: &[u8]) -> u32 {
     Digest::of(device) as u32
 }
@@ -84,17 +84,18 @@ pub(crate) fn batches(
         .filter_map(move |posting| first.checked_add(posting >> 32))
 }
 
-/// Returns the first batch at or after `from` that has a posting with a wanted hash, in a window that begins at `first`.
-fn first_wanted(
+/// Returns the first batch at or after `from` that has a posting with a matching hash, in a window that begins at
+/// `first`.
+fn first_match(
     postings: &[Posting],
     first: SequenceNumber,
     from: SequenceNumber,
-    is_wanted: &impl Fn(u32) -> bool,
+    predicate: &impl Fn(u32) -> bool,
 ) -> Option<SequenceNumber> {
     postings.iter().find_map(|posting| {
         let posting = u64::from_le_bytes(*posting);
         let base = first.checked_add(posting >> 32)?;
-        (base >= from && is_wanted(posting as u32)).then_some(base)
+        (base >= from && predicate(posting as u32)).then_some(base)
     })
 }
 
@@ -140,11 +141,11 @@ impl Window {
         })
     }
 
-    /// Advances from the start of `range` past the batches that stored windows show to have no wanted hash.
-    pub(crate) fn skip_unwanted(
+    /// Advances from the start of `range` past the batches that stored windows show to have no matching hash.
+    pub(crate) fn skip_to_match(
         rows: &Rows,
         range: Range<SequenceNumber>,
-        is_wanted: &impl Fn(u32) -> bool,
+        predicate: &impl Fn(u32) -> bool,
     ) -> Result<SequenceNumber, PartitionError> {
         let mut at = range.start;
         let from = tail(at.next());
@@ -162,7 +163,7 @@ impl Window {
                     return Ok(at);
                 };
                 let found =
-                    first_wanted(decode_postings(&value)?, window.range.start, at, is_wanted);
+                    first_match(decode_postings(&value)?, window.range.start, at, predicate);
                 next = next.min(found.unwrap_or(next));
             }
             at = next;
@@ -221,18 +222,18 @@ impl OpenWindow {
         )
     }
 
-    /// Advances `from` past the window's batches that have no wanted hash.
-    pub(crate) fn skip_unwanted(
+    /// Advances `from` past the window's batches that have no matching hash.
+    pub(crate) fn skip_to_match(
         &self,
         from: SequenceNumber,
-        is_wanted: &impl Fn(u32) -> bool,
+        predicate: &impl Fn(u32) -> bool,
     ) -> SequenceNumber {
         if !self.range.contains(&from) {
             return from;
         }
         self.buckets
             .iter()
-            .filter_map(|postings| first_wanted(postings, self.range.start, from, is_wanted))
+            .filter_map(|postings| first_match(postings, self.range.start, from, predicate))
             .min()
             .unwrap_or(self.range.end)
     }

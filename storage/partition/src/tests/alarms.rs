@@ -110,13 +110,13 @@ fn the_last_message_outlives_sessions_and_modules_but_not_the_device() {
     let mut leader = Leader::new(&["d", "d/m", "d2"]);
     for name in ["d", "d/m"] {
         leader.replica.attach(name);
-        leader.replica.say(name, "x");
+        leader.replica.send_event(name, "x");
         let sent = leader.replica.now;
         assert_eq!(leader.last_message_at("d"), sent);
         leader.replica.attach(name);
         assert_eq!(leader.last_message_at("d"), sent);
     }
-    leader.replica.say("d/m", "x");
+    leader.replica.send_event("d/m", "x");
     let sent = leader.replica.now;
     leader.delete("d/m");
     assert_eq!(leader.last_message_at("d"), sent);
@@ -127,7 +127,7 @@ fn the_last_message_outlives_sessions_and_modules_but_not_the_device() {
 
     leader.replica.create("d/m");
     leader.replica.attach("d/m");
-    leader.replica.say("d/m", "x");
+    leader.replica.send_event("d/m", "x");
     leader.delete("d");
     assert_eq!(leader.last_message_at("d"), Timestamp::NEVER);
 }
@@ -136,7 +136,7 @@ fn the_last_message_outlives_sessions_and_modules_but_not_the_device() {
 fn the_last_message_of_a_session_is_saved_before_a_fork() {
     let mut leader = Leader::new(&["d"]);
     leader.replica.attach("d");
-    leader.replica.say("d", "x");
+    leader.replica.send_event("d", "x");
     let sent = leader.replica.now;
     let store = &leader.replica.store;
     crate::save_last_messages(store, GROUP, PARTITION, Level::V0_4).unwrap();
@@ -159,7 +159,7 @@ fn a_message_without_a_session_counts_from_level_7() {
 }
 
 #[test]
-fn the_index_leads_to_the_message_that_clears_an_alarm() {
+fn the_index_finds_the_message_that_clears_an_alarm() {
     // The message is in the open window, or in a stored one.
     for later in [0, 1, 40] {
         let mut leader = Leader::new(&["busy", "quiet"]);
@@ -172,13 +172,13 @@ fn the_index_leads_to_the_message_that_clears_an_alarm() {
         let is_quiet = |hash: u32| hash == window::hash(b"quiet");
         let skip = || {
             reader
-                .skip_unwanted(from..reader.bounds().next, &is_quiet)
+                .skip_to_match(from..reader.bounds().next, &is_quiet)
                 .unwrap()
         };
         (0..40).for_each(|_| leader.send_without_session("busy"));
         let message = reader.bounds().next;
         assert_eq!(skip(), message);
-        leader.replica.say("quiet", "x");
+        leader.replica.send_event("quiet", "x");
         (0..later).for_each(|_| leader.send_without_session("busy"));
         assert_eq!(skip(), message);
         leader.advance(0);
@@ -255,7 +255,7 @@ fn raised_and_cleared_alternate_across_new_leaders_and_repeated_proposals() {
                 2 => leader.send_without_session(name),
                 3 => {
                     leader.replica.attach(name);
-                    leader.replica.say(name, "x");
+                    leader.replica.send_event(name, "x");
                 }
                 4 => {
                     leader.delete(name);

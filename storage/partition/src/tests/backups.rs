@@ -4,7 +4,7 @@ use proptest::test_runner::RngSeed;
 use roost_engine::GroupId;
 use roost_model::{SequenceNumber, Timestamp};
 
-use super::history::{entries, live};
+use super::history::{entries, run_history};
 use super::support::{PARTITION, Replica, id};
 use crate::table::{CHECKPOINT, FEEDBACK, QUEUE, QUEUE_EXPIRY};
 use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork, schedule_wills};
@@ -12,10 +12,10 @@ use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork, schedule
 /// A group of a hub whose events are in a shard, unlike those of the source.
 pub(super) const TARGET: GroupId = GroupId(7 << 16 | 2);
 
-/// Backs up `source` and restores it into a new replica, calling `meanwhile` before each batch of events.
+/// Backs up `source` and restores it into a new replica, calling `before_page` before each batch of events.
 pub(super) fn restored(
     source: &mut Replica,
-    mut meanwhile: impl FnMut(&mut Replica, SequenceNumber),
+    mut before_page: impl FnMut(&mut Replica, SequenceNumber),
 ) -> Replica {
     let mut target = Replica::new();
     let write = |rows: Vec<BackupRow>| {
@@ -29,7 +29,7 @@ pub(super) fn restored(
     }
     loop {
         let missing = backup.missing_events();
-        meanwhile(source, missing.start);
+        before_page(source, missing.start);
         let Some((page, _)) = source.reader().backup_events(missing, 1).unwrap() else {
             break;
         };
@@ -41,7 +41,7 @@ pub(super) fn restored(
     target.switch_to(TARGET);
     target.now = source.now;
     target.level = source.level;
-    target.assert_sound();
+    target.assert_invariants();
     let mut counts = BackupCounts::default();
     backup.count(&mut counts);
     assert_eq!(counts.events, target.bodies().len() as u64);
@@ -53,14 +53,16 @@ fn four_events() -> Replica {
     replica.create("dev");
     replica.attach("dev");
     for body in ["0", "1", "2", "3"] {
-        replica.say("dev", body);
+        replica.send_event("dev", body);
     }
     replica
 }
 
 #[test]
 fn an_event_stored_during_a_backup_is_not_in_it() {
-    let target = restored(&mut four_events(), |source, _| source.say("dev", "late"));
+    let target = restored(&mut four_events(), |source, _| {
+        source.send_event("dev", "late")
+    });
     assert_eq!(target.bodies(), ["0", "1", "2", "3"]);
 }
 
@@ -79,7 +81,7 @@ fn a_trim_ahead_of_a_backup_leaves_no_hole() {
 }
 
 #[test]
-fn a_reader_who_was_ahead_of_the_backup_misses_no_new_event() {
+fn a_reader_ahead_of_the_backup_misses_no_new_event() {
     let mut target = restored(&mut four_events(), |_, _| {});
     let reader = target.reader();
     let ahead = SequenceNumber(1_000_000);
@@ -87,7 +89,7 @@ fn a_reader_who_was_ahead_of_the_backup_misses_no_new_event() {
     let end = reader.bounds().next;
     let restored_at = Timestamp(target.now.0 + 1);
     target.attach("dev");
-    target.say("dev", "new");
+    target.send_event("dev", "new");
     let found = reader.events(ahead, 10, usize::MAX).unwrap();
     assert_eq!(found[0].header.base_sequence, end);
     assert_eq!(reader.sequence_at_or_after(restored_at).unwrap(), end);
@@ -95,13 +97,13 @@ fn a_reader_who_was_ahead_of_the_backup_misses_no_new_event() {
     assert_eq!(again.bodies(), ["0", "1", "2", "3", "new"]);
     target.run(TrimEvents { before: end });
     assert_eq!(target.bodies(), ["new"]);
-    target.assert_sound();
+    target.assert_invariants();
 }
 
 #[test]
-fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
+fn a_restore_does_not_reuse_versions_or_entity_tags() {
     let mut source = four_events();
-    source.desire("dev", r#"{"kept":1}"#);
+    source.patch_desired("dev", r#"{"kept":1}"#);
     source.create("untouched");
     let twin = |replica: &Replica, name| replica.reader().twin(&id(name)).unwrap();
     let mut target = restored(&mut source, |_, _| {});
@@ -110,8 +112,8 @@ fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
             twin(&target, name).view().desired,
             twin(&source, name).view().desired
         );
-        source.desire(name, r#"{"lost":1}"#);
-        target.desire(name, r#"{"new":1}"#);
+        source.patch_desired(name, r#"{"lost":1}"#);
+        target.patch_desired(name, r#"{"new":1}"#);
         let lost = twin(&source, name);
         let new = twin(&target, name);
         assert!(new.view().desired_version > lost.view().desired_version);
@@ -120,7 +122,7 @@ fn versions_and_tags_of_the_lost_hub_are_not_given_out_again() {
 }
 
 #[test]
-fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
+fn a_later_fork_of_an_old_copy_has_higher_counters_than_earlier_forks() {
     let day = |day| Timestamp::parse_iso(&format!("2025-02-{day}T00:00:00Z")).unwrap();
     let counters = |replica: &Replica| {
         let row = replica.reader().row();
@@ -135,8 +137,8 @@ fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
     let mut lost = restored(&mut lost, |_, _| {});
     lost.create("other");
     lost.attach("dev");
-    lost.say("dev", "lost");
-    lost.desire("dev", r#"{"lost":1}"#);
+    lost.send_event("dev", "lost");
+    lost.patch_desired("dev", r#"{"lost":1}"#);
 
     old.now = day(26);
     let mut target = restored(&mut old, |_, _| {});
@@ -146,7 +148,7 @@ fn a_later_fork_of_an_old_copy_passes_the_forks_that_it_knows_nothing_of() {
     let checkpoint = lost.reader().bounds().next;
     let end = target.reader().bounds().next;
     target.attach("dev");
-    target.say("dev", "new");
+    target.send_event("dev", "new");
     let found = target.reader().events(checkpoint, 10, usize::MAX).unwrap();
     assert_eq!(found[0].header.base_sequence, end);
     assert_eq!(target.bodies(), ["0", "1", "2", "3", "new"]);
@@ -156,8 +158,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn every_history_is_restored_sound_with_its_events_and_queues(entries in entries(60)) {
-        let mut source = live(&entries);
+    fn a_restore_preserves_events_queues_and_invariants(entries in entries(60)) {
+        let mut source = run_history(&entries);
         let target = restored(&mut source, |_, _| {});
         prop_assert_eq!(target.bodies(), source.bodies());
         let unchanged = |replica: &Replica| {

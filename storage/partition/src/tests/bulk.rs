@@ -34,7 +34,7 @@ fn the_put_mode_controls_creation_and_update() {
     }
     let module = put("dev/mod", PutMode::Create);
     assert!(matches!(replica.run(module), Outcome::Created(_)));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_precondition_applies_only_to_an_existing_identity() {
 }
 
 #[test]
-fn an_identity_that_is_there_keeps_its_keys_unless_others_are_given() {
+fn an_existing_identity_keeps_its_keys_unless_they_are_replaced() {
     let mut replica = Replica::new();
     replica.create("dev");
     let mut command = put("dev", PutMode::CreateOrUpdate);
@@ -76,7 +76,7 @@ fn an_identity_that_is_there_keeps_its_keys_unless_others_are_given() {
 }
 
 #[test]
-fn an_edge_device_is_followed_by_its_own_modules_in_a_file() {
+fn importing_a_runtime_module_after_its_edge_device_updates_it() {
     let mut replica = Replica::new();
     let mut device = put("gate", PutMode::CreateOrUpdate);
     device.draft.edge = Some(edge());
@@ -86,7 +86,7 @@ fn an_edge_device_is_followed_by_its_own_modules_in_a_file() {
     assert!(matches!(outcomes[0], Outcome::Created(_)));
     assert!(matches!(outcomes[1], Outcome::Updated(_)));
     assert_eq!(replica.reader().statistics().modules, 2);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 fn with_twin(name: &str, mode: PutMode, json: &str) -> PutIdentity {
@@ -111,7 +111,7 @@ fn reported(replica: &Replica, name: &str) -> String {
 }
 
 #[test]
-fn a_twin_comes_with_the_line_of_its_identity() {
+fn a_twin_is_imported_with_its_identity() {
     let mut replica = Replica::new();
     let created = replica.run(with_twin("dev", PutMode::CreateOrUpdate, r#"{"a":1}"#));
     assert!(matches!(created, Outcome::Created(_)));
@@ -123,14 +123,14 @@ fn a_twin_comes_with_the_line_of_its_identity() {
     };
     assert_eq!(reported(&replica, "dev"), r#"{"b":2}"#);
     assert_eq!(updated.desired.unwrap().version, 3);
-    // Without one the twin stays as it is.
+    // A command without a twin leaves the stored twin unchanged.
     replica.run(put("dev", PutMode::Update));
     assert_eq!(reported(&replica, "dev"), r#"{"b":2}"#);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn identity_and_twin_are_taken_together_or_not_at_all() {
+fn identity_and_twin_are_imported_atomically() {
     let mut replica = Replica::new();
     let mut too_large = with_twin("dev", PutMode::CreateOrUpdate, r#"{"a":"xyz"}"#);
     too_large.twin.as_mut().unwrap().limits.reported = 3;
@@ -153,7 +153,7 @@ fn identity_and_twin_are_taken_together_or_not_at_all() {
         etag
     );
     assert_eq!(reported(&replica, "dev"), "{}");
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_default_twin_is_not_stored() {
     assert_eq!(rows(&replica), rows(&bare));
 }
 
-/// Returns the properties of a twin as an export has them.
+/// Returns the properties of a twin in export format.
 fn exported(replica: &Replica, name: &str) -> [String; 2] {
     let twin = replica.reader().twin(&id(name)).unwrap();
     let twin = twin.view();
@@ -214,8 +214,8 @@ fn an_export_that_is_imported_again_gives_the_same_twins() {
         ..line(&source, "gate")
     });
     source.create("gate/meter");
-    source.desire("gate/$edgeHub", r#"{"routes":{"a":1}}"#);
-    source.desire("gate/meter", r#"{"rate":5}"#);
+    source.patch_desired("gate/$edgeHub", r#"{"routes":{"a":1}}"#);
+    source.patch_desired("gate/meter", r#"{"rate":5}"#);
     let names = [EDGE.as_slice(), &["gate/meter"]].concat();
     let lines = |replica: &Replica| -> Vec<Command> {
         let lines = names.iter().map(|name| line(&source, name).into());
@@ -235,7 +235,7 @@ fn an_export_that_is_imported_again_gives_the_same_twins() {
             assert_eq!(exported(&target, name), exported(&source, name), "{name}");
         }
     }
-    // The hub that was exported has its own twins still, entity tags included.
+    // Importing into the source hub leaves its twins and their entity tags unchanged.
     let twins = |replica: &Replica| -> Vec<_> {
         let twins = names.iter().map(|name| replica.reader().twin(&id(name)));
         twins.map(Result::unwrap).collect()
@@ -244,14 +244,14 @@ fn an_export_that_is_imported_again_gives_the_same_twins() {
     let commands = lines(&source);
     source.propose(commands);
     assert_eq!(twins(&source), before);
-    source.assert_sound();
+    source.assert_invariants();
 }
 
 #[test]
 fn a_twin_that_an_earlier_line_changes_or_removes_is_written_whole() {
     let mut replica = Replica::new();
     replica.create("dev");
-    replica.desire("dev", r#"{"rate":5}"#);
+    replica.patch_desired("dev", r#"{"rate":5}"#);
     let exported_before = exported(&replica, "dev");
     let delete = DeleteIdentity {
         identity: id("dev"),
@@ -271,5 +271,5 @@ fn a_twin_that_an_earlier_line_changes_or_removes_is_written_whole() {
         serde_json::to_string(&twin.view().desired).unwrap(),
         r#"{"rate":5}"#
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }

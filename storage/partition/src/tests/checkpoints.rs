@@ -10,19 +10,19 @@ fn set(group: &str, sequence: u64) -> SetCheckpoint {
     }
 }
 
-fn talkative() -> Replica {
+fn with_five_events() -> Replica {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
     for _ in 0..5 {
-        replica.say("dev", "x");
+        replica.send_event("dev", "x");
     }
     replica
 }
 
 #[test]
 fn each_group_has_its_own_checkpoint() {
-    let mut replica = talkative();
+    let mut replica = with_five_events();
     replica.run(set("$Default", 3));
     let updated_at = replica.now;
     replica.run(set("billing", 4));
@@ -38,8 +38,8 @@ fn each_group_has_its_own_checkpoint() {
 }
 
 #[test]
-fn a_consumer_may_rewind_and_may_forget() {
-    let mut replica = talkative();
+fn a_checkpoint_can_be_rewound_and_deleted() {
+    let mut replica = with_five_events();
     replica.run(set("g", 4));
     assert!(matches!(replica.run(set("g", 0)), Outcome::Checkpointed(_)));
     assert_eq!(
@@ -52,15 +52,15 @@ fn a_consumer_may_rewind_and_may_forget() {
             .get(),
         0
     );
-    let forget = DeleteCheckpoint { group: "g".into() };
-    assert_eq!(replica.run(forget.clone()), Outcome::CheckpointDeleted);
-    assert_eq!(replica.run(forget), Outcome::CheckpointDeleted);
+    let delete = DeleteCheckpoint { group: "g".into() };
+    assert_eq!(replica.run(delete.clone()), Outcome::CheckpointDeleted);
+    assert_eq!(replica.run(delete), Outcome::CheckpointDeleted);
     assert_eq!(replica.reader().checkpoint("g").unwrap(), None);
 }
 
 #[test]
 fn a_checkpoint_past_the_end_or_of_a_nameless_group_is_refused() {
-    let mut replica = talkative();
+    let mut replica = with_five_events();
     // A checkpoint at the end would skip the next event.
     assert_eq!(replica.reject(set("g", 5)), Rejection::InvalidCheckpoint);
     assert_eq!(replica.reject(set("", 1)), Rejection::InvalidCheckpoint);

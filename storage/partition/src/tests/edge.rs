@@ -34,11 +34,11 @@ fn an_edge_device_comes_with_the_modules_of_its_runtime() {
         replica.reject(create("gate/$edgeHub")),
         Rejection::ModuleAlreadyExists
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_device_that_becomes_an_edge_device_gets_them_and_loses_them_again() {
+fn toggling_the_edge_capability_adds_and_removes_runtime_modules() {
     let mut replica = Replica::new();
     let device = replica.create("gate");
     replica.create("gate/own");
@@ -61,7 +61,7 @@ fn a_device_that_becomes_an_edge_device_gets_them_and_loses_them_again() {
     let ended = replica.update(off).ended;
     assert_eq!(ended[0].identity, id("gate/$edgeHub"));
     assert_eq!(modules(&replica, "gate"), ["own"]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -80,11 +80,11 @@ fn the_modules_of_the_runtime_count_against_the_limit() {
     assert_eq!(replica.reader().statistics(), Statistics::default());
     command.limits = limits(3);
     assert!(matches!(replica.run(command), Outcome::Created(_)));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn an_edge_device_of_another_hub_brings_its_scope() {
+fn an_imported_edge_device_keeps_its_scope() {
     let mut replica = Replica::new();
     let scope = "ms-azure-iot-edge://gate-637";
     let mut command = new_edge("gate");
@@ -103,5 +103,5 @@ fn an_edge_device_of_another_hub_brings_its_scope() {
     let own = EdgeScope::parse(record.device_scope.as_deref().unwrap()).unwrap();
     assert_eq!(own.device.as_str(), "lower");
     assert_eq!(record.parent_scopes, [scope]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }

@@ -43,7 +43,7 @@ fn the_replicated_bytes_are_the_stored_bytes() {
         replica.reader().event_bytes(),
         records.concat().len() as u64
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_resent_event_is_acknowledged_and_stored_once() {
     assert_eq!(replica.append(&records).exceptions, []);
     assert_eq!(replica.bodies(), ["1", "2", "3", "4"]);
     assert_eq!(replica.reader().bounds().next, sequence(4));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_gap_in_a_session_is_refused_until_it_is_filled() {
 }
 
 #[test]
-fn refused_records_do_not_hinder_those_around_them() {
+fn refused_records_do_not_affect_the_rest_of_a_batch() {
     let mut replica = Replica::new();
     replica.create("a");
     replica.create("b");
@@ -98,11 +98,11 @@ fn refused_records_do_not_hinder_those_around_them() {
     let superseded = AppendRejection::Superseded;
     assert_eq!(appended.exceptions, [(1, superseded), (3, superseded)]);
     assert_eq!(replica.bodies(), ["a1", "b1", "a2"]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn an_append_of_which_nothing_is_stored_takes_no_place() {
+fn an_append_that_stores_nothing_uses_no_sequence_number() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -111,7 +111,7 @@ fn an_append_of_which_nothing_is_stored_takes_no_place() {
     assert_eq!(replica.append(&[first]).base, sequence(1));
     assert_eq!(replica.append(&[]).base, sequence(1));
     assert_eq!(replica.reader().bounds().next, sequence(1));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -119,14 +119,14 @@ fn a_new_session_restarts_its_sequence() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
-    replica.say("dev", "old");
+    replica.send_event("dev", "old");
     let epoch = replica.attach("dev").epoch;
     assert_eq!(
         replica.append(&[record("dev", epoch, 1, "new")]).exceptions,
         []
     );
     assert_eq!(replica.bodies(), ["old", "new"]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -134,16 +134,16 @@ fn enqueued_times_do_not_go_back_with_the_clock() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
-    replica.say("dev", "1");
+    replica.send_event("dev", "1");
     let first = replica.reader().bounds().last_enqueued_at;
     replica.now = Timestamp(5);
-    replica.say("dev", "2");
+    replica.send_event("dev", "2");
     assert_eq!(replica.reader().bounds().last_enqueued_at, first);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_reader_gets_what_it_asks_for_and_no_more() {
+fn reads_respect_their_start_and_limits() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -186,10 +186,10 @@ fn a_reader_gets_what_it_asks_for_and_no_more() {
 
 #[test]
 fn the_append_hook_fires_only_for_appends() {
-    let heard = Arc::new(AtomicU64::new(u64::MAX));
+    let last_reported = Arc::new(AtomicU64::new(u64::MAX));
     let calls = Arc::new(AtomicU64::new(0));
     let mut replica = Replica::new();
-    let sink = Arc::clone(&heard);
+    let sink = Arc::clone(&last_reported);
     let counter = Arc::clone(&calls);
     let settings = PartitionSettings {
         on_append: Arc::new(move |next| {
@@ -199,19 +199,22 @@ fn the_append_hook_fires_only_for_appends() {
         ..settings()
     };
     replica.partition = Partition::open(replica.store.clone(), GROUP, PARTITION, settings).unwrap();
-    assert_eq!(heard.load(Ordering::SeqCst), 0);
+    assert_eq!(last_reported.load(Ordering::SeqCst), 0);
     replica.create("dev");
     replica.attach("dev");
     assert_eq!(calls.load(Ordering::SeqCst), 1);
-    replica.say("dev", "1");
+    replica.send_event("dev", "1");
     assert_eq!(
-        (heard.load(Ordering::SeqCst), calls.load(Ordering::SeqCst)),
+        (
+            last_reported.load(Ordering::SeqCst),
+            calls.load(Ordering::SeqCst)
+        ),
         (1, 2)
     );
 }
 
 #[test]
-fn an_append_that_lies_about_its_count_stops_the_replica() {
+fn an_append_with_a_wrong_count_stops_the_replica() {
     for (count, cut) in [(2, 0), (0, 0), (1, 1)] {
         let mut replica = Replica::new();
         replica.create("dev");
@@ -242,8 +245,8 @@ fn a_module_and_its_device_are_two_senders() {
     replica.create("dev/mod");
     replica.attach("dev");
     replica.attach("dev/mod");
-    replica.say("dev", "device");
-    replica.say("dev/mod", "module");
+    replica.send_event("dev", "device");
+    replica.send_event("dev/mod", "module");
     let batches = replica.reader().events(sequence(1), 1, usize::MAX).unwrap();
     let (_, record) = batches[0].iter().next().unwrap().unwrap();
     assert_eq!(record.identity().unwrap(), id("dev/mod"));
@@ -254,24 +257,24 @@ proptest! {
 
     #[test]
     fn a_time_resolves_to_its_sequence_number(
-        steps in prop::collection::vec((0u64..3, 1u64..4), 1..20), asked in 0u64..70
+        steps in prop::collection::vec((0u64..3, 1u64..4), 1..20), target in 0u64..70
     ) {
         let mut replica = Replica::new();
         replica.create("dev");
         let epoch = replica.attach("dev").epoch;
         let mut times = Vec::new();
         let mut next = 1;
-        for (pause, count) in steps {
-            replica.now.0 += pause;
+        for (clock_step, count) in steps {
+            replica.now.0 += clock_step;
             let records: Vec<_> =
                 (next..next + count).map(|n| record("dev", epoch, n, "x")).collect();
             prop_assert!(matches!(replica.run(append(&records)), Outcome::Appended(_)));
             next += count;
             times.extend((0..count).map(|_| replica.reader().bounds().last_enqueued_at));
         }
-        let asked = Timestamp(1_000_000 + asked);
-        let expected = times.partition_point(|time| *time < asked) as u64;
-        let found = replica.reader().sequence_at_or_after(asked).unwrap();
+        let target = Timestamp(1_000_000 + target);
+        let expected = times.partition_point(|time| *time < target) as u64;
+        let found = replica.reader().sequence_at_or_after(target).unwrap();
         prop_assert_eq!(found, sequence(expected));
         prop_assert_eq!(replica.reader().oldest_enqueued_at().unwrap(), times.first().copied());
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use roost_model::limits::FEEDBACK_BATCH_RECORDS;
 use roost_model::{Acknowledge, FeedbackStatus, LockToken, Precondition, Settlement};
 
-use super::support::queues::{HOLD, NOBODY, limits, message, token};
+use super::support::queues::{LOCK_MILLIS, NO_SESSION, limits, message, token};
 use super::support::{Replica, id};
 use crate::{DeleteIdentity, QueueLimits, Rejection};
 
@@ -28,7 +28,7 @@ fn complete(replica: &mut Replica, body: &str) {
 }
 
 #[test]
-fn senders_hear_about_the_outcomes_that_they_asked_for() {
+fn feedback_covers_only_the_requested_outcomes() {
     let mut replica = Replica::new();
     replica.create("dev");
     for acknowledge in Acknowledge::ALL {
@@ -37,17 +37,17 @@ fn senders_hear_about_the_outcomes_that_they_asked_for() {
             let command =
                 crate::EnqueueMessage::new(id("dev"), &content, acknowledge, None, limits());
             replica.enqueue_with(command);
-            let locked = replica.lock("dev", NOBODY, 1);
+            let locked = replica.lock("dev", NO_SESSION, 1);
             replica.settle("dev", token(&locked, 0), how).unwrap();
         }
     }
     let (_, batch) = replica.feedback(Duration::ZERO).unwrap();
-    let told: Vec<_> = batch.records.iter().map(|record| record.status).collect();
+    let statuses: Vec<_> = batch.records.iter().map(|record| record.status).collect();
     let success = FeedbackStatus::Success;
     let rejected = FeedbackStatus::Rejected;
-    assert_eq!(told, [success, rejected, success, rejected]);
+    assert_eq!(statuses, [success, rejected, success, rejected]);
     assert_eq!(batch.records[0].original_message_id, None);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -60,11 +60,11 @@ fn a_partial_feedback_batch_is_delivered_after_the_delay() {
     assert_eq!(batch.records.len(), 2);
     assert!(!replica.reader().has_feedback(replica.now, WAIT).unwrap());
     assert_eq!(replica.feedback(WAIT), None);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn sixty_four_records_are_a_batch_at_once_and_one_more_is_not_in_it() {
+fn a_full_batch_is_delivered_immediately_and_has_sixty_four_records() {
     let mut replica = completed(FEEDBACK_BATCH_RECORDS - 1);
     assert_eq!(replica.feedback(WAIT), None);
     complete(&mut replica, "64th");
@@ -73,7 +73,7 @@ fn sixty_four_records_are_a_batch_at_once_and_one_more_is_not_in_it() {
     assert_eq!(batch.records.len(), FEEDBACK_BATCH_RECORDS);
     assert_eq!(replica.feedback(WAIT), None);
     assert_eq!(replica.reader().queue_statistics().feedback, 1);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_batch_that_is_not_settled_in_time_is_given_to_the_next_receiver() {
     let mut replica = completed(1);
     let (first, _) = replica.feedback(Duration::ZERO).unwrap();
     assert_eq!(replica.feedback(Duration::ZERO), None);
-    replica.now.0 += HOLD;
+    replica.now.0 += LOCK_MILLIS;
     let (second, batch) = replica.feedback(Duration::ZERO).unwrap();
     assert_eq!(batch.records.len(), 1);
     assert_ne!(first, second);
@@ -93,7 +93,7 @@ fn a_batch_that_is_not_settled_in_time_is_given_to_the_next_receiver() {
         .unwrap();
     let unknown = replica.settle_feedback(LockToken::new(99, 0, 1), Settlement::Complete);
     assert_eq!(unknown, Err(Rejection::LockLost));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn a_batch_that_is_abandoned_too_often_is_dropped() {
     for _ in 0..deliveries {
         let (token, _) = replica.feedback(Duration::ZERO).unwrap();
         replica.settle_feedback(token, Settlement::Abandon).unwrap();
-        replica.assert_sound();
+        replica.assert_invariants();
     }
     assert_eq!(replica.feedback(Duration::ZERO), None);
 }
@@ -129,15 +129,15 @@ fn unread_feedback_expires() {
     );
     assert_eq!(replica.sweep().feedback, 2);
     assert_eq!(replica.feedback(Duration::ZERO), None);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
 fn the_oldest_feedback_makes_room_for_the_newest() {
     let mut replica = completed(102);
     assert_eq!(replica.reader().queue_statistics().feedback, 100);
-    assert_eq!(replica.told()[0].0, "2");
-    replica.assert_sound();
+    assert_eq!(replica.drain_feedback()[0].0, "2");
+    replica.assert_invariants();
 }
 
 #[test]
@@ -153,5 +153,5 @@ fn feedback_about_a_deleted_device_is_dropped_also_from_a_batch() {
     replica.create("dev");
     assert_eq!(replica.feedback(Duration::ZERO), None);
     replica.enqueue_with(message("dev", "new"));
-    replica.assert_sound();
+    replica.assert_invariants();
 }

@@ -184,7 +184,7 @@ fn repeated_commands_give_one_file_and_one_notification() {
 }
 
 #[test]
-fn a_device_has_few_open_uploads_and_gets_them_back_when_they_end() {
+fn only_open_uploads_count_against_the_device_limit() {
     let mut replica = Replica::with_camera();
     replica.start(1, "cam/a").unwrap();
     replica.start(2, "cam/a").unwrap();
@@ -242,7 +242,7 @@ fn a_device_has_few_open_uploads_and_gets_them_back_when_they_end() {
 }
 
 #[test]
-fn a_commit_is_held_to_its_condition_and_to_the_limits() {
+fn a_commit_enforces_its_condition_and_the_limits() {
     let mut replica = Replica::with_camera();
     let first = replica.upload_file(1, "cam/a", 100, false);
     replica.start(2, "cam/a").unwrap();
@@ -335,7 +335,7 @@ fn a_commit_is_held_to_its_condition_and_to_the_limits() {
 }
 
 #[test]
-fn a_notification_is_locked_delivered_again_and_given_up() {
+fn a_notification_is_locked_redelivered_and_dropped() {
     let mut replica = Replica::with_camera();
     for upload in 1..=4 {
         replica.upload_file(upload, &format!("cam/{upload}"), 1, false);
@@ -378,7 +378,7 @@ fn a_notification_waits_for_the_object_store_and_names_the_object() {
     assert_eq!(
         replica.lock_notification().unwrap().1.size,
         5,
-        "no upload goes unannounced"
+        "the replaced upload must have a notification"
     );
     let (plain, unique) = file.object_keys();
     assert_eq!(plain.as_deref(), Some("cam/a.txt"));

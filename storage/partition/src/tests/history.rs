@@ -13,7 +13,7 @@ use roost_model::{
 
 use self::queue_steps::QueueStep;
 use super::support::{
-    Replica, append, attach, create, every_event, id, index_path, keys, one_shot, patch, record,
+    Replica, all_hub_events, append, attach, create, id, index_path, keys, one_shot, patch, record,
     report, update, update_twin, will,
 };
 use crate::{
@@ -28,36 +28,36 @@ const NAMES: [&str; 6] = ["a", "b", "c", "a/m", "a/n", "b/m"];
 pub(super) enum Entry {
     Blank,
     Membership(u8),
-    Commands { pause: i8, steps: Vec<Step> },
+    Commands { clock_step: i8, steps: Vec<Step> },
 }
 
 /// An abstract command that can be applied in any state.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Create {
-        who: usize,
+        target: usize,
         disabled: bool,
     },
     Update {
-        who: usize,
+        target: usize,
         disabled: bool,
         key: u8,
     },
     Delete {
-        who: usize,
+        target: usize,
     },
     Attach {
-        who: usize,
+        target: usize,
         node: u64,
         will: bool,
     },
     Subscribe {
-        who: usize,
+        target: usize,
         methods: bool,
         stale: bool,
     },
     Detach {
-        who: usize,
+        target: usize,
         why: usize,
         stale: bool,
     },
@@ -66,19 +66,19 @@ pub(super) enum Step {
         group: u8,
         percent: u64,
     },
-    Forget {
+    DeleteCheckpoint {
         group: u8,
     },
     Trim {
         percent: u64,
     },
     Twin {
-        who: usize,
+        target: usize,
         kind: usize,
         key: usize,
     },
     Report {
-        who: usize,
+        target: usize,
         stale: bool,
         key: usize,
     },
@@ -86,7 +86,7 @@ pub(super) enum Step {
     Index {
         path: usize,
         step: u32,
-        instead: usize,
+        evict: usize,
     },
 }
 
@@ -101,7 +101,7 @@ pub(super) enum Kind {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let who = || 0..NAMES.len();
+    let target = || 0..NAMES.len();
     let kind = prop_oneof![
         12 => Just(Kind::Next),
         2 => Just(Kind::Resent),
@@ -110,33 +110,33 @@ fn step() -> impl Strategy<Value = Step> {
         2 => Just(Kind::OneShot),
     ];
     prop_oneof![
-        4 => (who(), prop::bool::weighted(0.1))
-            .prop_map(|(who, disabled)| Step::Create { who, disabled }),
-        2 => (who(), prop::bool::weighted(0.3), 1u8..3)
-            .prop_map(|(who, disabled, key)| Step::Update { who, disabled, key }),
-        1 => who().prop_map(|who| Step::Delete { who }),
-        5 => (who(), 1u64..4, any::<bool>())
-            .prop_map(|(who, node, will)| Step::Attach { who, node, will }),
-        2 => (who(), 0usize..6, any::<bool>())
-            .prop_map(|(who, why, stale)| Step::Detach { who, why, stale }),
-        3 => (who(), any::<bool>(), prop::bool::weighted(0.2))
-            .prop_map(|(who, methods, stale)| Step::Subscribe { who, methods, stale }),
-        14 => prop::collection::vec((who(), kind), 0..6).prop_map(Step::Append),
+        4 => (target(), prop::bool::weighted(0.1))
+            .prop_map(|(target, disabled)| Step::Create { target, disabled }),
+        2 => (target(), prop::bool::weighted(0.3), 1u8..3)
+            .prop_map(|(target, disabled, key)| Step::Update { target, disabled, key }),
+        1 => target().prop_map(|target| Step::Delete { target }),
+        5 => (target(), 1u64..4, any::<bool>())
+            .prop_map(|(target, node, will)| Step::Attach { target, node, will }),
+        2 => (target(), 0usize..6, any::<bool>())
+            .prop_map(|(target, why, stale)| Step::Detach { target, why, stale }),
+        3 => (target(), any::<bool>(), prop::bool::weighted(0.2))
+            .prop_map(|(target, methods, stale)| Step::Subscribe { target, methods, stale }),
+        14 => prop::collection::vec((target(), kind), 0..6).prop_map(Step::Append),
         1 => (0u8..3, 0u64..=110).prop_map(|(group, percent)| Step::Checkpoint { group, percent }),
-        1 => (0u8..3).prop_map(|group| Step::Forget { group }),
+        1 => (0u8..3).prop_map(|group| Step::DeleteCheckpoint { group }),
         1 => (0u64..=110).prop_map(|percent| Step::Trim { percent }),
-        4 => (who(), 0usize..4, 0usize..4).prop_map(|(who, kind, key)| Step::Twin { who, kind, key }),
-        4 => (who(), prop::bool::weighted(0.2), 0usize..4)
-            .prop_map(|(who, stale, key)| Step::Report { who, stale, key }),
+        4 => (target(), 0usize..4, 0usize..4).prop_map(|(target, kind, key)| Step::Twin { target, kind, key }),
+        4 => (target(), prop::bool::weighted(0.2), 0usize..4)
+            .prop_map(|(target, stale, key)| Step::Report { target, stale, key }),
         14 => queue_steps::step(NAMES.len()).prop_map(Step::Queue),
         3 => (0usize..4, 1u32..4, 0usize..4)
-            .prop_map(|(path, step, instead)| Step::Index { path, step, instead }),
+            .prop_map(|(path, step, evict)| Step::Index { path, step, evict }),
     ]
 }
 
 pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
     let commands = (-3i8..20, prop::collection::vec(step(), 1..4))
-        .prop_map(|(pause, steps)| Entry::Commands { pause, steps });
+        .prop_map(|(clock_step, steps)| Entry::Commands { clock_step, steps });
     let entry = prop_oneof![
         1 => Just(Entry::Blank),
         1 => any::<u8>().prop_map(Entry::Membership),
@@ -144,19 +144,19 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
     ];
     // Initial identities, so that most steps find one.
     let start = Entry::Commands {
-        pause: 1,
+        clock_step: 1,
         steps: (0..NAMES.len())
-            .map(|who| Step::Create {
-                who,
+            .map(|target| Step::Create {
+                target,
                 disabled: false,
             })
             .collect(),
     };
     let attached = Entry::Commands {
-        pause: 1,
+        clock_step: 1,
         steps: (0..NAMES.len())
-            .map(|who| Step::Attach {
-                who,
+            .map(|target| Step::Attach {
+                target,
                 node: 1,
                 will: true,
             })
@@ -170,15 +170,15 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
     })
 }
 
-/// Returns a replica that went through a history, one entry after the other.
-pub(super) fn live(entries: &[Entry]) -> Replica {
+/// Returns a replica that has applied `entries` one at a time.
+pub(super) fn run_history(entries: &[Entry]) -> Replica {
     let mut replica = Replica::new();
     for entry in entries {
         let payload = match entry {
             Entry::Blank => Payload::Blank,
             Entry::Membership(members) => Payload::Membership(Bytes::from(vec![*members])),
-            Entry::Commands { pause, steps } => {
-                replica.now.0 = replica.now.0.saturating_add_signed(i64::from(*pause));
+            Entry::Commands { clock_step, steps } => {
+                replica.now.0 = replica.now.0.saturating_add_signed(i64::from(*clock_step));
                 let commands = steps
                     .iter()
                     .filter_map(|step| command(&replica, step))
@@ -187,7 +187,7 @@ pub(super) fn live(entries: &[Entry]) -> Replica {
                     Envelope {
                         at: replica.now,
                         commands,
-                        hub: Some(every_event()),
+                        hub: Some(all_hub_events()),
                     }
                     .encode(),
                 )
@@ -200,20 +200,24 @@ pub(super) fn live(entries: &[Entry]) -> Replica {
 
 fn command(replica: &Replica, step: &Step) -> Option<Command> {
     let reader = replica.reader();
-    let existing = |who: usize| reader.identity(&id(NAMES[who])).unwrap();
+    let existing = |target: usize| reader.identity(&id(NAMES[target])).unwrap();
     let next = reader.bounds().next.get();
     Some(match step {
-        Step::Create { who, disabled } => {
-            let mut command = create(NAMES[*who]);
+        Step::Create { target, disabled } => {
+            let mut command = create(NAMES[*target]);
             if *disabled {
                 command.draft.status = Status::Disabled;
             }
             command.into()
         }
-        Step::Update { who, disabled, key } => {
-            let mut command = update(&existing(*who)?);
+        Step::Update {
+            target,
+            disabled,
+            key,
+        } => {
+            let mut command = update(&existing(*target)?);
             command.authentication = Some(keys(*key));
-            if !NAMES[*who].contains('/') {
+            if !NAMES[*target].contains('/') {
                 command.status = if *disabled {
                     Status::Disabled
                 } else {
@@ -222,24 +226,24 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             }
             command.into()
         }
-        Step::Delete { who } => DeleteIdentity {
-            identity: id(NAMES[*who]),
+        Step::Delete { target } => DeleteIdentity {
+            identity: id(NAMES[*target]),
             precondition: Precondition::Any,
         }
         .into(),
         Step::Attach {
-            who,
+            target,
             node,
             will: with_will,
         } => {
-            let mut command = attach(&existing(*who)?);
+            let mut command = attach(&existing(*target)?);
             command.node = NodeId(*node);
             command.will = with_will.then(|| will("gone"));
             command.clean = *node == 3;
             command.into()
         }
-        Step::Detach { who, why, stale } => {
-            let identity = id(NAMES[*who]);
+        Step::Detach { target, why, stale } => {
+            let identity = id(NAMES[*target]);
             let epoch = reader.session(&identity)?.epoch.get() - u64::from(*stale);
             Detach {
                 identity,
@@ -249,11 +253,11 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             .into()
         }
         Step::Subscribe {
-            who,
+            target,
             methods,
             stale,
         } => {
-            let identity = id(NAMES[*who]);
+            let identity = id(NAMES[*target]);
             let epoch = reader.session(&identity)?.epoch.get() - u64::from(*stale);
             let channel = if *methods {
                 Channel::Methods
@@ -276,7 +280,7 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             }
             .into()
         }
-        Step::Forget { group } => DeleteCheckpoint {
+        Step::DeleteCheckpoint { group } => DeleteCheckpoint {
             group: format!("group{group}"),
         }
         .into(),
@@ -284,20 +288,16 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             before: SequenceNumber(next * percent / 100),
         }
         .into(),
-        Step::Twin { who, kind, key } => twin_step(NAMES[*who], *kind, *key),
-        Step::Report { who, stale, key } => {
-            let epoch = reader.session(&id(NAMES[*who]))?.epoch.get() - u64::from(*stale);
-            report(NAMES[*who], ConnectionEpoch(epoch), TWIN_PATCHES[*key]).into()
+        Step::Twin { target, kind, key } => twin_step(NAMES[*target], *kind, *key),
+        Step::Report { target, stale, key } => {
+            let epoch = reader.session(&id(NAMES[*target]))?.epoch.get() - u64::from(*stale);
+            report(NAMES[*target], ConnectionEpoch(epoch), TWIN_PATCHES[*key]).into()
         }
         Step::Queue(step) => queue_steps::command(replica, &NAMES, step)?,
-        Step::Index {
-            path,
-            step,
-            instead,
-        } => BuildIndex {
+        Step::Index { path, step, evict } => BuildIndex {
             path: index_path(INDEXABLE[*path]),
             most: 3,
-            instead_of: Some(index_path(INDEXABLE[*instead])),
+            instead_of: Some(index_path(INDEXABLE[*evict])),
             step: *step,
         }
         .into(),
@@ -349,8 +349,8 @@ fn resolve(replica: &Replica, records: &[(usize, Kind)]) -> Vec<Bytes> {
     let reader = replica.reader();
     let mut sent: HashMap<usize, u64> = HashMap::new();
     let mut encoded = Vec::new();
-    for (who, kind) in records {
-        let name = NAMES[*who];
+    for (target, kind) in records {
+        let name = NAMES[*target];
         let session = reader.session(&id(name));
         let Some((epoch, stored)) = session.map(|s| (s.epoch, s.last_sequence)) else {
             if let Some(sender) = reader.identity(&id(name)).unwrap() {
@@ -358,7 +358,7 @@ fn resolve(replica: &Replica, records: &[(usize, Kind)]) -> Vec<Bytes> {
             }
             continue;
         };
-        let last = sent.entry(*who).or_insert(stored);
+        let last = sent.entry(*target).or_insert(stored);
         let body = format!("{name} {}", *last + 1);
         encoded.push(match kind {
             Kind::Next => {
@@ -386,7 +386,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn every_history_leaves_a_sound_partition(entries in entries(60)) {
-        live(&entries).assert_sound();
+    fn every_history_preserves_the_invariants(entries in entries(60)) {
+        run_history(&entries).assert_invariants();
     }
 }

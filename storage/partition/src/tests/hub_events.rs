@@ -3,11 +3,11 @@
 use roost_model::{Event, EventSources, MessageSource, Precondition, Record, SystemProperty};
 use serde_json::{Value, json};
 
-use super::support::{Replica, create, every_event, id, merge, report, update_twin};
+use super::support::{Replica, all_hub_events, create, id, merge, report, update_twin};
 use crate::{DeleteIdentity, DetachReason, HubEvents, UpdateTwin};
 
 /// Returns all events other than telemetry.
-fn told(replica: &Replica) -> Vec<(Record, Event)> {
+fn hub_events(replica: &Replica) -> Vec<(Record, Event)> {
     let reader = replica.reader();
     let batches = reader
         .events(reader.bounds().begin, usize::MAX, usize::MAX)
@@ -22,7 +22,7 @@ fn told(replica: &Replica) -> Vec<(Record, Event)> {
 
 fn replica() -> Replica {
     let mut replica = Replica::new();
-    replica.hub = Some(every_event());
+    replica.hub = Some(all_hub_events());
     replica
 }
 
@@ -33,7 +33,7 @@ fn property<'e>(event: &'e Event, name: &str) -> Option<&'e str> {
 
 fn operations(replica: &Replica) -> Vec<String> {
     let operation = |(_, event): (Record, Event)| property(&event, "opType").unwrap().to_owned();
-    told(replica).into_iter().map(operation).collect()
+    hub_events(replica).into_iter().map(operation).collect()
 }
 
 fn body(event: &Event) -> Value {
@@ -49,7 +49,7 @@ fn a_twin_change_event_has_nulls_metadata_and_iot_hub_properties() {
         desired: merge(r#"{"a":{"b":2},"gone":null}"#),
         ..update_twin("dev")
     });
-    let (origin, event) = told(&replica).pop().unwrap();
+    let (origin, event) = hub_events(&replica).pop().unwrap();
     assert_eq!(origin.source(), MessageSource::TwinChange);
     assert_eq!(origin.identity().unwrap(), id("dev"));
     assert_eq!(origin.generation(), record.generation);
@@ -92,7 +92,7 @@ fn replacements_and_reports_emit_their_own_events() {
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
     replica.run(report("dev", epoch, r#"{"t":null}"#));
-    let (_, event) = told(&replica).pop().unwrap();
+    let (_, event) = hub_events(&replica).pop().unwrap();
     assert_eq!(property(&event, "opType"), Some("updateTwin"));
     let reported = &body(&event)["properties"]["reported"];
     assert_eq!(
@@ -114,7 +114,7 @@ fn lifecycle_events_include_the_twin() {
     let mut replica = replica();
     replica.create("dev");
     replica.create("dev/mod");
-    replica.desire("dev/mod", r#"{"a":1}"#);
+    replica.patch_desired("dev/mod", r#"{"a":1}"#);
     replica.run(DeleteIdentity {
         identity: id("dev"),
         precondition: Precondition::None,
@@ -129,7 +129,7 @@ fn lifecycle_events_include_the_twin() {
             "deleteModuleIdentity"
         ]
     );
-    let (_, event) = told(&replica).pop().unwrap();
+    let (_, event) = hub_events(&replica).pop().unwrap();
     assert_eq!(property(&event, "moduleId"), Some("mod"));
     let schema = property(&event, "iothub-message-schema");
     assert_eq!(schema, Some("moduleLifecycleNotification"));
@@ -149,7 +149,7 @@ fn connection_events_are_ordered_and_a_takeover_emits_none() {
     replica.attach("dev");
     replica.detach("dev", DetachReason::Lost);
     replica.attach("dev");
-    let connections: Vec<_> = told(&replica)
+    let connections: Vec<_> = hub_events(&replica)
         .into_iter()
         .filter(|(record, _)| record.source() == MessageSource::DeviceConnectionState)
         .map(|(_, event)| {
@@ -163,7 +163,7 @@ fn connection_events_are_ordered_and_a_takeover_emits_none() {
         ["deviceConnected", "deviceDisconnected", "deviceConnected"]
     );
     assert!(connections.iter().all(|(_, number)| number.len() == 64));
-    assert!(connections.is_sorted_by(|(_, one), (_, next)| one < next));
+    assert!(connections.is_sorted_by(|(_, previous), (_, next)| previous < next));
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn only_configured_event_sources_are_emitted() {
     replica.create("silent");
     replica.hub = Some(HubEvents {
         sources: EventSources::NONE.with(MessageSource::DeviceLifecycle),
-        ..every_event()
+        ..all_hub_events()
     });
     replica.create("dev");
     replica.attach("dev");
@@ -180,11 +180,11 @@ fn only_configured_event_sources_are_emitted() {
 }
 
 #[test]
-fn hub_events_keep_their_place_among_telemetry_and_make_one_batch_an_entry() {
+fn hub_events_are_ordered_with_telemetry_and_batched_per_entry() {
     let mut replica = replica();
     replica.create("dev");
     replica.attach("dev");
-    replica.say("dev", "1");
+    replica.send_event("dev", "1");
     let both = vec![create("a").into(), create("b").into()];
     replica.propose(both);
     let reader = replica.reader();
@@ -194,7 +194,7 @@ fn hub_events_keep_their_place_among_telemetry_and_make_one_batch_an_entry() {
     let counts: Vec<_> = batches.iter().map(|batch| batch.header.count).collect();
     // Created, connected, the event, two more created.
     assert_eq!(counts, [1, 1, 1, 2]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -219,10 +219,10 @@ fn deleting_many_large_twins_keeps_event_rows_bounded() {
         deletion.into()
     });
     replica.propose(deletions.collect());
-    let told = operations(&replica);
-    assert_eq!(told.len(), 300);
-    assert_eq!(told[200..], ["deleteDeviceIdentity"; 100]);
+    let emitted = operations(&replica);
+    assert_eq!(emitted.len(), 300);
+    assert_eq!(emitted[200..], ["deleteDeviceIdentity"; 100]);
     let largest = replica.export().iter().map(|chunk| chunk.len()).max();
     assert!(largest < Some(2 << 20), "{largest:?}");
-    replica.assert_sound();
+    replica.assert_invariants();
 }

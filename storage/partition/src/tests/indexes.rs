@@ -37,7 +37,7 @@ fn with_tags(count: usize) -> Replica {
 }
 
 #[test]
-fn an_index_is_built_step_by_step_and_is_sound_after_each() {
+fn an_index_is_consistent_after_each_build_step() {
     let mut replica = with_tags(5);
     for expected in [
         IndexStep::Unfinished,
@@ -45,7 +45,7 @@ fn an_index_is_built_step_by_step_and_is_sound_after_each() {
         IndexStep::Built,
     ] {
         assert_eq!(step(&mut replica, build("tags.n", 2)), expected);
-        replica.assert_sound();
+        replica.assert_invariants();
     }
     assert_eq!(step(&mut replica, build("tags.n", 2)), IndexStep::Built);
     assert_eq!(replica.reader().indexes().unwrap(), [index_path("tags.n")]);
@@ -63,9 +63,9 @@ fn twins_that_are_written_while_an_index_is_built_are_in_it_once() {
         identity: id("d1"),
         precondition: Precondition::None,
     });
-    replica.assert_sound();
+    replica.assert_invariants();
     while step(&mut replica, build("tags.n", 2)) != IndexStep::Built {}
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_step_sees_twins_that_the_same_entry_wrote() {
         build("tags.n", 2).into(),
     ];
     replica.propose(commands);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn the_named_index_is_evicted_at_the_index_limit() {
     assert_eq!(step(&mut replica, instead), IndexStep::Built);
     let known = replica.reader().indexes().unwrap();
     assert_eq!(known, [index_path("tags.m"), index_path("tags.o")]);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -110,12 +110,12 @@ fn a_snapshot_and_a_restart_carry_indexes() {
     let mut copy = Replica::new();
     copy.adopt(&replica.export());
     copy.assert_equals(&replica);
-    copy.assert_sound();
+    copy.assert_invariants();
     replica.partition.flusher().flush().unwrap();
     let mut again = replica.crashed();
     again.assert_equals(&replica);
     tag(&mut again, "d0", r#"{"n":7}"#);
-    again.assert_sound();
+    again.assert_invariants();
     tag(&mut copy, "d0", r#"{"n":7}"#);
-    copy.assert_sound();
+    copy.assert_invariants();
 }

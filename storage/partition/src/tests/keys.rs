@@ -17,7 +17,7 @@ fn regenerate(replica: &mut Replica, which: WhichKey) -> Updated {
     }
 }
 
-fn own(updated: &Updated) -> SymmetricKeys {
+fn sas_keys(updated: &Updated) -> SymmetricKeys {
     match &updated.record.authentication {
         Authentication::Sas(keys) => keys.clone(),
         other => panic!("no keys: {other:?}"),
@@ -25,7 +25,7 @@ fn own(updated: &Updated) -> SymmetricKeys {
 }
 
 #[test]
-fn keys_are_replaced_or_change_places() {
+fn keys_are_replaced_or_swapped() {
     let old = symmetric(1);
     let fresh = symmetric(7);
     for (which, primary, secondary) in [
@@ -37,14 +37,14 @@ fn keys_are_replaced_or_change_places() {
         let mut replica = Replica::new();
         let before = replica.create("dev");
         let updated = regenerate(&mut replica, which);
-        let keys = own(&updated);
+        let keys = sas_keys(&updated);
         assert_eq!(
             (&keys.primary, &keys.secondary),
             (primary, secondary),
             "{which:?}"
         );
         assert_ne!(updated.record.etag, before.etag);
-        replica.assert_sound();
+        replica.assert_invariants();
     }
 }
 
@@ -63,12 +63,12 @@ fn a_session_ends_only_when_its_key_is_replaced() {
         let ended = regenerate(&mut replica, which).ended;
         assert_eq!(ended.len(), usize::from(ends), "{which:?}");
         assert_eq!(replica.reader().session(&id("dev")).is_none(), ends);
-        replica.assert_sound();
+        replica.assert_invariants();
     }
 }
 
 #[test]
-fn a_session_under_a_policys_token_does_not_rest_on_the_devices_keys() {
+fn a_session_with_a_policy_token_survives_device_key_changes() {
     let mut replica = Replica::new();
     let device = replica.create("dev");
     let hub = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
@@ -96,7 +96,7 @@ fn an_identity_without_keys_has_none_to_replace() {
 }
 
 #[test]
-fn how_the_last_session_ended_is_kept() {
+fn the_last_detach_reason_is_recorded() {
     let mut replica = Replica::new();
     let device = replica.create("dev");
     assert_eq!(device.last_ending, None);
@@ -113,9 +113,9 @@ fn how_the_last_session_ended_is_kept() {
     };
     assert_eq!(ending(&replica), Some(lost));
     replica.attach_with("dev", |attach| attach.node = NodeId(2));
-    let mut roll = update(&device);
-    roll.authentication = Some(keys(2));
-    replica.update(roll);
+    let mut rotate = update(&device);
+    rotate.authentication = Some(keys(2));
+    replica.update(rotate);
     let revoked = Ending {
         reason: DetachReason::Revoked,
         node: NodeId(2),

@@ -43,7 +43,7 @@ fn a_stale_save_reverts_neither_offset_nor_seal() {
 }
 
 #[test]
-fn dead_letters_stay_until_they_are_removed_or_their_lane_is() {
+fn dead_letters_are_kept_until_they_or_their_route_worker_are_deleted() {
     let mut replica = Replica::new();
     let letter = |number| SetAside {
         sequence: SequenceNumber(number),

@@ -3,7 +3,7 @@ use roost_engine::{Batch, GroupId};
 use roost_model::{PartitionId, Timestamp};
 
 use super::support::{GROUP, PARTITION, Replica, create, id, settings};
-use crate::table::{self, OF_A_PARTITION, prefix};
+use crate::table::{self, PARTITION_TABLES, prefix};
 use crate::{Envelope, Outcome, Partition, PartitionError, Payload, Position};
 
 fn command(at: u64) -> Payload {
@@ -22,11 +22,11 @@ fn at(index: u64) -> Position {
     Position { index, term: 1 }
 }
 
-/// Rows of a group, whatever copy they are of.
+/// Counts a group's rows in all of its copies.
 fn rows_of(replica: &Replica, group: GroupId) -> usize {
     let from = prefix::Prefix::new(group, 0).start();
     let to = prefix::group_end(group);
-    OF_A_PARTITION
+    PARTITION_TABLES
         .iter()
         .map(|table| replica.store.scan(*table, &from, &to).count())
         .sum()
@@ -37,12 +37,12 @@ fn entries_that_were_applied_before_are_skipped() {
     let mut replica = Replica::new();
     let entries: Vec<_> = (0..4).map(|index| (at(index), command(index))).collect();
     replica.partition.apply(entries[..2].to_vec()).unwrap();
-    let answers = replica.partition.apply(entries.clone()).unwrap();
+    let outcomes = replica.partition.apply(entries.clone()).unwrap();
     assert_eq!(
-        answers[..2],
+        outcomes[..2],
         [vec![Outcome::Skipped], vec![Outcome::Skipped]]
     );
-    assert!(matches!(answers[2][0], Outcome::Created(_)));
+    assert!(matches!(outcomes[2][0], Outcome::Created(_)));
     let before = replica.partition.dump();
     assert_eq!(
         replica.partition.apply(entries).unwrap(),
@@ -129,7 +129,7 @@ fn groups_that_share_a_store_do_not_see_each_other() {
     drop(other);
     Partition::destroy(&replica.store, neighbour).unwrap();
     assert_eq!(rows_of(&replica, neighbour), 0);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -149,14 +149,14 @@ fn a_destroyed_group_reopens_empty() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
-    replica.say("dev", "1");
+    replica.send_event("dev", "1");
     Partition::destroy(&replica.store, GROUP).unwrap();
     assert_eq!(rows_of(&replica, GROUP), 0);
     let mut replica = replica.crashed();
     assert_eq!(replica.partition.applied(), &crate::Applied::default());
     assert_eq!(replica.reader().sessions().unwrap(), []);
     replica.create("dev");
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -181,8 +181,8 @@ fn a_missing_event_is_noticed_at_open() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
-    replica.say("dev", "1");
-    replica.say("dev", "2");
+    replica.send_event("dev", "1");
+    replica.send_event("dev", "2");
     let key =
         prefix::Prefix::new(GROUP, 0).key(&table::event::tail(roost_model::SequenceNumber(0)));
     let mut batch = Batch::default();

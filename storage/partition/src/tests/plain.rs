@@ -69,7 +69,7 @@ fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, publish: Publish) -
 }
 
 #[test]
-fn of_two_retained_messages_that_meet_in_a_partition_the_later_stays() {
+fn repartitioning_keeps_the_later_retained_message_of_a_topic() {
     let mut sources = [Replica::new(), Replica::new()];
     sources[0].now.0 += 1000;
     // The hash ignores case, so both devices get the same partition.
@@ -78,9 +78,9 @@ fn of_two_retained_messages_that_meet_in_a_partition_the_later_stays() {
         let epoch = connect(source, name, |_| {});
         source.append(&[record(name, epoch, 1, retained("topic", "on"))]);
     }
-    let grown = super::repartition::grow(&[&sources[0], &sources[1]], 3);
-    let home = roost_model::partition_of(&id("dev").device, 3);
-    let reader = grown.partitions[usize::from(home.get())].reader();
+    let repartitioned = super::repartition::restore_repartitioned(&[&sources[0], &sources[1]], 3);
+    let owner = roost_model::partition_of(&id("dev").device, 3);
+    let reader = repartitioned.partitions[usize::from(owner.get())].reader();
     for keyspace in [
         Keyspace::Retained,
         Keyspace::RetainedTopic,
@@ -127,7 +127,7 @@ fn a_record_past_the_retained_limit_is_never_acknowledged_and_uses_up_its_number
         record("dev", epoch, 1, retained("a", "1")),
         record("dev", epoch, 2, retained("b", "2")),
     ];
-    for _sent_and_sent_again in 0..2 {
+    for _attempt in 0..2 {
         assert_eq!(
             replica.append(&first).exceptions,
             [(1, AppendRejection::RetainedLimit)]
@@ -147,13 +147,13 @@ fn a_record_past_the_retained_limit_is_never_acknowledged_and_uses_up_its_number
         (other.bodies(), topics(&other)),
         (vec!["1".into(), "3".into()], vec!["a".into()])
     );
-    other.assert_sound();
+    other.assert_invariants();
 }
 
 #[test]
 fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
     const ORDER: &str = "a session's events are in order";
-    const PROGRESS: &str = "a session knows its progress";
+    const PROGRESS: &str = "a session's sequence number matches its events";
     let mut replica = Replica::new();
     replica.create("dev");
     replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
@@ -165,7 +165,7 @@ fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
     for (sequence, topic) in (1..).zip(["a", "b", "b", "a", "b"]) {
         replica.append(&[record("dev", epoch, sequence, retained(topic, "x"))]);
     }
-    replica.assert_sound();
+    replica.assert_invariants();
 
     // With fewer refusals on record, the same gaps are lost publishes.
     let key = entry::key_of_identity(Keyspace::RetainedRefusal, &id("dev"));
@@ -177,7 +177,7 @@ fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
     ] {
         let mut batch = Batch::default();
         if let Some((first, last)) = refused {
-            let row = entry::encode_own(&RefusedRecords { epoch, first, last });
+            let row = entry::encode_internal(&RefusedRecords { epoch, first, last });
             batch.put(table::PARTITION, &key, &row);
         } else {
             batch.delete(table::PARTITION, &key);
@@ -208,7 +208,7 @@ fn a_will_is_published_by_the_entry_that_replaces_its_session_unless_it_is_delay
 }
 
 #[test]
-fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries_along() {
+fn a_connected_client_is_a_module_and_deleting_its_device_removes_all_entries() {
     let mut replica = Replica::new();
     replica.create("dev");
     let login = Login {
@@ -229,7 +229,7 @@ fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries
     assert_eq!(replica.reader().statistics().modules, 1);
     let history = replica.reader().connections(&id("dev")).unwrap().unwrap();
     assert_eq!(
-        Vec::from_iter(history.iter().map(|one| one.end.is_some())),
+        Vec::from_iter(history.iter().map(|connection| connection.end.is_some())),
         [false, true]
     );
 
@@ -252,7 +252,7 @@ fn a_client_is_a_module_while_it_is_connected_and_a_device_takes_all_its_entries
             "{keyspace:?}"
         );
     }
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn a_login_ends_only_the_sessions_whose_password_or_profile_is_gone() {
         ],
         [0, 1, 1]
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -341,7 +341,11 @@ fn the_history_has_the_last_connections_with_their_ends() {
     connect(&mut replica, "dev", |it| it.node = NodeId(3));
     replica.detach("dev", DetachReason::Clean);
     let history = replica.reader().connections(&id("dev")).unwrap().unwrap();
-    let ends = Vec::from_iter(history.iter().map(|one| one.end.clone().unwrap().1));
+    let ends = Vec::from_iter(
+        history
+            .iter()
+            .map(|connection| connection.end.clone().unwrap().1),
+    );
     let replaced = ConnectionEnd::Replaced(history[0].peer.clone(), NodeId(3));
     let detached = ConnectionEnd::Detached;
     assert_eq!(
@@ -395,26 +399,26 @@ fn the_index_of_children_has_earlier_devices_and_follows_later_changes() {
     let Outcome::Created(gateway) = replica.run(gateway) else {
         panic!("not created")
     };
-    let adopt = |replica: &mut Replica, name, device_scope| {
+    let set_parent = |replica: &mut Replica, name, device_scope| {
         let record = replica.reader().identity(&id(name)).unwrap().unwrap();
         replica.update(UpdateIdentity {
             device_scope,
             ..update(&record)
         });
     };
-    let below = Key::of_child(gateway.device_scope.as_deref().unwrap(), None);
+    let children = Key::of_child(gateway.device_scope.as_deref().unwrap(), None);
     for name in ["early", "late"] {
         replica.create(name);
     }
-    adopt(&mut replica, "early", gateway.device_scope.clone());
+    set_parent(&mut replica, "early", gateway.device_scope.clone());
     assert_eq!(
-        keys(&replica, &below),
+        keys(&replica, &children),
         [""; 0],
         "older releases keep no index"
     );
     replica.run(EntryCommand::IndexChildren);
-    adopt(&mut replica, "late", gateway.device_scope.clone());
-    assert_eq!(keys(&replica, &below), ["early", "late"]);
-    adopt(&mut replica, "early", None);
-    assert_eq!(keys(&replica, &below), ["late"]);
+    set_parent(&mut replica, "late", gateway.device_scope.clone());
+    assert_eq!(keys(&replica, &children), ["early", "late"]);
+    set_parent(&mut replica, "early", None);
+    assert_eq!(keys(&replica, &children), ["late"]);
 }

@@ -3,7 +3,7 @@ use roost_model::query::{Accumulator, Program, Query};
 use roost_model::{Authentication, Status};
 use serde_json::{Value, json};
 
-use super::history::{INDEXABLE, entries, live};
+use super::history::{INDEXABLE, entries, run_history};
 use super::support::{Replica, create, edge, id, index_path, merge, update, update_twin};
 use crate::{
     BuildIndex, QueryFailure, QueryPart, QueryPlan, QueryRun, QuerySlice, Reader, SortPlace,
@@ -18,7 +18,7 @@ fn slice() -> QuerySlice {
     }
 }
 
-fn ask_slice(reader: &Reader, query: &str, slice: &QuerySlice) -> QueryRun {
+fn run_slice(reader: &Reader, query: &str, slice: &QuerySlice) -> QueryRun {
     let query = Query::parse(query).unwrap_or_else(|error| panic!("{}", error.render(query)));
     reader
         .query(&Program::compile(&query), slice, &|| true)
@@ -35,12 +35,12 @@ fn json_rows(run: &QueryRun) -> Vec<Value> {
     }
 }
 
-fn ask(replica: &Replica, query: &str) -> Vec<Value> {
-    json_rows(&ask_slice(&replica.reader(), query, &slice()))
+fn run_query(replica: &Replica, query: &str) -> Vec<Value> {
+    json_rows(&run_slice(&replica.reader(), query, &slice()))
 }
 
 fn ids(replica: &Replica, condition: &str) -> Vec<String> {
-    let rows = ask(
+    let rows = run_query(
         replica,
         &format!("SELECT deviceId FROM devices WHERE {condition}"),
     );
@@ -114,7 +114,7 @@ fn rows_are_those_for_which_the_condition_is_true() {
     ] {
         assert_eq!(ids(&replica, condition), expected, "{condition}");
     }
-    let modules = ask(&replica, "SELECT deviceId, moduleId FROM devices.modules");
+    let modules = run_query(&replica, "SELECT deviceId, moduleId FROM devices.modules");
     assert_eq!(modules, [json!({"deviceId": "a", "moduleId": "m"})]);
 }
 
@@ -132,9 +132,9 @@ fn the_children_of_an_edge_device_are_found_by_its_scope() {
 }
 
 #[test]
-fn projections_show_values_and_leave_out_what_is_undefined() {
+fn projections_omit_undefined_values() {
     let replica = hub();
-    let rows = ask(
+    let rows = run_query(
         &replica,
         "SELECT tags, properties.desired.list AS l, properties.desired.rate, capabilities, \
          properties.desired.$version FROM devices WHERE deviceId = 'c'",
@@ -146,7 +146,7 @@ fn projections_show_values_and_leave_out_what_is_undefined() {
             "capabilities": {"iotEdge": false}, "$version": 2})
         ]
     );
-    let rows = ask(
+    let rows = run_query(
         &replica,
         "SELECT tags.site, x509Thumbprint FROM devices WHERE deviceId = 'd'",
     );
@@ -155,11 +155,11 @@ fn projections_show_values_and_leave_out_what_is_undefined() {
 }
 
 #[test]
-fn system_members_are_shown_as_in_the_twin() {
+fn system_fields_are_rendered_as_in_the_twin() {
     let replica = hub();
-    let whole = ask(&replica, "SELECT * FROM devices WHERE deviceId = 'c'");
+    let whole = run_query(&replica, "SELECT * FROM devices WHERE deviceId = 'c'");
     let metadata = |section: &str| whole[0]["properties"][section]["$metadata"].clone();
-    let rows = ask(
+    let rows = run_query(
         &replica,
         "SELECT properties.desired.$metadata AS d, properties.desired.$metadata.rate AS r, \
          properties.desired.$metadata.none AS n, properties.reported.$metadata AS e \
@@ -179,7 +179,7 @@ fn system_members_are_shown_as_in_the_twin() {
 fn select_star_returns_the_full_twin_document() {
     let mut replica = hub();
     replica.attach("a");
-    let rows = ask(&replica, "SELECT * FROM devices WHERE deviceId = 'a'");
+    let rows = run_query(&replica, "SELECT * FROM devices WHERE deviceId = 'a'");
     let twin = &rows[0];
     assert_eq!(twin["deviceId"], "a");
     assert_eq!(twin["connectionState"], "Connected");
@@ -194,7 +194,7 @@ fn a_module_has_the_status_of_its_device() {
     let mut disable = update(&replica.reader().identity(&id("a")).unwrap().unwrap());
     disable.status = Status::Disabled;
     replica.update(disable);
-    let rows = ask(
+    let rows = run_query(
         &replica,
         "SELECT status FROM devices.modules WHERE status = 'disabled'",
     );
@@ -204,25 +204,25 @@ fn a_module_has_the_status_of_its_device() {
 #[test]
 fn slices_continue_after_a_key_until_the_end() {
     let replica = hub();
-    let mut wanted = QuerySlice {
+    let mut request = QuerySlice {
         limit: 2,
         ..slice()
     };
-    let first = ask_slice(&replica.reader(), "SELECT deviceId FROM devices", &wanted);
+    let first = run_slice(&replica.reader(), "SELECT deviceId FROM devices", &request);
     assert_eq!(json_rows(&first).len(), 2);
-    wanted.after = first.next;
-    let second = ask_slice(&replica.reader(), "SELECT deviceId FROM devices", &wanted);
+    request.after = first.next;
+    let second = run_slice(&replica.reader(), "SELECT deviceId FROM devices", &request);
     assert_eq!(
         json_rows(&second),
         [json!({"deviceId": "c"}), json!({"deviceId": "d"})]
     );
-    wanted.after = second.next;
-    let last = ask_slice(&replica.reader(), "SELECT deviceId FROM devices", &wanted);
+    request.after = second.next;
+    let last = run_slice(&replica.reader(), "SELECT deviceId FROM devices", &request);
     assert_eq!((json_rows(&last).len(), last.next), (0, None));
 }
 
 #[test]
-fn a_slice_ends_early_when_it_is_told_to_or_has_enough_bytes() {
+fn a_slice_ends_early_on_request_or_at_its_byte_limit() {
     let mut replica = Replica::new();
     for number in 0..200 {
         replica.create(&format!("d{number:03}"));
@@ -247,13 +247,13 @@ fn a_slice_ends_early_when_it_is_told_to_or_has_enough_bytes() {
 fn ordered_results_resume_after_a_cursor() {
     let replica = hub();
     let query = "SELECT deviceId FROM devices ORDER BY tags.floor DESC, deviceId";
-    let mut wanted = QuerySlice {
+    let mut request = QuerySlice {
         limit: 2,
         ..slice()
     };
     let mut seen = Vec::new();
     loop {
-        let run = ask_slice(&replica.reader(), query, &wanted);
+        let run = run_slice(&replica.reader(), query, &request);
         let QueryPart::Rows { rows, more } = run.part else {
             panic!("no rows");
         };
@@ -265,7 +265,7 @@ fn ordered_results_resume_after_a_cursor() {
         if !more {
             break;
         }
-        wanted.beyond = last;
+        request.beyond = last;
     }
     assert_eq!(seen, ["b", "c", "a", "d"]);
 }
@@ -275,7 +275,7 @@ fn groups_hold_rows_with_the_same_values() {
     let replica = hub();
     let query = "SELECT tags.site, COUNT() AS n, SUM(properties.desired.rate) AS s \
                  FROM devices GROUP BY tags.site";
-    let QueryPart::Groups(mut groups) = ask_slice(&replica.reader(), query, &slice()).part else {
+    let QueryPart::Groups(mut groups) = run_slice(&replica.reader(), query, &slice()).part else {
         panic!("no groups");
     };
     groups.sort_by(|one, other| one.places.cmp(&other.places));
@@ -292,9 +292,9 @@ fn groups_hold_rows_with_the_same_values() {
 #[test]
 fn an_unfiltered_count_needs_no_scan() {
     let replica = hub();
-    let run = ask_slice(&replica.reader(), "SELECT COUNT() FROM devices", &slice());
+    let run = run_slice(&replica.reader(), "SELECT COUNT() FROM devices", &slice());
     assert_eq!((run.plan, run.looked_at), (QueryPlan::Counters, 0));
-    let run = ask_slice(
+    let run = run_slice(
         &replica.reader(),
         "SELECT COUNT() FROM devices WHERE 1 = 1",
         &slice(),
@@ -306,10 +306,10 @@ fn an_unfiltered_count_needs_no_scan() {
 }
 
 #[test]
-fn an_equality_uses_an_index_once_it_is_built_and_names_it_until_then() {
+fn an_equality_uses_a_built_index_and_reports_a_missing_one() {
     let mut replica = hub();
     let query = "SELECT deviceId FROM devices WHERE tags.site = 'north' AND tags.floor = 1";
-    let run = ask_slice(&replica.reader(), query, &slice());
+    let run = run_slice(&replica.reader(), query, &slice());
     assert_eq!(run.plan, QueryPlan::Scan);
     assert_eq!(
         run.unindexed,
@@ -317,7 +317,7 @@ fn an_equality_uses_an_index_once_it_is_built_and_names_it_until_then() {
     );
     index(&mut replica, "tags.site");
     index(&mut replica, "tags.floor");
-    let run = ask_slice(&replica.reader(), query, &slice());
+    let run = run_slice(&replica.reader(), query, &slice());
     // Two rows have the site (one is a module's), one the floor.
     assert_eq!(run.plan, QueryPlan::Index("tags.floor".into()));
     assert_eq!((run.looked_at, run.unindexed.len()), (1, 0));
@@ -350,8 +350,8 @@ fn the_group_count_limit_is_enforced() {
 fn a_row_that_repeats_a_large_section_too_often_is_refused() {
     let mut replica = Replica::new();
     replica.create("a");
-    let members: Vec<_> = (0..2000).map(|key| format!(r#""k{key}":true"#)).collect();
-    replica.desire("a", &format!("{{{}}}", members.join(",")));
+    let fields: Vec<_> = (0..2000).map(|key| format!(r#""k{key}":true"#)).collect();
+    replica.patch_desired("a", &format!("{{{}}}", fields.join(",")));
     for clause in ["", "ORDER BY deviceId", "GROUP BY properties.desired"] {
         let select = |times| {
             let columns: Vec<_> = (0..times)
@@ -368,7 +368,7 @@ fn a_row_that_repeats_a_large_section_too_often_is_refused() {
         assert_eq!(
             select(100).unwrap_err().to_string(),
             format!(
-                "a row of the answer is larger than {} MiB; select fewer or smaller columns",
+                "a row of the result is larger than {} MiB; select fewer or smaller columns",
                 roost_model::limits::MAX_QUERY_ROW_BYTES >> 20
             )
         );
@@ -378,8 +378,8 @@ fn a_row_that_repeats_a_large_section_too_often_is_refused() {
 #[test]
 fn groups_that_are_too_large_together_are_refused() {
     let size = 4096;
-    let most = roost_model::limits::MAX_QUERY_GROUP_BYTES / size;
-    let ask = |replica: &Replica| {
+    let max_groups = roost_model::limits::MAX_QUERY_GROUP_BYTES / size;
+    let run_query = |replica: &Replica| {
         let queries = [
             "SELECT COUNT() FROM devices GROUP BY tags.text",
             "SELECT MAX(tags.text) FROM devices GROUP BY deviceId",
@@ -390,7 +390,7 @@ fn groups_that_are_too_large_together_are_refused() {
         })
     };
     let mut replica = Replica::new();
-    for number in 0..=most {
+    for number in 0..=max_groups {
         let name = format!("d{number}");
         replica.create(&name);
         let text = format!("{number:0>size$}");
@@ -398,11 +398,11 @@ fn groups_that_are_too_large_together_are_refused() {
             tags: merge(&format!(r#"{{"text":"{text}"}}"#)),
             ..update_twin(&name)
         });
-        if number == most / 2 {
-            assert!(ask(&replica).iter().all(Result::is_ok));
+        if number == max_groups / 2 {
+            assert!(run_query(&replica).iter().all(Result::is_ok));
         }
     }
-    for refused in ask(&replica) {
+    for refused in run_query(&replica) {
         assert!(matches!(refused, Err(QueryFailure::TooManyGroups { .. })));
     }
 }
@@ -412,16 +412,16 @@ proptest! {
 
     #[test]
     fn all_plans_return_the_same_rows(entries in entries(60)) {
-        let replica = live(&entries);
+        let replica = run_history(&entries);
         for path in INDEXABLE {
             for value in ["1", "'x'", "true"] {
                 for source in ["devices", "devices.modules"] {
                     let all = format!("SELECT * FROM {source} WHERE {path} = {value}");
                     let mut one_by_one = Vec::new();
                     for device in ["a", "b", "c"] {
-                        one_by_one.extend(ask(&replica, &format!("{all} AND deviceId = '{device}'")));
+                        one_by_one.extend(run_query(&replica, &format!("{all} AND deviceId = '{device}'")));
                     }
-                    prop_assert_eq!(ask(&replica, &all), one_by_one, "{}", all);
+                    prop_assert_eq!(run_query(&replica, &all), one_by_one, "{}", all);
                 }
             }
         }

@@ -9,7 +9,7 @@ use roost_model::{
     Timestamp,
 };
 
-use super::support::queues::{HOLD, NOBODY, hold, limits, message, token};
+use super::support::queues::{LOCK_MILLIS, NO_SESSION, hold, limits, message, token};
 use super::support::{Replica, id};
 use crate::{
     DeleteDeadLetters, DeleteIdentity, DetachReason, EnqueueMessage, Outcome, QueueLimits,
@@ -28,21 +28,21 @@ fn messages_are_received_in_the_order_in_which_they_were_sent() {
     for body in ["a", "b", "c"] {
         replica.enqueue("dev", body);
     }
-    let first = replica.lock("dev", NOBODY, 2);
+    let first = replica.lock("dev", NO_SESSION, 2);
     assert_eq!(first.messages.len(), 2);
     assert!(first.more);
     assert!(first.messages[0].0 < first.messages[1].0);
-    let second = replica.lock("dev", NOBODY, 2);
+    let second = replica.lock("dev", NO_SESSION, 2);
     assert_eq!(second.messages.len(), 1);
     assert!(!second.more);
-    assert_eq!(replica.lock("dev", NOBODY, 2).messages, []);
-    assert_eq!(replica.waiting("dev"), ["a", "b", "c"]);
+    assert_eq!(replica.lock("dev", NO_SESSION, 2).messages, []);
+    assert_eq!(replica.queued_bodies("dev"), ["a", "b", "c"]);
     assert_eq!(replica.reader().queue_depth(&id("dev")).unwrap(), 3);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_completed_message_is_gone_and_its_sender_hears_of_it() {
+fn a_completed_message_is_deleted_and_causes_feedback() {
     let mut replica = with_device();
     replica.enqueue("dev", "a");
     let token = replica.receive("dev");
@@ -51,13 +51,16 @@ fn a_completed_message_is_gone_and_its_sender_hears_of_it() {
     let again = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(again, Err(Rejection::LockLost));
     assert_eq!(Rejection::LockLost.code().number(), 412_002);
-    assert_eq!(replica.waiting("dev"), [] as [&str; 0]);
-    assert_eq!(replica.told(), [("a".to_owned(), FeedbackStatus::Success)]);
+    assert_eq!(replica.queued_bodies("dev"), [] as [&str; 0]);
+    assert_eq!(
+        replica.drain_feedback(),
+        [("a".to_owned(), FeedbackStatus::Success)]
+    );
     assert_eq!(
         replica.reader().queue_statistics(),
         QueueStatistics::default()
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -76,7 +79,7 @@ fn the_queue_depth_limit_is_enforced() {
     assert_eq!(replica.reject(message("dev", "e")), Rejection::QueueFull);
     replica.settle("dev", token, Settlement::Complete).unwrap();
     assert_eq!(replica.enqueue("dev", "e").depth, 4);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -93,26 +96,26 @@ fn message_size_and_ttl_limits_are_enforced() {
     };
     replica.enqueue_with(sized(65_536));
     assert_eq!(replica.reject(sized(65_537)), Rejection::MessageTooLarge);
-    let waiting = |replica: &Replica, past: u64| {
+    let expiring = |replica: &Replica, past: u64| {
         let mut command = message("dev", "m");
-        // The entry's time will be one later.
+        // The entry's time will be one millisecond later.
         let latest = Timestamp(replica.now.0 + 1).saturating_add(limits.max_ttl);
         command.expires_at = Some(Timestamp(latest.0 + past));
         command
     };
-    let longest = waiting(&replica, 0);
+    let longest = expiring(&replica, 0);
     replica.enqueue_with(longest);
-    let too_long = waiting(&replica, 1);
+    let too_long = expiring(&replica, 1);
     assert_eq!(replica.reject(too_long), Rejection::InvalidExpiry);
     assert_eq!(Rejection::InvalidExpiry.code().number(), 403_009);
     let by_default = replica.enqueue("dev", "default");
     let expected = replica.now.saturating_add(Duration::from_secs(3600));
     assert_eq!(by_default.message.expires_at, expected);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_message_to_nobody_is_refused() {
+fn a_message_to_an_unknown_identity_is_refused() {
     let mut replica = with_device();
     assert_eq!(
         replica.reject(message("nobody", "a")),
@@ -129,9 +132,9 @@ fn an_expired_lock_redelivers_without_counting() {
     let mut replica = with_device();
     replica.enqueue("dev", "a");
     let late = replica.receive("dev");
-    replica.now.0 += HOLD - 2;
-    assert_eq!(replica.lock("dev", NOBODY, 1).messages, []);
-    let again = replica.lock("dev", NOBODY, 1);
+    replica.now.0 += LOCK_MILLIS - 2;
+    assert_eq!(replica.lock("dev", NO_SESSION, 1).messages, []);
+    let again = replica.lock("dev", NO_SESSION, 1);
     let (_, message) = &again.messages[0];
     assert!(message.was_delivered);
     assert_eq!(message.delivery_count, 0);
@@ -146,7 +149,7 @@ fn a_message_that_is_abandoned_too_often_becomes_a_dead_letter() {
     let mut replica = with_device();
     replica.enqueue("dev", "a");
     for count in 0..3 {
-        let locked = replica.lock("dev", NOBODY, 1);
+        let locked = replica.lock("dev", NO_SESSION, 1);
         assert_eq!(locked.messages[0].1.delivery_count, count);
         let fate = replica.settle("dev", token(&locked, 0), Settlement::Abandon);
         let expected = if count < 2 {
@@ -156,11 +159,11 @@ fn a_message_that_is_abandoned_too_often_becomes_a_dead_letter() {
         };
         assert_eq!(fate, Ok(expected));
     }
-    assert_eq!(replica.lock("dev", NOBODY, 1).messages, []);
-    let told = [("a".to_owned(), FeedbackStatus::DeliveryCountExceeded)];
-    assert_eq!(replica.letters("dev"), told);
-    assert_eq!(replica.told(), told);
-    replica.assert_sound();
+    assert_eq!(replica.lock("dev", NO_SESSION, 1).messages, []);
+    let statuses = [("a".to_owned(), FeedbackStatus::DeliveryCountExceeded)];
+    assert_eq!(replica.letters("dev"), statuses);
+    assert_eq!(replica.drain_feedback(), statuses);
+    replica.assert_invariants();
 }
 
 #[test]
@@ -178,14 +181,14 @@ fn a_rejected_message_becomes_a_dead_letter_and_can_be_sent_again() {
     };
     let nothing = replica.queue_outcome(resubmit(sequence + 1));
     assert_eq!(nothing, QueueOutcome::DeadLetters(0));
-    let one = replica.queue_outcome(resubmit(sequence));
-    assert_eq!(one, QueueOutcome::DeadLetters(1));
-    replica.assert_sound();
-    assert_eq!(replica.waiting("dev"), ["a"]);
+    let outcome = replica.queue_outcome(resubmit(sequence));
+    assert_eq!(outcome, QueueOutcome::DeadLetters(1));
+    replica.assert_invariants();
+    assert_eq!(replica.queued_bodies("dev"), ["a"]);
     assert_eq!(replica.letters("dev"), []);
     let token = replica.receive("dev");
     replica.settle("dev", token, Settlement::Complete).unwrap();
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -199,25 +202,25 @@ fn the_oldest_dead_letter_makes_room_for_the_newest() {
     let letters = replica.letters("dev");
     let bodies: Vec<_> = letters.iter().map(|(body, _)| body.as_str()).collect();
     assert_eq!(bodies, ["b", "c"]);
-    replica.assert_sound();
+    replica.assert_invariants();
     let first = replica
         .reader()
         .dead_letters(&id("dev"), None, 1, 1)
         .unwrap();
-    let forget = |sequence| DeleteDeadLetters {
+    let delete = |sequence| DeleteDeadLetters {
         identity: id("dev"),
         sequence,
     };
-    let one = replica.queue_outcome(forget(Some(first[0].sequence)));
-    assert_eq!(one, QueueOutcome::DeadLetters(1));
-    let rest = replica.queue_outcome(forget(None));
+    let outcome = replica.queue_outcome(delete(Some(first[0].sequence)));
+    assert_eq!(outcome, QueueOutcome::DeadLetters(1));
+    let rest = replica.queue_outcome(delete(None));
     assert_eq!(rest, QueueOutcome::DeadLetters(1));
     assert_eq!(
-        replica.queue_outcome(forget(None)),
+        replica.queue_outcome(delete(None)),
         QueueOutcome::DeadLetters(0)
     );
     assert_eq!(replica.reader().queue_statistics().dead_letters, 0);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -235,15 +238,15 @@ fn an_expired_message_is_not_delivered_and_causes_feedback() {
             .has_expired(Timestamp::NEVER, replica.now)
             .unwrap()
     );
-    // Not swept yet, and still nobody gets it.
-    let locked = replica.lock("dev", NOBODY, 2);
+    // The expired message is not delivered, even before a sweep.
+    let locked = replica.lock("dev", NO_SESSION, 2);
     let expected = [("soon".to_owned(), FeedbackStatus::Expired)];
     assert_eq!(locked.messages.len(), 1);
     assert_eq!(replica.reader().expired_messages(), 1);
     assert_eq!(replica.letters("dev"), expected);
-    assert_eq!(replica.told(), expected);
+    assert_eq!(replica.drain_feedback(), expected);
     assert_eq!(replica.sweep().messages, 0);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -271,15 +274,15 @@ fn a_sweep_dead_letters_expired_messages_unless_locked() {
         replica.letters("dev").len() + replica.letters("other").len(),
         2
     );
-    replica.assert_sound();
+    replica.assert_invariants();
     // A message locked before its expiry can still be completed.
     let fate = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(fate, Ok(Fate::Completed));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_message_that_has_expired_when_it_comes_is_given_up_at_once() {
+fn a_message_that_arrives_expired_is_never_delivered() {
     let mut replica = with_device();
     let epoch = replica.attach("dev").epoch;
     let mut late = message("dev", "late");
@@ -289,7 +292,7 @@ fn a_message_that_has_expired_when_it_comes_is_given_up_at_once() {
     assert_eq!((message.lock, message.expires_at), (None, replica.now));
     assert_eq!(replica.lock("dev", epoch, 1).messages, []);
     assert_eq!(
-        replica.told(),
+        replica.drain_feedback(),
         [("late".to_owned(), FeedbackStatus::Expired)]
     );
 }
@@ -306,16 +309,16 @@ fn a_purge_skips_locked_messages() {
     let purged = replica.purge("dev", 2);
     assert_eq!((purged.count, purged.more), (1, false));
     assert_eq!(replica.purge("dev", 2).count, 0);
-    assert_eq!(replica.waiting("dev"), ["a"]);
+    assert_eq!(replica.queued_bodies("dev"), ["a"]);
     replica.settle("dev", token, Settlement::Complete).unwrap();
     assert_eq!(replica.purge("dev", 2).count, 0);
-    let told = replica.told();
-    let purged = told
+    let statuses = replica.drain_feedback();
+    let purged = statuses
         .iter()
         .filter(|(_, status)| *status == FeedbackStatus::Purged);
-    assert_eq!((purged.count(), told.len()), (3, 4));
+    assert_eq!((purged.count(), statuses.len()), (3, 4));
     assert_eq!(replica.letters("dev"), []);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -335,7 +338,7 @@ fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
     // The session was replaced, so the new message is not locked.
     replica.attach("dev");
     assert_eq!(replica.enqueue_with(command).message.lock, None);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -356,7 +359,7 @@ fn a_message_that_a_lost_session_held_goes_to_the_next_one_at_once() {
 }
 
 #[test]
-fn a_message_that_a_lost_session_acknowledged_late_is_completed_if_nobody_else_has_it() {
+fn an_ended_session_can_complete_a_message_that_was_not_locked_again() {
     let mut replica = with_device();
     let epoch = replica.attach("dev").epoch;
     replica.enqueue("dev", "a");
@@ -367,7 +370,7 @@ fn a_message_that_a_lost_session_acknowledged_late_is_completed_if_nobody_else_h
 }
 
 #[test]
-fn a_deleted_device_takes_its_queue_with_it_and_a_new_one_sees_nothing_of_it() {
+fn a_recreated_device_has_an_empty_queue() {
     let mut replica = with_device();
     replica.create("dev/mod");
     replica.enqueue("dev", "rejected");
@@ -387,13 +390,13 @@ fn a_deleted_device_takes_its_queue_with_it_and_a_new_one_sees_nothing_of_it() {
         delete.into(),
         super::support::create("dev").into(),
     ]);
-    assert_eq!(replica.waiting("dev"), [] as [&str; 0]);
+    assert_eq!(replica.queued_bodies("dev"), [] as [&str; 0]);
     assert_eq!(replica.letters("dev"), []);
-    assert_eq!(replica.told(), []);
+    assert_eq!(replica.drain_feedback(), []);
     let stale = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(stale, Err(Rejection::LockLost));
     assert_eq!(replica.reader().queue_statistics().queued, 0);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -417,7 +420,7 @@ fn a_page_of_a_queue_continues_where_the_last_one_ended() {
 }
 
 #[test]
-fn a_sweep_from_a_time_that_has_not_come_yet_finds_what_is_due() {
+fn a_sweep_may_start_from_a_future_time() {
     let mut replica = with_device();
     let sweep = SweepQueues {
         from: replica.now.saturating_add(Duration::from_secs(3600)),
@@ -426,10 +429,10 @@ fn a_sweep_from_a_time_that_has_not_come_yet_finds_what_is_due() {
     };
     // Rows written by the same entry take a different read path.
     let enqueue = message("dev", "a");
-    let answers = replica.propose(vec![enqueue.into(), sweep.into()]);
-    let Outcome::Queue(QueueOutcome::Swept(swept)) = &answers[1] else {
-        panic!("not swept: {answers:?}");
+    let outcomes = replica.propose(vec![enqueue.into(), sweep.into()]);
+    let Outcome::Queue(QueueOutcome::Swept(swept)) = &outcomes[1] else {
+        panic!("not swept: {outcomes:?}");
     };
     assert_eq!((swept.messages, swept.more), (0, false));
-    assert_eq!(replica.waiting("dev"), ["a"]);
+    assert_eq!(replica.queued_bodies("dev"), ["a"]);
 }

@@ -1,13 +1,13 @@
 use proptest::prelude::*;
 use roost_model::{ConnectionEpoch, SequenceNumber};
 
-use super::history::{Entry, Kind, Step, entries, live};
+use super::history::{Entry, Kind, Step, entries, run_history};
 use super::support::{GROUP, PARTITION, Replica, id, record, settings};
 use crate::{Partition, Payload, Position};
 
 /// A fault that hits a replica after some entries.
 #[derive(Debug, Clone, Copy)]
-enum Incident {
+enum Fault {
     None,
     Flush,
     /// Flush, and reclaim trimmed files.
@@ -17,38 +17,38 @@ enum Incident {
     Reopen,
 }
 
-fn plan() -> impl Strategy<Value = Vec<(usize, usize, Incident)>> {
-    let incident = prop_oneof![
-        Just(Incident::None),
-        Just(Incident::Flush),
-        Just(Incident::Reclaim),
-        Just(Incident::Crash),
-        Just(Incident::Reopen),
+fn plan() -> impl Strategy<Value = Vec<(usize, usize, Fault)>> {
+    let fault = prop_oneof![
+        Just(Fault::None),
+        Just(Fault::Flush),
+        Just(Fault::Reclaim),
+        Just(Fault::Crash),
+        Just(Fault::Reopen),
     ];
-    prop::collection::vec((1usize..12, 0usize..3, incident), 1..10)
+    prop::collection::vec((1usize..12, 0usize..3, fault), 1..10)
 }
 
 /// Replays a log with different batching, repeated entries and injected faults.
-fn replay(log: &[(Position, Payload)], plan: &[(usize, usize, Incident)]) -> Replica {
+fn replay(log: &[(Position, Payload)], plan: &[(usize, usize, Fault)]) -> Replica {
     let mut replica = Replica::new();
-    let rest = (log.len(), 0, Incident::None);
-    for (count, again, incident) in plan.iter().chain([&rest]) {
+    let rest = (log.len(), 0, Fault::None);
+    for (count, repeated, fault) in plan.iter().chain([&rest]) {
         let next = replica.next_position().index as usize;
-        let from = next.saturating_sub(*again);
-        let portion = log[from..log.len().min(next + count)].to_vec();
-        replica.partition.apply(portion).unwrap();
-        match incident {
-            Incident::None => {}
-            Incident::Flush => replica.store.flush().unwrap(),
-            Incident::Reclaim => {
+        let from = next.saturating_sub(*repeated);
+        let batch = log[from..log.len().min(next + count)].to_vec();
+        replica.partition.apply(batch).unwrap();
+        match fault {
+            Fault::None => {}
+            Fault::Flush => replica.store.flush().unwrap(),
+            Fault::Reclaim => {
                 let durable = replica.partition.flusher().flush().unwrap();
                 assert_eq!(durable, replica.partition.applied().position);
             }
-            Incident::Crash => {
+            Fault::Crash => {
                 replica = replica.crashed();
-                replica.assert_sound();
+                replica.assert_invariants();
             }
-            Incident::Reopen => {
+            Fault::Reopen => {
                 let store = replica.store.clone();
                 replica.partition = Partition::open(store, GROUP, PARTITION, settings()).unwrap();
             }
@@ -64,14 +64,17 @@ proptest! {
     fn a_log_leads_to_the_same_rows_however_it_is_applied(
         entries in entries(60), plan in plan()
     ) {
-        let reference = live(&entries);
+        let reference = run_history(&entries);
         replay(&reference.log, &plan).assert_equals(&reference);
     }
 }
 
 #[test]
 fn a_history_long_enough_for_many_marks_replays_from_every_point() {
-    let commands = |steps| Entry::Commands { pause: 1, steps };
+    let commands = |steps| Entry::Commands {
+        clock_step: 1,
+        steps,
+    };
     let round = |n: u64| {
         let percent = if n.is_multiple_of(5) { 60 } else { 0 };
         commands(vec![
@@ -80,11 +83,11 @@ fn a_history_long_enough_for_many_marks_replays_from_every_point() {
         ])
     };
     let create = commands(vec![Step::Create {
-        who: 0,
+        target: 0,
         disabled: false,
     }]);
     let attach = commands(vec![Step::Attach {
-        who: 0,
+        target: 0,
         node: 1,
         will: true,
     }]);
@@ -92,9 +95,9 @@ fn a_history_long_enough_for_many_marks_replays_from_every_point() {
         .into_iter()
         .chain((0..16).map(round))
         .collect();
-    let reference = live(&entries);
+    let reference = run_history(&entries);
     for point in 1..reference.log.len() {
-        let plan = [(point, 0, Incident::Reclaim), (4, 0, Incident::Crash)];
+        let plan = [(point, 0, Fault::Reclaim), (4, 0, Fault::Crash)];
         replay(&reference.log, &plan).assert_equals(&reference);
     }
 }
@@ -104,10 +107,10 @@ fn unflushed_progress_is_recovered_from_events_and_the_log() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
-    replica.say("dev", "1");
-    replica.say("dev", "2");
+    replica.send_event("dev", "1");
+    replica.send_event("dev", "2");
     replica.store.flush().unwrap();
-    replica.say("dev", "3");
+    replica.send_event("dev", "3");
 
     let mut crashed = replica.crashed();
     let progress = |replica: &Replica| replica.reader().session(&id("dev")).unwrap().last_sequence;
@@ -124,7 +127,7 @@ fn unflushed_progress_is_recovered_from_events_and_the_log() {
 }
 
 #[test]
-fn epochs_given_out_before_a_crash_are_not_given_out_again() {
+fn epochs_are_not_reused_after_a_crash() {
     let mut replica = Replica::new();
     replica.create("dev");
     let last = (0..3).map(|_| replica.attach("dev").epoch).max().unwrap();

@@ -5,7 +5,7 @@ use super::support::{Replica, create, edge, id, keys, update};
 use crate::{DeleteIdentity, Outcome, RegistryLimits, Rejection};
 
 #[test]
-fn a_created_device_reads_back_with_what_the_hub_gave_it() {
+fn a_created_device_reads_back_with_its_generated_fields() {
     let mut replica = Replica::new();
     let created = replica.create("dev");
     let record = replica.reader().identity(&id("dev")).unwrap().unwrap();
@@ -16,7 +16,7 @@ fn a_created_device_reads_back_with_what_the_hub_gave_it() {
         replica.reject(create("dev")),
         Rejection::DeviceAlreadyExists
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -36,10 +36,10 @@ fn a_recreated_device_is_of_another_generation() {
 }
 
 #[test]
-fn generations_differ_even_when_the_clock_stands() {
+fn generations_differ_within_one_timestamp() {
     let mut replica = Replica::new();
-    let answers = replica.propose(vec![create("a").into(), create("b").into()]);
-    let generations: Vec<_> = answers
+    let outcomes = replica.propose(vec![create("a").into(), create("b").into()]);
+    let generations: Vec<_> = outcomes
         .into_iter()
         .map(|outcome| match outcome {
             Outcome::Created(record) => record.generation,
@@ -50,7 +50,7 @@ fn generations_differ_even_when_the_clock_stands() {
 }
 
 #[test]
-fn a_module_needs_its_device_and_goes_with_it() {
+fn a_module_requires_its_device_and_is_deleted_with_it() {
     let mut replica = Replica::new();
     assert_eq!(replica.reject(create("dev/mod")), Rejection::DeviceNotFound);
     replica.create("dev");
@@ -68,37 +68,37 @@ fn a_module_needs_its_device_and_goes_with_it() {
     });
     assert_eq!(replica.reader().identity(&id("dev/mod")).unwrap(), None);
     assert_eq!(replica.reader().statistics(), crate::Statistics::default());
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn commands_of_one_entry_see_what_those_before_them_did() {
+fn commands_see_earlier_writes_of_the_same_entry() {
     let mut replica = Replica::new();
     let delete = DeleteIdentity {
         identity: id("dev"),
         precondition: Precondition::None,
     };
-    let answers = replica.propose(vec![
+    let outcomes = replica.propose(vec![
         create("dev").into(),
         create("dev/mod").into(),
         create("dev").into(),
         delete.into(),
         create("dev/mod").into(),
     ]);
-    assert!(matches!(answers[0], Outcome::Created(_)));
-    assert!(matches!(answers[1], Outcome::Created(_)));
+    assert!(matches!(outcomes[0], Outcome::Created(_)));
+    assert!(matches!(outcomes[1], Outcome::Created(_)));
     assert_eq!(
-        answers[2],
+        outcomes[2],
         Outcome::Rejected(Rejection::DeviceAlreadyExists)
     );
-    assert!(matches!(answers[3], Outcome::Deleted(_)));
-    assert_eq!(answers[4], Outcome::Rejected(Rejection::DeviceNotFound));
+    assert!(matches!(outcomes[3], Outcome::Deleted(_)));
+    assert_eq!(outcomes[4], Outcome::Rejected(Rejection::DeviceNotFound));
     assert_eq!(replica.reader().identities(None, 10).unwrap(), []);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn limits_travel_with_the_command() {
+fn the_limits_in_the_command_are_enforced() {
     let mut replica = Replica::new();
     let limits = RegistryLimits {
         identities: 3,
@@ -124,7 +124,7 @@ fn limits_travel_with_the_command() {
 }
 
 #[test]
-fn an_update_asks_for_the_version_that_its_caller_read() {
+fn an_update_checks_the_identity_etag() {
     let mut replica = Replica::new();
     let created = replica.create("dev");
     let mut stale = update(&created);
@@ -157,7 +157,7 @@ fn a_change_of_status_is_dated_and_counted() {
     enable.status = Status::Enabled;
     replica.update(enable);
     assert_eq!(replica.reader().statistics().enabled, 1);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -168,10 +168,10 @@ fn an_update_without_authentication_leaves_the_keys() {
         replica.update(update(&created)).record.authentication,
         keys(1)
     );
-    let mut roll = update(&created);
-    roll.authentication = Some(Authentication::None);
+    let mut rotate = update(&created);
+    rotate.authentication = Some(Authentication::None);
     assert_eq!(
-        replica.update(roll).record.authentication,
+        replica.update(rotate).record.authentication,
         Authentication::None
     );
 }
@@ -196,7 +196,7 @@ fn an_edge_device_gets_a_scope_once() {
 }
 
 #[test]
-fn a_leafs_scope_is_its_owners_to_choose() {
+fn a_leaf_scope_can_be_set_and_cleared() {
     let mut replica = Replica::new();
     let leaf = replica.create("leaf");
     let mut child = update(&leaf);
@@ -273,7 +273,7 @@ fn a_wildcard_of_mqtt_is_refused_in_new_ids_and_stays_in_old_ones() {
     let refused = replica.reader().refuses_new_id(&id("a+b")).unwrap();
     assert_eq!(refused, id("a+b").check_new().err());
     assert!(refused.is_some());
-    // As an earlier release proposes it.
+    // An earlier release proposes such an id without the check.
     replica.create("a+b");
     for name in ["a+b", "a+b/mod", "other"] {
         let refused = replica.reader().refuses_new_id(&id(name)).unwrap();

@@ -30,11 +30,11 @@ fn a_renewed_session_continues_as_it_was() {
     assert_eq!(after.auth, AuthMethod::new(AuthScope::Hub, AuthKind::Sas));
     assert_eq!(after.epoch, before.epoch);
     assert_eq!(after.connected_since, before.connected_since);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_session_that_is_over_is_not_renewed() {
+fn a_replaced_session_is_not_renewed() {
     let mut replica = Replica::new();
     replica.create("dev");
     let old = replica.attach("dev").epoch;

@@ -5,18 +5,18 @@ use roost_engine::{GroupId, TableId};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{PartitionId, partition_of};
 
-use super::history::{entries, live};
+use super::history::{entries, run_history};
 use super::support::{GROUP, Replica, bodies, id, settings};
 use crate::chunk::{self, Sequence};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::{
-    CHECKPOINT, FEEDBACK, IDENTITY, OF_A_BACKUP, PARTITION, QUEUE, QUEUE_EXPIRY, TWIN,
+    BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, TWIN,
 };
 use crate::{BackupRow, Partition, PartitionBackup, PartitionError, Repartition, fork, invariant};
 
 /// The partitions of a restored hub.
-pub(super) struct Grown {
+pub(super) struct Repartitioned {
     pub(super) partitions: Vec<Partition>,
     /// Last, because it owns the database's folder.
     _host: Replica,
@@ -27,7 +27,7 @@ fn load(conversion: &Repartition, source: &Replica, number: PartitionId) -> Part
     let stored = Rows::current(&source.store, GROUP).unwrap();
     let mut content = bytes::BytesMut::new();
     let mut count = 0;
-    for table in OF_A_BACKUP {
+    for table in BACKUP_TABLES {
         for row in stored.scan_from(table, &[]) {
             let (tail, mut value) = row.unwrap();
             if table == PARTITION && tail[..] == partition_row::TAIL {
@@ -59,7 +59,7 @@ fn load(conversion: &Repartition, source: &Replica, number: PartitionId) -> Part
 }
 
 /// Restores `sources` with `count` partitions, and checks the counters of each.
-pub(super) fn grow(sources: &[&Replica], count: u16) -> Grown {
+pub(super) fn restore_repartitioned(sources: &[&Replica], count: u16) -> Repartitioned {
     let host = Replica::new();
     let conversion = Repartition::open(&host.dir.path().join("conversion"), count).unwrap();
     let numbered = (0..).map(PartitionId).zip(sources);
@@ -87,7 +87,7 @@ pub(super) fn grow(sources: &[&Replica], count: u16) -> Grown {
         assert_eq!(invariant::check_counters(&partition.reader()).unwrap(), []);
         partitions.push(partition);
     }
-    Grown {
+    Repartitioned {
         partitions,
         _host: host,
     }
@@ -105,17 +105,20 @@ fn devices_from_two_sources_keep_their_equal_generations_and_their_queues() {
     }
     assert_eq!(records[0].generation, records[1].generation);
     for count in [3, 128] {
-        let grown = grow(&[&sources[0], &sources[1]], count);
+        let repartitioned = restore_repartitioned(&[&sources[0], &sources[1]], count);
         for record in &records {
-            let home = partition_of(&record.identity.device, count);
-            let reader = grown.partitions[usize::from(home.get())].reader();
+            let owner = partition_of(&record.identity.device, count);
+            let reader = repartitioned.partitions[usize::from(owner.get())].reader();
             let found = reader.identity(&record.identity).unwrap().unwrap();
             assert_eq!(
                 (found.generation, found.etag),
                 (record.generation, record.etag)
             );
         }
-        let queued = grown.partitions.iter().map(|one| one.reader().row().queued);
+        let queued = repartitioned
+            .partitions
+            .iter()
+            .map(|one| one.reader().row().queued);
         assert_eq!(queued.sum::<u64>(), 40);
     }
 }
@@ -125,15 +128,15 @@ fn the_last_message_time_of_a_connected_device_moves_with_it() {
     let mut source = Replica::new();
     source.create("dev");
     source.attach("dev");
-    source.say("dev", "hello");
-    let grown = grow(&[&source], 8);
-    let home = usize::from(partition_of(&id("dev").device, 8).get());
-    for (index, partition) in grown.partitions.iter().enumerate() {
+    source.send_event("dev", "hello");
+    let repartitioned = restore_repartitioned(&[&source], 8);
+    let owner = usize::from(partition_of(&id("dev").device, 8).get());
+    for (index, partition) in repartitioned.partitions.iter().enumerate() {
         let saved = partition
             .reader()
             .entry(&Key::new(Keyspace::LastMessage, "dev"))
             .unwrap();
-        assert_eq!(saved.is_some(), index == home);
+        assert_eq!(saved.is_some(), index == owner);
     }
 }
 
@@ -164,16 +167,16 @@ proptest! {
     #[test]
     fn more_partitions_hold_the_rows_of_a_plain_restore(entries in entries(60), count in 2_u16..9) {
         const TABLES: [TableId; 6] = [IDENTITY, TWIN, QUEUE, QUEUE_EXPIRY, CHECKPOINT, FEEDBACK];
-        let mut source = live(&entries);
+        let mut source = run_history(&entries);
         let plain = super::backups::restored(&mut source, |_, _| {});
-        let grown = grow(&[&source], count);
+        let repartitioned = restore_repartitioned(&[&source], count);
         let rows = |partitions: &[Partition]| {
             let mut rows = Vec::from_iter(partitions.iter().flat_map(Partition::dump));
             rows.retain(|row| TABLES.contains(&TableId(row.0)));
             rows.sort();
             rows
         };
-        prop_assert_eq!(rows(&grown.partitions), rows(std::slice::from_ref(&plain.partition)));
-        prop_assert_eq!(bodies(&grown.partitions[0].reader()), source.bodies());
+        prop_assert_eq!(rows(&repartitioned.partitions), rows(std::slice::from_ref(&plain.partition)));
+        prop_assert_eq!(bodies(&repartitioned.partitions[0].reader()), source.bodies());
     }
 }

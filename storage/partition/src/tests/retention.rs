@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use roost_model::{SequenceNumber, Timestamp};
 
-use super::support::disk::noise;
+use super::support::disk::random_text;
 use super::support::{Replica, record};
 use crate::retention::trim_point;
 use crate::{Outcome, TrimEvents};
@@ -47,11 +47,11 @@ fn trimming_removes_whole_batches_and_is_monotonic() {
     assert_eq!(trim(&mut replica, 2), 6);
     assert_eq!(trim(&mut replica, 8), 6);
     assert_eq!(trim(&mut replica, 9), 9);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_reader_that_asks_for_trimmed_events_gets_the_oldest_kept() {
+fn a_read_of_trimmed_events_starts_at_the_oldest_retained_one() {
     let mut replica = ten_batches();
     trim(&mut replica, 12);
     let batches = replica
@@ -68,11 +68,11 @@ fn the_stream_continues_after_a_full_trim() {
     assert!(replica.reader().bounds().is_empty());
     assert_eq!(replica.reader().event_bytes(), 0);
     assert_eq!(replica.reader().oldest_enqueued_at().unwrap(), None);
-    replica.say("dev", "on");
+    replica.send_event("dev", "on");
     assert_eq!(replica.bodies(), ["on"]);
-    replica.assert_sound();
+    replica.assert_invariants();
     let reopened = replica.crashed();
-    reopened.assert_sound();
+    reopened.assert_invariants();
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn session_progress_survives_trimming() {
 }
 
 #[test]
-fn events_and_trims_of_one_entry_go_together() {
+fn appends_and_trims_can_share_an_entry() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -108,17 +108,17 @@ fn events_and_trims_of_one_entry_go_together() {
         trim(45).into(),
         trim(30).into(),
     ];
-    let answers = replica.propose(commands);
-    let begins: Vec<_> = answers
+    let outcomes = replica.propose(commands);
+    let starts: Vec<_> = outcomes
         .iter()
         .filter_map(|outcome| match outcome {
             Outcome::Trimmed(trimmed) => Some(trimmed.begin.get()),
             _ => None,
         })
         .collect();
-    assert_eq!(begins, [20, 40, 40]);
+    assert_eq!(starts, [20, 40, 40]);
     assert_eq!(replica.bodies().len(), 20);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -141,21 +141,21 @@ fn retention_by_age_finds_the_first_event_that_is_young_enough() {
 fn retention_by_size_keeps_the_newest_events() {
     let mut replica = ten_batches();
     let reader = replica.reader();
-    let whole = reader.event_bytes();
+    let total = reader.event_bytes();
     let keep = |bytes| trim_point(&reader, Timestamp(0), Duration::MAX, bytes).unwrap();
-    assert_eq!(keep(whole), None);
-    let half = keep(whole / 2).unwrap();
+    assert_eq!(keep(total), None);
+    let half = keep(total / 2).unwrap();
     assert!((15..=24).contains(&half.get()), "{half}");
     // The last mark follows the ninth batch.
     assert_eq!(keep(0), Some(SequenceNumber(27)));
     let begin = trim(&mut replica, half.get());
     assert_eq!(begin, half.get());
-    assert!(reader.event_bytes() <= whole / 2);
+    assert!(reader.event_bytes() <= total / 2);
     assert_eq!(
-        trim_point(&reader, Timestamp(0), Duration::MAX, whole / 2).unwrap(),
+        trim_point(&reader, Timestamp(0), Duration::MAX, total / 2).unwrap(),
         None
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn trimmed_events_are_back_after_a_crash_before_the_flush() {
     let before = replica.crashed();
     assert_eq!(before.reader().bounds().begin, SequenceNumber(0));
     assert_eq!(before.bodies().len(), 30);
-    before.assert_sound();
+    before.assert_invariants();
     flusher.flush().unwrap();
     let after = replica.crashed();
     assert!(after.reader().bounds().is_empty());
@@ -192,7 +192,7 @@ fn a_large_trim_frees_disk_space_without_more_writes() {
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
     for sequence in 1..=300 {
-        let body = noise(sequence, 80_000);
+        let body = random_text(sequence, 80_000);
         replica.append(&[record("dev", epoch, sequence, &body)]);
     }
     let flusher = replica.partition.flusher();

@@ -22,7 +22,7 @@ fn the_newest_session_replaces_the_one_before_it() {
     assert_eq!((session.epoch, session.node), (second.epoch, NodeId(2)));
     assert_eq!(session.connected_since, since);
     assert_eq!(replica.reader().sessions().unwrap().len(), 1);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -33,8 +33,8 @@ fn readers_see_a_session_end_atomically_with_its_record() {
     let reader = replica.reader();
     // Simulate a detach in mid-apply: the session is gone from memory but still on disk.
     let shared = &reader.shared;
-    let gone = shared.sessions.write().remove(&identity_key(&id("dev")));
-    assert!(gone.is_some() && reader.session(&id("dev")).is_none());
+    let removed = shared.sessions.write().remove(&identity_key(&id("dev")));
+    assert!(removed.is_some() && reader.session(&id("dev")).is_none());
     let (record, session) = reader.identity_with_session(&id("dev")).unwrap().unwrap();
     let session = session.unwrap();
     assert_eq!(session.epoch, attached.epoch);
@@ -44,24 +44,24 @@ fn readers_see_a_session_end_atomically_with_its_record() {
 }
 
 #[test]
-fn the_model_that_the_last_connection_named_is_remembered() {
+fn the_last_connections_model_id_is_recorded() {
     let mut replica = Replica::new();
     replica.create("dev");
     let model = |replica: &Replica| {
         let record = replica.reader().identity(&id("dev")).unwrap();
         record.unwrap().model_id
     };
-    for named in [Some("dtmi:x;1".to_owned()), None] {
+    for model_id in [Some("dtmi:x;1".to_owned()), None] {
         let epoch = replica
-            .attach_with("dev", |attach| attach.model_id.clone_from(&named))
+            .attach_with("dev", |attach| attach.model_id.clone_from(&model_id))
             .epoch;
-        assert_eq!(model(&replica), named, "while it is there");
+        assert_eq!(model(&replica), model_id, "while connected");
         replica.run(Detach {
             identity: id("dev"),
             epoch,
             why: DetachReason::Clean,
         });
-        assert_eq!(model(&replica), named, "when it has gone");
+        assert_eq!(model(&replica), model_id, "after the disconnect");
     }
 }
 
@@ -116,7 +116,7 @@ fn disabling_a_device_ends_its_session_and_those_of_its_modules() {
     let left = replica.reader().sessions().unwrap();
     assert_eq!(left.len(), 1);
     assert_eq!(left[0].0, id("other"));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -129,13 +129,13 @@ fn new_keys_end_the_identitys_own_session_only() {
     let mut same = update(&device);
     same.authentication = Some(keys(1));
     assert_eq!(replica.update(same).ended, []);
-    let mut roll = update(&device);
-    roll.authentication = Some(keys(2));
-    let ended = replica.update(roll).ended;
+    let mut rotate = update(&device);
+    rotate.authentication = Some(keys(2));
+    let ended = replica.update(rotate).ended;
     assert_eq!(ended.len(), 1);
     assert_eq!(ended[0].identity, id("dev"));
     assert!(replica.reader().session(&id("dev/mod")).is_some());
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn deleting_a_device_ends_all_of_its_sessions() {
         replica.append(&[late]).exceptions,
         [(0, AppendRejection::Superseded)]
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn a_will_is_stored_as_telemetry_when_the_connection_is_lost() {
                 .set_system_property(SystemProperty::ContentType, "text/plain".into());
             attach.will = Some(will);
         });
-        replica.say("dev", "alive");
+        replica.send_event("dev", "alive");
         let Outcome::Detached(Detached::Ended { will, .. }) = replica.detach("dev", why) else {
             panic!("not ended")
         };
@@ -217,7 +217,7 @@ fn a_will_is_stored_as_telemetry_when_the_connection_is_lost() {
         );
         let mark = ("iothub-MessageType".to_owned(), Some("Will".to_owned()));
         assert_eq!(event.properties, [mark]);
-        replica.assert_sound();
+        replica.assert_invariants();
     }
 }
 
@@ -238,33 +238,33 @@ fn a_will_is_dropped_on_clean_disconnect_revocation_and_takeover() {
 }
 
 #[test]
-fn the_times_of_a_connection_are_told_while_it_lasts_and_kept_afterwards() {
+fn connection_times_are_reported_during_and_after_a_session() {
     let mut replica = Replica::new();
     let created = replica.create("dev");
     replica.attach("dev");
     let attached_at = replica.now;
     let record = |replica: &Replica| replica.reader().identity(&id("dev")).unwrap().unwrap();
     assert_eq!(record(&replica).connection_state_updated_at, attached_at);
-    replica.say("dev", "hello");
-    let said_at = replica.now;
-    assert_eq!(record(&replica).last_activity_at, said_at);
+    replica.send_event("dev", "hello");
+    let sent_at = replica.now;
+    assert_eq!(record(&replica).last_activity_at, sent_at);
     replica.detach("dev", DetachReason::Clean);
     let after = record(&replica);
     assert_eq!(after.connection_state_updated_at, replica.now);
-    assert_eq!(after.last_activity_at, said_at);
+    assert_eq!(after.last_activity_at, sent_at);
     // Connecting and disconnecting do not change the entity tag.
     assert_eq!(after.etag, created.etag);
 }
 
 #[test]
-fn the_sessions_of_a_node_are_told_apart() {
+fn sessions_can_be_listed_by_node() {
     let mut replica = Replica::new();
     for (name, node) in [("c", 1), ("a", 2), ("b", 1)] {
         replica.create(name);
         replica.attach_with(name, |attach| attach.node = NodeId(node));
     }
-    let of_one = replica.reader().sessions_of(NodeId(1)).unwrap();
-    let names: Vec<_> = of_one
+    let on_first_node = replica.reader().sessions_of(NodeId(1)).unwrap();
+    let names: Vec<_> = on_first_node
         .iter()
         .map(|(identity, _)| identity.to_string())
         .collect();
@@ -277,11 +277,11 @@ fn one_shot_senders_need_an_enabled_identity_of_their_generation() {
     let mut replica = Replica::new();
     let device = replica.create("dev");
     let module = replica.create("dev/mod");
-    let mut ghost = device.clone();
-    ghost.generation.0 -= 1;
+    let mut stale = device.clone();
+    stale.generation.0 -= 1;
     let mut nobody = device.clone();
     nobody.identity = id("nobody");
-    let senders = [&device, &module, &ghost, &nobody];
+    let senders = [&device, &module, &stale, &nobody];
     let records = senders.map(|sender| one_shot(sender, &sender.identity.to_string()));
     let unknown = AppendRejection::UnknownIdentity;
     assert_eq!(
@@ -298,11 +298,11 @@ fn one_shot_senders_need_an_enabled_identity_of_their_generation() {
         replica.append(&records[..2]).exceptions,
         [(0, disabled), (1, disabled)]
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn epochs_are_never_given_out_twice() {
+fn epochs_are_never_reused() {
     let mut replica = Replica::new();
     replica.create("a");
     replica.create("b");

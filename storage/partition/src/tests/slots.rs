@@ -96,14 +96,14 @@ fn slots_are_in_snapshots_and_not_in_backups() {
         change: acquire("one"),
     });
     assert_eq!(count_rows(), rows);
-    replica.assert_sound();
+    replica.assert_invariants();
     let mut copy = Replica::new();
     copy.adopt(&replica.export());
     assert_eq!(copy.reader().slots().unwrap().lowest_index(), Some(index));
 }
 
 #[test]
-fn the_stored_layout_of_a_page_stays() {
+fn a_log_page_has_a_stable_encoding() {
     let position = |index| Position { index, term: 2 };
     let envelope = Envelope {
         at: Timestamp(9),

@@ -1,12 +1,12 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::history::{entries, live};
+use super::history::{entries, run_history};
 use super::support::{GROUP, PARTITION, Replica, id, record, settings};
 use crate::{Partition, PartitionError, SnapshotError, TrimEvents};
 
 /// Returns a replica with a row of every kind, and more than one chunk of events.
-fn donor() -> Replica {
+fn source() -> Replica {
     let mut replica = Replica::new();
     replica.apply(crate::Payload::Membership(Bytes::from_static(b"members")));
     for name in ["a", "a/m", "b"] {
@@ -35,56 +35,56 @@ fn staging_is_empty(replica: &Replica) -> bool {
 
 #[test]
 fn a_fresh_replica_equals_the_source_of_its_snapshot() {
-    let donor = donor();
-    let chunks = donor.export();
+    let source = source();
+    let chunks = source.export();
     assert!(chunks.len() > 3, "{}", chunks.len());
     let mut fresh = Replica::new();
     let reader = fresh.reader();
     fresh.adopt(&chunks);
-    fresh.assert_equals(&donor);
-    fresh.assert_sound();
-    // A reader from before sees the new data; a crash loses none of it.
+    fresh.assert_equals(&source);
+    fresh.assert_invariants();
+    // An existing reader sees the new data; a crash loses none of it.
     assert!(reader.identity(&id("a")).unwrap().is_some());
     assert!(staging_is_empty(&fresh));
-    fresh.crashed().assert_equals(&donor);
+    fresh.crashed().assert_equals(&source);
 }
 
 #[test]
-fn an_export_of_nothing_can_be_adopted() {
+fn an_empty_export_can_be_adopted() {
     let empty = Replica::new();
     let mut other = Replica::new();
     other.adopt(&empty.export());
     other.assert_equals(&empty);
     other.create("dev");
-    other.assert_sound();
+    other.assert_invariants();
 }
 
 #[test]
 fn a_replica_goes_through_many_snapshots() {
-    let mut donor = donor();
+    let mut source = source();
     let mut follower = Replica::new();
     for round in 0..4 {
-        donor.say("a", &format!("{round}"));
-        follower.adopt(&donor.export());
-        follower.assert_equals(&donor);
+        source.send_event("a", &format!("{round}"));
+        follower.adopt(&source.export());
+        follower.assert_equals(&source);
         follower = follower.crashed();
-        follower.assert_equals(&donor);
+        follower.assert_equals(&source);
     }
 }
 
 #[test]
 fn an_export_shows_the_moment_at_which_it_was_taken() {
-    let mut donor = donor();
-    donor.partition.flusher().flush().unwrap();
-    let mut export = donor.partition.export().unwrap();
+    let mut source = source();
+    source.partition.flusher().flush().unwrap();
+    let mut export = source.partition.export().unwrap();
     let mut same = Replica::new();
-    same.partition.apply(donor.log.clone()).unwrap();
-    // The donor trims and flushes while the export is open.
-    donor.run(TrimEvents {
+    same.partition.apply(source.log.clone()).unwrap();
+    // The source trims and flushes while the export is open.
+    source.run(TrimEvents {
         before: roost_model::SequenceNumber(1000),
     });
-    donor.say("a", "later");
-    donor.partition.flusher().flush().unwrap();
+    source.send_event("a", "later");
+    source.partition.flusher().flush().unwrap();
     let chunks: Vec<_> = std::iter::from_fn(|| export.next_chunk().unwrap()).collect();
     assert_eq!(export.applied(), same.partition.applied());
     let mut follower = Replica::new();
@@ -94,9 +94,9 @@ fn an_export_shows_the_moment_at_which_it_was_taken() {
 
 #[test]
 fn an_older_snapshot_is_refused_and_changes_nothing() {
-    let mut replica = donor();
+    let mut replica = source();
     let chunks = replica.export();
-    replica.say("a", "newer");
+    replica.send_event("a", "newer");
     let before = replica.partition.dump();
     let mut import = replica.partition.import(&replica.staging()).unwrap();
     for chunk in chunks {
@@ -109,14 +109,14 @@ fn an_older_snapshot_is_refused_and_changes_nothing() {
         "{stale:?}"
     );
     assert_eq!(replica.partition.dump(), before);
-    replica.say("a", "and on");
-    replica.assert_sound();
+    replica.send_event("a", "and on");
+    replica.assert_invariants();
 }
 
 #[test]
-fn an_import_that_is_given_up_leaves_nothing_behind() {
-    let donor = donor();
-    let chunks = donor.export();
+fn an_abandoned_import_leaves_no_files() {
+    let source = source();
+    let chunks = source.export();
     let mut replica = Replica::new();
     let mut import = replica.partition.import(&replica.staging()).unwrap();
     import.push(chunks[0].clone()).unwrap();
@@ -129,13 +129,13 @@ fn an_import_that_is_given_up_leaves_nothing_behind() {
     assert!(replica.partition.adopt(import).is_err());
     assert!(staging_is_empty(&replica));
     replica.create("dev");
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn of_two_imports_side_by_side_only_one_is_adopted() {
-    let donor = donor();
-    let chunks = donor.export();
+fn only_one_of_two_concurrent_imports_is_adopted() {
+    let source = source();
+    let chunks = source.export();
     let mut replica = Replica::new();
     let mut imports = [(); 2].map(|()| replica.partition.import(&replica.staging()).unwrap());
     for import in &mut imports {
@@ -148,12 +148,12 @@ fn of_two_imports_side_by_side_only_one_is_adopted() {
     let [first, second] = imports;
     replica.partition.adopt(first).unwrap();
     assert!(replica.partition.adopt(second).is_err());
-    replica.assert_equals(&donor);
+    replica.assert_equals(&source);
 }
 
 #[test]
 fn a_stopped_replica_recovers_by_a_snapshot() {
-    let donor = donor();
+    let source = source();
     let mut replica = Replica::new();
     let torn = crate::Payload::Command(Bytes::from_static(b"?"));
     assert!(
@@ -162,22 +162,22 @@ fn a_stopped_replica_recovers_by_a_snapshot() {
             .apply(vec![(replica.next_position(), torn)])
             .is_err()
     );
-    replica.adopt(&donor.export());
-    replica.assert_equals(&donor);
+    replica.adopt(&source.export());
+    replica.assert_equals(&source);
     replica.create("dev");
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
 fn the_snapshot_of_another_partition_is_refused() {
-    let donor = donor();
+    let source = source();
     let dir = tempfile::TempDir::new().unwrap();
     let other = Replica::in_directory(dir);
     let number = roost_model::PartitionId(PARTITION.get() + 1);
     let group = roost_engine::GroupId(GROUP.0 + 1);
     let partition = Partition::open(other.store.clone(), group, number, settings()).unwrap();
     let mut import = partition.import(&other.staging()).unwrap();
-    let refused = import.push(donor.export()[0].clone());
+    let refused = import.push(source.export()[0].clone());
     assert!(
         matches!(refused, Err(PartitionError::OtherPartition { .. })),
         "{refused:?}"
@@ -186,21 +186,21 @@ fn the_snapshot_of_another_partition_is_refused() {
 
 #[test]
 fn clearing_a_group_leaves_the_next_groups_pointer_alone() {
-    let donor = donor();
+    let source = source();
     let mut replica = Replica::new();
     let next = roost_engine::GroupId(GROUP.0 + 1);
     let open =
         |group| Partition::open(replica.store.clone(), group, PARTITION, settings()).unwrap();
     let mut neighbour = open(next);
     let mut import = neighbour.import(&replica.staging()).unwrap();
-    let mut chunks = donor.export().into_iter();
+    let mut chunks = source.export().into_iter();
     chunks.try_for_each(|chunk| import.push(chunk)).unwrap();
     import.finish().unwrap();
     neighbour.adopt(import).unwrap();
     let rows = neighbour.dump();
     drop((neighbour, open(GROUP)));
     assert_eq!(open(next).dump(), rows, "after an open");
-    replica.adopt(&donor.export());
+    replica.adopt(&source.export());
     Partition::destroy(&replica.store, GROUP).unwrap();
     let open =
         |group| Partition::open(replica.store.clone(), group, PARTITION, settings()).unwrap();
@@ -213,7 +213,7 @@ enum Damage {
     Flip { chunk: usize, byte: usize, bit: u8 },
     Cut { chunk: usize, to: usize },
     Drop(usize),
-    Double(usize),
+    Duplicate(usize),
     Swap(usize),
     End(usize),
     More(Vec<u8>),
@@ -228,14 +228,14 @@ fn damage() -> impl Strategy<Value = Damage> {
         }),
         (any::<usize>(), any::<usize>()).prop_map(|(chunk, to)| Damage::Cut { chunk, to }),
         any::<usize>().prop_map(Damage::Drop),
-        any::<usize>().prop_map(Damage::Double),
+        any::<usize>().prop_map(Damage::Duplicate),
         any::<usize>().prop_map(Damage::Swap),
         any::<usize>().prop_map(Damage::End),
         any::<Vec<u8>>().prop_map(Damage::More),
     ]
 }
 
-fn inflict(damage: &Damage, chunks: &mut Vec<Bytes>) {
+fn corrupt(damage: &Damage, chunks: &mut Vec<Bytes>) {
     let count = chunks.len();
     match damage {
         Damage::Flip { chunk, byte, bit } => {
@@ -249,7 +249,7 @@ fn inflict(damage: &Damage, chunks: &mut Vec<Bytes>) {
             chunk.truncate(to % chunk.len());
         }
         Damage::Drop(chunk) => drop(chunks.remove(chunk % count)),
-        Damage::Double(chunk) => chunks.insert(chunk % count, chunks[chunk % count].clone()),
+        Damage::Duplicate(chunk) => chunks.insert(chunk % count, chunks[chunk % count].clone()),
         Damage::Swap(chunk) => chunks.swap(chunk % (count - 1), chunk % (count - 1) + 1),
         Damage::End(keep) => chunks.truncate(keep % count),
         Damage::More(bytes) => chunks.push(bytes.clone().into()),
@@ -258,14 +258,14 @@ fn inflict(damage: &Damage, chunks: &mut Vec<Bytes>) {
 
 #[test]
 fn a_damaged_stream_is_refused_and_changes_nothing() {
-    let donor = donor();
-    let chunks = donor.export();
+    let source = source();
+    let chunks = source.export();
     let mut replica = Replica::new();
     replica.create("dev");
     let before = replica.partition.dump();
     proptest!(ProptestConfig::with_cases(128), |(damage in damage())| {
         let mut damaged = chunks.clone();
-        inflict(&damage, &mut damaged);
+        corrupt(&damage, &mut damaged);
         let mut import = replica.partition.import(&replica.staging()).unwrap();
         let result = damaged.into_iter().try_for_each(|chunk| import.push(chunk));
         let result = result.and_then(|()| import.finish());
@@ -276,7 +276,7 @@ fn a_damaged_stream_is_refused_and_changes_nothing() {
     });
     // The intact stream is still accepted afterwards.
     replica.adopt(&chunks);
-    replica.assert_equals(&donor);
+    replica.assert_equals(&source);
 }
 
 proptest! {
@@ -285,22 +285,22 @@ proptest! {
     #[test]
     fn a_snapshot_in_the_middle_of_a_log_makes_no_difference(
         entries in entries(50), cut in any::<prop::sample::Index>(),
-        behind in any::<prop::sample::Index>(), crash in any::<bool>()
+        follower_progress in any::<prop::sample::Index>(), crash in any::<bool>()
     ) {
-        let reference = live(&entries);
+        let reference = run_history(&entries);
         let cut = cut.index(reference.log.len());
-        let mut donor = Replica::new();
-        donor.partition.apply(reference.log[..cut].to_vec()).unwrap();
+        let mut source = Replica::new();
+        source.partition.apply(reference.log[..cut].to_vec()).unwrap();
         let mut follower = Replica::new();
-        let known = behind.index(cut + 1);
-        follower.partition.apply(reference.log[..known].to_vec()).unwrap();
-        follower.adopt(&donor.export());
+        let applied = follower_progress.index(cut + 1);
+        follower.partition.apply(reference.log[..applied].to_vec()).unwrap();
+        follower.adopt(&source.export());
         if crash {
             follower = follower.crashed();
         }
-        follower.assert_equals(&donor);
+        follower.assert_equals(&source);
         follower.partition.apply(reference.log[cut..].to_vec()).unwrap();
         follower.assert_equals(&reference);
-        follower.assert_sound();
+        follower.assert_invariants();
     }
 }

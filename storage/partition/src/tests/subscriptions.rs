@@ -18,21 +18,21 @@ fn channels(replica: &Replica) -> Channels {
 }
 
 #[test]
-fn a_session_has_what_it_subscribed_to_last() {
+fn a_subscribe_replaces_the_sessions_channels() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
     assert_eq!(channels(&replica), Channels::NONE);
-    for wanted in [METHODS, METHODS.with(Channel::DeviceBound), Channels::NONE] {
-        let outcome = replica.run(subscribe("dev", epoch, wanted));
+    for requested in [METHODS, METHODS.with(Channel::DeviceBound), Channels::NONE] {
+        let outcome = replica.run(subscribe("dev", epoch, requested));
         assert_eq!(outcome, Outcome::Subscribed(Subscribed::Noted));
-        assert_eq!(channels(&replica), wanted);
+        assert_eq!(channels(&replica), requested);
     }
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
-fn a_session_that_is_over_subscribes_to_nothing() {
+fn a_replaced_session_cannot_subscribe() {
     let mut replica = Replica::new();
     replica.create("dev");
     let old = replica.attach("dev").epoch;
@@ -45,7 +45,7 @@ fn a_session_that_is_over_subscribes_to_nothing() {
 }
 
 #[test]
-fn subscriptions_outlive_a_connection_that_asked_for_it_and_a_crash() {
+fn persistent_subscriptions_survive_reconnects_and_crashes() {
     let mut replica = Replica::new();
     replica.create("dev");
     let first = replica.attach("dev");
@@ -66,7 +66,7 @@ fn subscriptions_outlive_a_connection_that_asked_for_it_and_a_crash() {
 }
 
 #[test]
-fn a_clean_session_neither_finds_nor_leaves_subscriptions() {
+fn a_clean_session_neither_resumes_nor_persists_subscriptions() {
     let mut replica = Replica::new();
     replica.create("dev");
     let first = replica.attach("dev");
@@ -83,15 +83,15 @@ fn a_clean_session_neither_finds_nor_leaves_subscriptions() {
 fn notifications_of_a_subscribed_device_can_be_sent_again() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let wanted = Channels::NONE.with(Channel::DesiredProperties);
+    let requested = Channels::NONE.with(Channel::DesiredProperties);
     let epoch = replica.attach("dev").epoch;
     // Not buffered, because the device has not subscribed yet.
-    replica.desire("dev", r#"{"a":1}"#);
-    replica.run(subscribe("dev", epoch, wanted));
+    replica.patch_desired("dev", r#"{"a":1}"#);
+    replica.run(subscribe("dev", epoch, requested));
     for json in [r#"{"b":1}"#, r#"{"a":null}"#] {
-        replica.desire("dev", json);
+        replica.patch_desired("dev", json);
     }
-    let behind = |replica: &Replica, version| {
+    let changes_after = |replica: &Replica, version| {
         let changes = replica.reader().desired_changes(&id("dev"), version)?;
         let changes = changes
             .into_iter()
@@ -100,15 +100,18 @@ fn notifications_of_a_subscribed_device_can_be_sent_again() {
     };
     let b = (3, patch(r#"{"b":1}"#));
     let a = (4, patch(r#"{"a":null}"#));
-    assert_eq!(behind(&replica, 1), None);
-    assert_eq!(behind(&replica, 2), Some(vec![b, a.clone()]));
-    assert_eq!(behind(&replica, 3), Some(vec![a]));
+    assert_eq!(changes_after(&replica, 1), None);
+    assert_eq!(changes_after(&replica, 2), Some(vec![b, a.clone()]));
+    assert_eq!(changes_after(&replica, 3), Some(vec![a]));
 
     // Snapshots do not include the buffer, and installing one clears it.
     let chunks = replica.export();
     replica.adopt(&chunks);
-    assert_eq!(behind(&replica, 2), None);
-    replica.desire("dev", r#"{"c":1}"#);
-    assert_eq!(behind(&replica, 3), None);
-    assert_eq!(behind(&replica, 4), Some(vec![(5, patch(r#"{"c":1}"#))]));
+    assert_eq!(changes_after(&replica, 2), None);
+    replica.patch_desired("dev", r#"{"c":1}"#);
+    assert_eq!(changes_after(&replica, 3), None);
+    assert_eq!(
+        changes_after(&replica, 4),
+        Some(vec![(5, patch(r#"{"c":1}"#))])
+    );
 }

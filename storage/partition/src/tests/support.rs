@@ -28,7 +28,7 @@ pub(super) const GROUP: GroupId = GroupId(3);
 pub(super) const PARTITION: PartitionId = PartitionId(2);
 pub(super) const SAS: AuthMethod = AuthMethod::new(AuthScope::Device, AuthKind::Sas);
 
-/// A replica, its disk, and the log that brought it where it is.
+/// A replica, its disk, and the log that it has applied.
 pub(super) struct Replica {
     pub(super) partition: Partition,
     pub(super) store: StateStore,
@@ -38,12 +38,12 @@ pub(super) struct Replica {
     pub(super) hub: Option<HubEvents>,
     /// The level at which commands are proposed.
     pub(super) level: Level,
-    /// Last, so that the database is closed before its directory goes.
+    /// Last, so that the database is closed before its directory is deleted.
     pub(super) dir: TempDir,
 }
 
 pub(super) fn settings() -> PartitionSettings {
-    // Small, so that short histories cross it often.
+    // A short interval, so that even short histories write session rows often.
     PartitionSettings {
         cadence: Cadence {
             events: 7,
@@ -164,7 +164,7 @@ impl Replica {
     }
 
     /// Merges `json` into the desired properties.
-    pub(super) fn desire(&mut self, name: &str, json: &str) -> TwinUpdated {
+    pub(super) fn patch_desired(&mut self, name: &str, json: &str) -> TwinUpdated {
         self.update_twin(UpdateTwin {
             desired: merge(json),
             ..update_twin(name)
@@ -205,7 +205,7 @@ impl Replica {
     }
 
     /// Stores the next event of an attached identity.
-    pub(super) fn say(&mut self, name: &str, body: &str) {
+    pub(super) fn send_event(&mut self, name: &str, body: &str) {
         let session = self.reader().session(&id(name)).unwrap();
         let record = record(name, session.epoch, session.last_sequence + 1, body);
         assert_eq!(self.append(&[record]).exceptions, []);
@@ -230,7 +230,7 @@ impl Replica {
         std::iter::from_fn(|| export.next_chunk().unwrap()).collect()
     }
 
-    pub(super) fn assert_sound(&self) {
+    pub(super) fn assert_invariants(&self) {
         assert_eq!(invariant::check(&self.reader()).unwrap(), []);
     }
 
@@ -238,8 +238,8 @@ impl Replica {
     pub(super) fn assert_equals(&self, other: &Self) {
         let ours = self.partition.dump();
         let theirs = other.partition.dump();
-        for (one, two) in ours.iter().zip(&theirs) {
-            assert_eq!(one, two);
+        for (left, right) in ours.iter().zip(&theirs) {
+            assert_eq!(left, right);
         }
         assert_eq!(ours.len(), theirs.len());
         assert_eq!(self.partition.applied(), other.partition.applied());
@@ -337,8 +337,8 @@ pub(super) fn attach(record: &IdentityRecord) -> Attach {
     }
 }
 
-/// Every kind of event that there is.
-pub(super) fn every_event() -> HubEvents {
+/// Returns settings that enable all event sources.
+pub(super) fn all_hub_events() -> HubEvents {
     HubEvents {
         hub: "hub".to_owned(),
         sources: MessageSource::ALL.iter().copied().collect(),

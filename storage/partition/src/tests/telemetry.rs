@@ -1,4 +1,4 @@
-//! The index of events returns what a scan returns.
+//! Compares lookups in the event index with full scans.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -186,7 +186,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, rng_seed: RngSeed::Fixed(8), ..ProptestConfig::default() })]
 
     #[test]
-    fn the_index_returns_what_a_scan_returns(
+    fn index_lookups_match_a_full_scan(
         steps in prop::collection::vec(step(), 10..50),
         events in 1u32..9,
         bytes in 1u64..2000,
@@ -218,7 +218,7 @@ fn only_the_batches_of_the_device_are_read_also_after_a_restore() {
 }
 
 #[test]
-fn rows_keep_their_bytes_and_a_restore_without_events_drops_them() {
+fn index_rows_have_a_stable_encoding_and_a_restore_without_events_drops_them() {
     let mut replica = fleet(Level::V0_4);
     send(&mut replica, &[2; 7]);
     let postings = (

@@ -15,7 +15,7 @@ fn json(replica: &Replica, name: &str, section: TwinSection) -> String {
 }
 
 #[test]
-fn a_twin_comes_with_its_identity_and_goes_with_it() {
+fn a_twin_is_created_and_deleted_with_its_identity() {
     let mut replica = Replica::new();
     assert_eq!(
         replica.reject(update_twin("dev")),
@@ -32,19 +32,19 @@ fn a_twin_comes_with_its_identity_and_goes_with_it() {
         (untouched.twin.view().version, untouched.desired),
         (2, None)
     );
-    replica.desire("dev", r#"{"a":1}"#);
-    replica.desire("dev/mod", r#"{"b":2}"#);
+    replica.patch_desired("dev", r#"{"a":1}"#);
+    replica.patch_desired("dev/mod", r#"{"b":2}"#);
     assert_eq!(
         json(&replica, "dev/mod", TwinSection::Desired),
         r#"{"b":2}"#
     );
-    replica.assert_sound();
+    replica.assert_invariants();
 
     replica.run(DeleteIdentity {
         identity: id("dev"),
         precondition: Precondition::None,
     });
-    replica.assert_sound();
+    replica.assert_invariants();
     replica.create("dev");
     replica.create("dev/mod");
     assert_eq!(json(&replica, "dev", TwinSection::Desired), "{}");
@@ -65,11 +65,11 @@ fn an_update_returns_the_twin_and_the_device_notification() {
         (twin.etag, twin.version, twin.desired_version),
         (ETag(2), 3, 2)
     );
-    let told = DesiredChange {
+    let expected = DesiredChange {
         version: 2,
         patch: patch(r#"{"rate":5,"gone":null}"#),
     };
-    assert_eq!(updated.desired, Some(told));
+    assert_eq!(updated.desired, Some(expected));
     let tags_only = replica.update_twin(UpdateTwin {
         tags: Some(SectionChange::Clear),
         ..update_twin("dev")
@@ -80,10 +80,10 @@ fn an_update_returns_the_twin_and_the_device_notification() {
 }
 
 #[test]
-fn a_device_is_told_what_a_replacement_has_removed() {
+fn a_replacement_notification_has_nulls_for_removed_properties() {
     let mut replica = Replica::new();
     replica.create("dev");
-    replica.desire("dev", r#"{"a":1,"b":{"c":2,"d":3},"e":{"f":4},"z":5}"#);
+    replica.patch_desired("dev", r#"{"a":1,"b":{"c":2,"d":3},"e":{"f":4},"z":5}"#);
     let replaced = replica.update_twin(UpdateTwin {
         replace: true,
         desired: Some(SectionChange::Replace(patch(
@@ -91,22 +91,25 @@ fn a_device_is_told_what_a_replacement_has_removed() {
         ))),
         ..update_twin("dev")
     });
-    let told = DesiredChange {
+    let expected = DesiredChange {
         version: 3,
         patch: patch(r#"{"a":1,"b":{"c":null,"d":6},"e":7,"z":null}"#),
     };
-    assert_eq!(replaced.desired, Some(told));
+    assert_eq!(replaced.desired, Some(expected));
 }
 
 #[test]
 fn two_commands_of_one_entry_see_each_other() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let one = |json| UpdateTwin {
+    let command = |json| UpdateTwin {
         desired: merge(json),
         ..update_twin("dev")
     };
-    replica.propose(vec![one(r#"{"a":1}"#).into(), one(r#"{"b":2}"#).into()]);
+    replica.propose(vec![
+        command(r#"{"a":1}"#).into(),
+        command(r#"{"b":2}"#).into(),
+    ]);
     assert_eq!(
         json(&replica, "dev", TwinSection::Desired),
         r#"{"a":1,"b":2}"#
@@ -114,39 +117,39 @@ fn two_commands_of_one_entry_see_each_other() {
 }
 
 #[test]
-fn an_update_asks_for_the_twin_that_its_caller_read() {
+fn an_update_checks_the_twin_etag() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let with = |precondition| UpdateTwin {
+    let conditional = |precondition| UpdateTwin {
         precondition,
         desired: merge(r#"{"a":1}"#),
         ..update_twin("dev")
     };
-    replica.update_twin(with(Precondition::Matches(ETag(1))));
-    let stale = replica.reject(with(Precondition::Matches(ETag(1))));
+    replica.update_twin(conditional(Precondition::Matches(ETag(1))));
+    let stale = replica.reject(conditional(Precondition::Matches(ETag(1))));
     assert_eq!(stale, Rejection::TwinChanged);
     assert_eq!(stale.code(), ErrorCode::PreconditionFailed);
     assert_eq!(
-        replica.reject(with(Precondition::Never)),
+        replica.reject(conditional(Precondition::Never)),
         Rejection::TwinChanged
     );
-    replica.update_twin(with(Precondition::Any));
-    replica.update_twin(with(Precondition::Matches(ETag(3))));
+    replica.update_twin(conditional(Precondition::Any));
+    replica.update_twin(conditional(Precondition::Matches(ETag(3))));
 }
 
 #[test]
 fn a_device_reports_from_its_current_session_only() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let nobody = report("dev", ConnectionEpoch(1), "{}");
-    assert_eq!(replica.reject(nobody), Rejection::Superseded);
+    let sessionless = report("dev", ConnectionEpoch(1), "{}");
+    assert_eq!(replica.reject(sessionless), Rejection::Superseded);
     let first = replica.attach("dev").epoch;
     let reported = replica.run(report("dev", first, r#"{"t":20}"#));
     assert_eq!(reported, Outcome::TwinReported(2));
     let second = replica.attach("dev").epoch;
-    let ghost = replica.reject(report("dev", first, r#"{"t":21}"#));
+    let stale = replica.reject(report("dev", first, r#"{"t":21}"#));
     assert_eq!(
-        ghost.code(),
+        stale.code(),
         ErrorCode::ConnectionForcefullyClosedOnNewConnection
     );
     let reported = replica.run(report("dev", second, r#"{"t":22}"#));
@@ -157,7 +160,7 @@ fn a_device_reports_from_its_current_session_only() {
 }
 
 #[test]
-fn a_device_may_ask_for_the_version_that_it_read() {
+fn a_report_checks_its_expected_version() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -181,13 +184,13 @@ fn a_section_that_would_become_too_large_changes_nothing() {
         desired: 18,
         reported: 9,
     };
-    let one = UpdateTwin {
+    let command = UpdateTwin {
         tags: merge(r#"{"a":1}"#),
         desired: merge(r#"{"a":1,"b":2}"#),
         limits,
         ..update_twin("dev")
     };
-    replica.update_twin(one.clone());
+    replica.update_twin(command.clone());
     for (tags, desired, section) in [
         (r#"{"b":1}"#, "{}", TwinSection::Tags),
         ("{}", r#"{"c":true}"#, TwinSection::Desired),
@@ -195,7 +198,7 @@ fn a_section_that_would_become_too_large_changes_nothing() {
         let refused = replica.reject(UpdateTwin {
             tags: merge(tags),
             desired: merge(desired),
-            ..one.clone()
+            ..command.clone()
         });
         assert_eq!(refused, Rejection::TwinTooLarge(section));
         assert_eq!(refused.code(), ErrorCode::MessageTooLarge);
@@ -211,12 +214,12 @@ fn a_section_that_would_become_too_large_changes_nothing() {
 }
 
 #[test]
-fn twins_travel_in_a_snapshot() {
+fn snapshots_include_twins() {
     let mut replica = Replica::new();
     for name in ["a", "b"] {
         replica.create(name);
     }
-    replica.desire("b", r#"{"o":{"x":[1,2]}}"#);
+    replica.patch_desired("b", r#"{"o":{"x":[1,2]}}"#);
     let mut other = Replica::new();
     other.adopt(&replica.export());
     other.assert_equals(&replica);
@@ -238,7 +241,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
         ..update(&device)
     };
     let disabled = replica.update(set_status(Status::Disabled)).record;
-    replica.desire("dev", r#"{"a":1}"#);
+    replica.patch_desired("dev", r#"{"a":1}"#);
     let lock = MoveLock::of(&disabled).unwrap();
     replica.run(EntryCommand::Commit(
         Transaction::default().put(lock.key.clone(), lock.value),
@@ -290,7 +293,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
     replica.update_twin(tag("dev/mod"));
     replica.run(delete("dev"));
     assert_eq!(replica.reader().entry(&lock.key).unwrap(), None);
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -312,11 +315,11 @@ fn a_computed_removal_is_skipped_after_a_concurrent_write() {
         };
         JobCommand::ReconcileIfUnchanged(reconcile, vec![vec![(id("dev"), version)]])
     };
-    let read = replica.desire("dev", r#"{"a":{"x":1}}"#).twin;
-    let written = replica.desire("dev", r#"{"a":{"y":2}}"#).twin;
-    for (twin, left) in [(read, r#"{"a":{"x":1,"y":2}}"#), (written, "{}")] {
+    let read = replica.patch_desired("dev", r#"{"a":{"x":1}}"#).twin;
+    let written = replica.patch_desired("dev", r#"{"a":{"y":2}}"#).twin;
+    for (twin, expected) in [(read, r#"{"a":{"x":1,"y":2}}"#), (written, "{}")] {
         replica.run(removal(twin.view().desired_version));
-        assert_eq!(json(&replica, "dev", TwinSection::Desired), left);
+        assert_eq!(json(&replica, "dev", TwinSection::Desired), expected);
     }
 }
 
@@ -327,7 +330,7 @@ fn a_change_feed_distinguishes_reports_from_other_changes() {
     replica.attach("dev");
     let epoch = replica.reader().session(&id("dev")).unwrap().epoch;
     let feed = replica.reader().follow_changes(false);
-    replica.desire("dev", r#"{"a":1}"#);
+    replica.patch_desired("dev", r#"{"a":1}"#);
     replica.run(report("dev", epoch, r#"{"a":1}"#));
     assert!(!feed.take_classified(1)[&id("dev")]);
     replica.run(report("dev", epoch, r#"{"a":2}"#));

@@ -4,44 +4,47 @@ use roost_engine::GroupId;
 use roost_model::{SequenceNumber, UnitId};
 use tempfile::TempDir;
 
-use super::support::disk::noise;
+use super::support::disk::random_text;
 use super::support::{PARTITION, Replica};
 use crate::{Partition, PartitionError, TrimEvents, destroy_unit, stored_units};
 
 const EVENT_BYTES: usize = 100_000;
 
-fn group(unit: u16) -> GroupId {
-    GroupId((u32::from(unit) + 1) << 16 | u32::from(PARTITION.get()))
+fn group(hub: u16) -> GroupId {
+    GroupId((u32::from(hub) + 1) << 16 | u32::from(PARTITION.get()))
 }
 
 /// Switches to a hub and gives it `count` large events, and as many twins of 4 KB.
-fn fill(node: &mut Replica, unit: u16, count: u64) {
-    node.switch_to(group(unit));
+fn fill(node: &mut Replica, hub: u16, count: u64) {
+    node.switch_to(group(hub));
     node.create("dev");
     node.attach("dev");
     for number in 0..count {
         let name = format!("d{number}");
-        let seed = number << 16 | u64::from(unit);
-        node.say("dev", &noise(seed, EVENT_BYTES));
+        let seed = number << 16 | u64::from(hub);
+        node.send_event("dev", &random_text(seed, EVENT_BYTES));
         node.create(&name);
-        node.desire(&name, &format!(r#"{{"text":"{}"}}"#, noise(seed, 4000)));
+        node.patch_desired(
+            &name,
+            &format!(r#"{{"text":"{}"}}"#, random_text(seed, 4000)),
+        );
     }
 }
 
-fn assert_has_its_one_event(node: &mut Replica, unit: u16) {
-    node.switch_to(group(unit));
+fn assert_has_its_one_event(node: &mut Replica, hub: u16) {
+    node.switch_to(group(hub));
     assert!(
-        node.bodies() == [noise(unit.into(), EVENT_BYTES)],
-        "hub {unit}"
+        node.bodies() == [random_text(hub.into(), EVENT_BYTES)],
+        "hub {hub}"
     );
-    node.assert_sound();
+    node.assert_invariants();
 }
 
-fn units(node: &Replica) -> Vec<u16> {
+fn stored_hubs(node: &Replica) -> Vec<u16> {
     stored_units(&node.store)
         .unwrap()
         .iter()
-        .map(|unit| unit.0)
+        .map(|hub| hub.0)
         .collect()
 }
 
@@ -50,14 +53,14 @@ fn the_first_hub_adds_no_column_family_to_those_of_the_first_release() {
     let mut node = Replica::new();
     fill(&mut node, 0, 1);
     assert_eq!(node.store.shards(), []);
-    assert_eq!(units(&node), [0]);
+    assert_eq!(stored_hubs(&node), [0]);
 }
 
 #[test]
 fn a_destroyed_hub_frees_its_space_at_once_and_its_neighbours_keep_their_data() {
     let mut node = Replica::new();
-    for (unit, count) in [(0, 1), (1, 100), (2, 1)] {
-        fill(&mut node, unit, count);
+    for (hub, count) in [(0, 1), (1, 100), (2, 1)] {
+        fill(&mut node, hub, count);
     }
     node.store.flush().unwrap();
     assert!(node.disk_bytes() > 10_000_000);
@@ -67,7 +70,7 @@ fn a_destroyed_hub_frees_its_space_at_once_and_its_neighbours_keep_their_data() 
         assert!(node.disk_bytes() < 300_000, "{}", node.disk_bytes());
     }
     let mut node = node.crashed();
-    assert_eq!(units(&node), [0, 2]);
+    assert_eq!(stored_hubs(&node), [0, 2]);
     assert_has_its_one_event(&mut node, 0);
     assert_has_its_one_event(&mut node, 2);
     node.switch_to(group(1));
@@ -75,7 +78,7 @@ fn a_destroyed_hub_frees_its_space_at_once_and_its_neighbours_keep_their_data() 
 }
 
 #[test]
-fn an_export_of_a_neighbour_delays_only_the_space_of_the_shared_tables() {
+fn another_hubs_export_delays_freeing_only_the_shared_tables() {
     let mut node = Replica::new();
     fill(&mut node, 1, 100);
     fill(&mut node, 2, 1);
@@ -89,8 +92,8 @@ fn an_export_of_a_neighbour_delays_only_the_space_of_the_shared_tables() {
 #[test]
 fn retention_frees_a_hubs_space_while_its_neighbours_keep_events_of_the_same_flushes() {
     let mut node = Replica::new();
-    for (unit, count) in [(0, 1), (2, 1), (1, 200)] {
-        fill(&mut node, unit, count);
+    for (hub, count) in [(0, 1), (2, 1), (1, 200)] {
+        fill(&mut node, hub, count);
     }
     let flusher = node.partition.flusher();
     flusher.flush().unwrap();
@@ -123,7 +126,7 @@ fn a_crash_and_a_copy_of_the_files_keep_a_hub_as_of_its_last_flush() {
     let mut node = Replica::new();
     fill(&mut node, 1, 1);
     let flushed = node.partition.flusher().flush().unwrap();
-    node.say("dev", "not flushed");
+    node.send_event("dev", "not flushed");
     let copy = TempDir::new().unwrap();
     node.store.copy_files(&copy.path().join("state")).unwrap();
     for mut node in [node.crashed(), Replica::in_directory(copy)] {
@@ -134,12 +137,12 @@ fn a_crash_and_a_copy_of_the_files_keep_a_hub_as_of_its_last_flush() {
 
 #[test]
 fn a_snapshot_goes_into_its_hubs_shard() {
-    let mut donor = Replica::new();
+    let mut source = Replica::new();
     let mut node = Replica::new();
-    fill(&mut donor, 3, 10);
+    fill(&mut source, 3, 10);
     fill(&mut node, 3, 1);
-    node.adopt(&donor.export());
-    node.assert_equals(&donor);
+    node.adopt(&source.export());
+    node.assert_equals(&source);
     node.switch_to(group(0));
     destroy_unit(&node.store, UnitId(3)).unwrap();
     node.await_disk_bytes_below(20_000);
@@ -151,9 +154,9 @@ fn leftovers_are_listed_whether_they_are_a_shard_or_a_single_row() {
     Partition::destroy(&node.store, group(u16::MAX - 1)).unwrap();
     node.switch_to(group(4));
     let node = node.crashed();
-    assert_eq!(units(&node), [4, u16::MAX - 1]);
-    for unit in stored_units(&node.store).unwrap() {
-        destroy_unit(&node.store, unit).unwrap();
+    assert_eq!(stored_hubs(&node), [4, u16::MAX - 1]);
+    for hub in stored_units(&node.store).unwrap() {
+        destroy_unit(&node.store, hub).unwrap();
     }
-    assert!(units(&node.crashed()).is_empty());
+    assert!(stored_hubs(&node.crashed()).is_empty());
 }

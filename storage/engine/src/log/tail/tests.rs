@@ -32,7 +32,7 @@ proptest! {
     #[test]
     fn entries_that_are_not_durable_can_be_read_from_memory(
         steps in prop::collection::vec(step(), 1..60),
-        keep in 0..400usize,
+        max_bytes in 0..400usize,
     ) {
         let mut tail = Tail::default();
         // The append number of each expected entry, starting at index `first`.
@@ -48,20 +48,20 @@ proptest! {
                     queued = appended(tail.append(end, entries).unwrap());
                     model.extend(std::iter::repeat_n(queued, usize::from(count)));
                 }
-                Step::Truncate(less) => {
-                    let from = end.saturating_sub(u64::from(less)).max(first);
+                Step::Truncate(removed) => {
+                    let from = end.saturating_sub(u64::from(removed)).max(first);
                     tail.truncate(from).unwrap();
                     model.truncate((from - first) as usize);
                 }
-                Step::Purge(more) => {
-                    let upto = first + u64::from(more);
+                Step::Purge(distance) => {
+                    let upto = first + u64::from(distance);
                     tail.purge(upto, Bytes::new()).unwrap();
                     model.drain(..model.len().min((upto + 1 - first) as usize));
                     first = upto + 1;
                 }
-                Step::Durable(more) => {
-                    durable = queued.min(durable + u64::from(more));
-                    tail.durable(durable, keep);
+                Step::Durable(distance) => {
+                    durable = queued.min(durable + u64::from(distance));
+                    tail.durable(durable, max_bytes);
                 }
             }
             let end = first + model.len() as u64;
@@ -75,7 +75,7 @@ proptest! {
             }
             prop_assert_eq!(
                 tail.newest_bytes,
-                tail.newest.iter().map(|kept| cost(&kept.entry)).sum::<usize>()
+                tail.newest.iter().map(|cached| cost(&cached.entry)).sum::<usize>()
             );
         }
     }
@@ -109,7 +109,7 @@ fn the_first_entry_of_a_read_may_exceed_the_budget_and_no_other() {
 }
 
 #[test]
-fn only_a_newer_committed_marker_is_handed_out() {
+fn an_unsaved_committed_marker_is_returned_once() {
     let mut tail = Tail::default();
     assert_eq!(tail.take_unsaved_committed(), None);
     tail.set_committed(Bytes::from_static(b"1"));

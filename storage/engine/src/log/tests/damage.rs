@@ -84,7 +84,7 @@ fn assert_recovers(copy: &Path, synced: u64) {
             log.read(1..last + 1, usize::MAX).unwrap().len() as u64,
             last
         );
-        append(&log, last + 1, &["goes on"]);
+        append(&log, last + 1, &["resumed"]);
     }
 }
 
@@ -124,11 +124,11 @@ fn a_small_write_that_lacks_one_of_two_pages_is_cut_off() {
     let write =
         |index, bytes| wait(|done| log.append(index, vec![Bytes::from(vec![7; bytes])], done));
     write(1, 1000);
-    let around = length() - 1000;
-    // A header takes seven bytes. The fourth time it is the end of a block, too.
+    let overhead = length() - 1000;
+    // A header takes seven bytes. In the fourth round the page boundary is also a block boundary.
     for (round, on_first_page) in (1..).zip([200, 6, 4, 7, 1, 8]) {
         let room = 2 * 4096 - length() % 4096 - on_first_page;
-        write(2 * round, room - around);
+        write(2 * round, room - overhead);
         let synced = length();
         assert_eq!(synced % 4096, 4096 - on_first_page);
         write(2 * round + 1, 600);
@@ -175,7 +175,7 @@ fn a_missing_page_before_the_last_write_is_an_error() {
     }
 }
 
-/// The child: has the log open until it is killed.
+/// Keeps the log open until it is killed.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_that_has_the_log_open() {
@@ -189,7 +189,7 @@ fn child_that_has_the_log_open() {
 }
 
 #[test]
-fn nothing_is_cut_off_that_another_process_may_be_writing() {
+fn a_log_open_in_another_process_is_not_truncated() {
     let dir = TempDir::new().unwrap();
     let test = "log::tests::damage::child_that_has_the_log_open";
     let mut child = child(test, dir.path()).spawn().unwrap();
@@ -209,9 +209,9 @@ fn nothing_is_cut_off_that_another_process_may_be_writing() {
     assert_recovers(dir.path(), 1);
 }
 
-/// Synced entries survive, or the log says that it is damaged.
+/// Synced entries survive, or opening the log reports corruption.
 #[test]
-fn no_flipped_bit_takes_synced_entries_away() {
+fn a_flipped_bit_never_silently_loses_synced_entries() {
     const ENTRIES: u64 = 4;
     let dir = TempDir::new().unwrap();
     {
@@ -244,7 +244,7 @@ fn a_missing_file_is_an_error() {
     {
         let store = LogStore::open(dir.path(), options.clone()).unwrap();
         let log = store.group(GroupId(1)).unwrap();
-        // Keeps every file needed, because votes go to a memory table of their own.
+        // The vote stays unflushed in a separate memtable, which keeps all WAL files from being deleted.
         wait(|done| log.save_vote(Bytes::from_static(b"vote"), done));
         let mut index = 1;
         while files(dir.path()).len() < 3 {
@@ -261,8 +261,8 @@ fn a_missing_file_is_an_error() {
     );
 }
 
-/// A flush of the entries adds an edit to the manifest, which may go over two pages. Until it is synced nothing is
-/// deleted that it replaces.
+/// A flush of the entries adds an edit to the manifest, which may span two pages. The files that the edit replaces are
+/// kept until it is synced.
 #[test]
 fn a_last_edit_of_the_manifest_that_lacks_a_page_is_cut_off() {
     let dir = TempDir::new().unwrap();

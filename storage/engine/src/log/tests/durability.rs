@@ -21,8 +21,7 @@ fn ready(failed: Failed) -> Option<EngineError> {
     }
 }
 
-/// The child: appends, votes, truncates and purges in four groups, reports what is durable, until it
-/// is killed.
+/// Appends, votes, truncates and purges in four groups until it is killed, and prints each durable change.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_that_is_killed() {
@@ -42,7 +41,7 @@ fn child_that_is_killed() {
                         println!("durable {group} {index}");
                     });
                     if index % 7 == 0 {
-                        // A wrong entry that is taken back before the right one follows.
+                        // Append wrong entries and truncate them before appending the right one.
                         let wrong = vec![Bytes::from_static(b"wrong"); 3];
                         log.append(index, wrong, Box::new(|_| {}));
                         log.truncate_from(index, Box::new(|_| {}));
@@ -83,7 +82,7 @@ fn everything_that_completed_survives_a_kill() {
         };
         count += 1;
         if count == 2000 {
-            child.kill().unwrap(); // SIGKILL; what it reported until then is still in the pipe
+            child.kill().unwrap(); // SIGKILL; earlier output is still in the pipe
         }
     }
     child.wait().unwrap();
@@ -118,7 +117,7 @@ fn everything_that_completed_survives_a_kill() {
     }
 }
 
-/// The child: appends until the disk refuses.
+/// Appends until a write fails.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_whose_disk_is_full() {
@@ -144,7 +143,7 @@ fn child_whose_disk_is_full() {
     assert!(matches!(other, Err(EngineError::Poisoned(_))), "{other:?}");
     assert_eq!(failed.poll(&mut context), Poll::Ready(next.unwrap_err()));
     assert!(ready(store.failed()).is_some());
-    println!("finished as it should");
+    println!("finished as expected");
 }
 
 #[test]
@@ -157,7 +156,7 @@ fn a_write_that_fails_puts_the_store_out_of_service() {
     let mut durable = 0;
     let mut finished = false;
     for report in reports(&mut child, "") {
-        finished |= report.ends_with("finished as it should");
+        finished |= report.ends_with("finished as expected");
         if let Some((_, index)) = report.split_once("durable ") {
             durable = index.parse().unwrap();
         }

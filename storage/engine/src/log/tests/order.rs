@@ -12,7 +12,7 @@ fn entries_can_be_read_before_they_are_durable() {
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
     append(&log, 1, &["a"]);
-    let held = hold_flusher(&store);
+    let held = block_flusher(&store);
     let (done, appended) = completion();
     log.append(2, entries(&["b", "c"]), done);
     assert_eq!(texts(&log, 1..9), ["a", "b", "c"]);
@@ -30,7 +30,7 @@ fn entries_appended_over_a_truncated_tail_are_the_only_ones_left() {
         let store = open(dir.path());
         let log = store.group(GroupId(1)).unwrap();
         append(&log, 1, &["a", "b", "c", "d"]);
-        let held = hold_flusher(&store);
+        let held = block_flusher(&store);
         let (truncated, _first) = completion();
         let (appended, second) = completion();
         log.truncate_from(3, truncated);
@@ -54,29 +54,29 @@ fn a_late_completion_does_not_mark_a_replacement_entry_durable() {
     };
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
-    let held = hold_flusher(&store);
+    let held = block_flusher(&store);
     // Large enough to be a batch of its own: it is on disk before its truncation is.
     let old = Bytes::from(vec![b'o'; 2 << 20]);
-    let (seen, see) = sync_channel(1);
+    let (sender, receiver) = sync_channel(1);
     let reader = log.clone();
     log.append(
         1,
         vec![old],
-        Box::new(move |_| seen.send(reader.read(1..2, 0)).unwrap()),
+        Box::new(move |_| sender.send(reader.read(1..2, 0)).unwrap()),
     );
     let (ignored, _result) = completion();
     log.truncate_from(1, ignored);
     let (done, appended) = completion();
     log.append(1, entries(&["new"]), done);
     drop(held);
-    let read = see.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
+    let read = receiver.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
     assert_eq!(read, [(1, Bytes::from_static(b"new"))]);
     appended.recv_timeout(TEST_TIMEOUT).unwrap().unwrap();
     assert_eq!(texts(&log, 1..2), ["new"]);
 }
 
 #[test]
-fn appends_that_leave_a_gap_or_overlap_are_refused_in_their_turn_and_change_nothing() {
+fn appends_with_a_gap_or_overlap_are_refused_and_change_nothing() {
     let dir = TempDir::new().unwrap();
     let log = open(dir.path()).group(GroupId(1)).unwrap();
     append(&log, 5, &["e", "f", "g"]);
@@ -161,7 +161,7 @@ fn a_full_queue_makes_appenders_wait_and_loses_nothing() {
     };
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
-    let held = hold_flusher(&store);
+    let held = block_flusher(&store);
     let (send, queued) = sync_channel(16);
     let appender = std::thread::spawn(move || {
         for index in 1..=8 {
@@ -183,11 +183,11 @@ fn a_panicking_completion_does_not_affect_others() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     let log = store.group(GroupId(1)).unwrap();
-    let held = hold_flusher(&store);
+    let held = block_flusher(&store);
     log.append(
         1,
         entries(&["a"]),
-        Box::new(|_| panic!("a completion panics, as asked")),
+        Box::new(|_| panic!("deliberate panic in a completion")),
     );
     let (done, second) = completion();
     log.append(2, entries(&["b"]), done);
@@ -229,7 +229,7 @@ fn reads_that_race_with_truncations_never_mix_two_histories() {
 }
 
 #[test]
-fn reads_are_whole_while_entries_leave_memory() {
+fn reads_are_complete_during_eviction() {
     let dir = TempDir::new().unwrap();
     let options = LogOptions {
         cache_bytes: 0,
@@ -240,7 +240,7 @@ fn reads_are_whole_while_entries_leave_memory() {
     append(&log, 1, &["first"]);
     for index in 2..2000 {
         log.append(index, entries(&["more"]), Box::new(|_| {}));
-        // A part is on disk by now, and another part gets there while this reads.
+        // Some entries are already evicted, and more are evicted during this read.
         let read = log
             .read((index - 1).max(20) - 19..u64::MAX, usize::MAX)
             .unwrap();

@@ -1,4 +1,4 @@
-//! Any sequence of changes, against a plain map.
+//! Property test that compares the log with an in-memory model.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +92,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_log_holds_what_was_appended_and_not_removed(
+    fn a_log_matches_its_model(
         steps in prop::collection::vec(step(), 1..40),
         cache_bytes in prop_oneof![Just(0), Just(300), Just(1 << 20)],
     ) {
@@ -104,11 +104,11 @@ proptest! {
         };
         let mut log = open();
         let mut model = Model::default();
-        let mut waiting = Vec::new();
+        let mut pending = Vec::new();
         for step in &steps {
             let (done, result) = completion();
             model.run(&log, step, done);
-            waiting.push(result);
+            pending.push(result);
             model.check(&log)?;
             if matches!(step, Step::Reopen) {
                 drop(log);
@@ -116,7 +116,7 @@ proptest! {
                 model.check(&log)?;
             }
         }
-        for result in waiting {
+        for result in pending {
             prop_assert_eq!(result.recv_timeout(TEST_TIMEOUT).unwrap(), Ok(()));
         }
         drop(log);

@@ -1,4 +1,4 @@
-//! Appends that wait for each other.
+//! Batching of appends through a scheduler.
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn start_append(store: &LogStore, group: u32, text: &str) -> Receiver<Result<(),
 }
 
 #[test]
-fn appends_of_one_turn_are_written_and_completed_together() {
+fn deferred_appends_are_written_and_completed_together() {
     let dir = TempDir::new().unwrap();
     let (store, jobs) = open_scheduled(dir.path());
     let results = [1, 2, 3].map(|group| start_append(&store, group, "entry"));
@@ -53,7 +53,7 @@ fn appends_of_one_turn_are_written_and_completed_together() {
 }
 
 #[test]
-fn a_stalled_runtime_holds_up_no_vote_probe_full_queue_or_close() {
+fn a_stalled_runtime_does_not_block_a_vote_probe_full_queue_or_close() {
     let causes: [fn(&LogStore, &GroupLog); 4] = [
         |_, log| wait(|done| log.save_vote(Bytes::new(), done)),
         |_, log| wait(|done| log.after_next_write(done)),

@@ -12,7 +12,7 @@ fn bytes(dir: &Path) -> u64 {
 }
 
 #[test]
-fn purged_entries_leave_the_disk_and_the_rest_stays() {
+fn compaction_frees_only_purged_entries() {
     let dir = TempDir::new().unwrap();
     let options = LogOptions {
         write_buffer_bytes: 1 << 20,

@@ -59,7 +59,7 @@ fn large_writes_get_no_zeros() {
 }
 
 #[test]
-fn a_torn_write_before_zeros_is_told_from_damage() {
+fn a_torn_write_before_zeros_is_distinguished_from_corruption() {
     let dir = TempDir::new().unwrap();
     let _log = filled(dir.path(), ENTRIES, ENTRY_BYTES);
     let end = zeros(dir.path()).start;

@@ -1,6 +1,6 @@
-//! Large values in files of their own, and RocksDB's faults with them.
+//! Blob files for large values, and related RocksDB bugs.
 
-use super::files::noise;
+use super::files::random_bytes;
 use super::*;
 
 /// Ingests one file with rows of all `groups`. As with a snapshot, the values start out inline in the table file.
@@ -8,15 +8,15 @@ fn ingest(store: &StateStore, dir: &Path, groups: &[u8], rows: u8) {
     let mut writer = store.bulk_writer(dir).unwrap();
     for group in groups {
         for row in 0..rows {
-            let value = noise(row.into(), 4000);
+            let value = random_bytes(row.into(), 4000);
             writer.put(LARGE, &[*group, row], &value).unwrap();
         }
     }
     store.ingest(writer.finish().unwrap()).unwrap();
 }
 
-/// RocksDB 11.8 fails here if it is not corrected, see scripts/correct-rocksdb.py: the compaction ends with a table
-/// file for a range delete of which nothing is left, so that the file is deleted again.
+/// Fails on RocksDB 11.8 without scripts/correct-rocksdb.py: the compaction's last table file holds only an obsolete
+/// range delete, so it ends up empty and is deleted.
 #[test]
 fn a_compaction_writes_values_and_ends_with_an_empty_table() {
     let dir = TempDir::new().unwrap();
@@ -61,7 +61,7 @@ fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
     let family = &store.family(LARGE, b"").unwrap();
     let mut batch = Batch::default();
     for row in 0..10 {
-        batch.put(LARGE, &[1, row], &noise(row.into(), 4000));
+        batch.put(LARGE, &[1, row], &random_bytes(row.into(), 4000));
     }
     store.write(batch).unwrap();
     store.flush().unwrap();
@@ -72,7 +72,7 @@ fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
     for group in 0..3 {
         for row in 0..10 {
             let value = store.get(LARGE, &[group, row]).unwrap().unwrap();
-            assert!(value[..] == noise(row.into(), 4000)[..]);
+            assert!(value[..] == random_bytes(row.into(), 4000)[..]);
         }
     }
 }
@@ -83,7 +83,7 @@ fn a_blob_file_that_a_crash_left_unfinished_is_deleted() {
     let dir = TempDir::new().unwrap();
     drop(open(dir.path()));
     let unfinished = dir.path().join("000002.blob");
-    std::fs::write(&unfinished, noise(1, 4000)).unwrap();
+    std::fs::write(&unfinished, random_bytes(1, 4000)).unwrap();
     let _store = open(dir.path());
     assert_eq!(unfinished.exists(), cfg!(uncorrected_rocksdb));
 }

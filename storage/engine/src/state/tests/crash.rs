@@ -10,7 +10,7 @@ fn row_key(round: u32) -> String {
     format!("{round:08}")
 }
 
-/// Small buffers, so that RocksDB also flushes by itself, at moments that nobody asked for.
+/// Opens a store with small buffers, so that RocksDB also flushes automatically.
 fn open_small(dir: &Path) -> StateStore {
     let options = StateOptions {
         write_buffer_bytes: 256 << 10,
@@ -20,8 +20,7 @@ fn open_small(dir: &Path) -> StateStore {
     StateStore::open(dir, &tables(), options).unwrap()
 }
 
-/// The child: writes both tables in step and removes old rows from both, flushes now and then and
-/// reports it, until it is killed.
+/// Writes and deletes the same keys in both tables until it is killed. Flushes periodically and prints the round.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_that_is_killed() {
@@ -56,7 +55,7 @@ fn kill_after(dir: &Path, flushes: usize) -> u32 {
         last = Some(round.parse().unwrap());
         count += 1;
         if count == flushes {
-            child.kill().unwrap(); // SIGKILL; what it reported until then is still in the pipe
+            child.kill().unwrap(); // SIGKILL; earlier output is still in the pipe
         }
     }
     child.wait().unwrap();
@@ -88,7 +87,7 @@ fn after_a_kill_all_tables_hold_the_same_prefix_with_everything_flushed() {
     }
 }
 
-/// The child: ingests files after a write that nobody flushed, and dies.
+/// Ingests files after an unflushed write, then aborts.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_that_ingests_and_aborts() {
@@ -117,7 +116,7 @@ fn ingested_files_survive_a_crash_together_with_earlier_writes() {
     assert_eq!(keys(store.scan(SMALL, b"", b"~")), ["a"]);
 }
 
-/// The child: writes until the disk refuses a flush.
+/// Writes until a flush fails.
 #[test]
 #[ignore = "runs as the child process of another test"]
 fn child_whose_disk_is_full() {
@@ -142,7 +141,7 @@ fn child_whose_disk_is_full() {
     assert!(matches!(write, Err(EngineError::Poisoned(_))), "{write:?}");
     assert_eq!(store.flush(), write);
     assert!(failed.poll(&mut context).is_ready());
-    println!("refused as it should");
+    println!("refused as expected");
 }
 
 #[test]
@@ -154,7 +153,7 @@ fn a_flush_that_fails_puts_the_store_out_of_service() {
         .unwrap();
     assert_eq!(
         reports(&mut child, "refused ").collect::<Vec<_>>(),
-        ["as it should"]
+        ["as expected"]
     );
     assert!(child.wait().unwrap().success());
     let store = open(dir.path());

@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use super::*;
 use crate::testing::{copy_files, flipped_bits, torn_writes};
 
-/// A store whose only file of a table has a damaged row in it.
+/// Returns a store with a corrupt row in its only table file.
 fn damaged(dir: &Path) -> StateStore {
     let store = open(dir);
     let rows: Vec<String> = (0..1000).map(|row| format!("row {row:04}")).collect();
@@ -26,7 +26,7 @@ fn damaged(dir: &Path) -> StateStore {
         .max_by_key(|file| file.metadata().unwrap().len())
         .unwrap();
     let mut bytes = fs::read(&table).unwrap();
-    // Rows come first in a file, the first of them at its beginning.
+    // A table file starts with its first row.
     bytes[20] ^= 1;
     fs::write(&table, bytes).unwrap();
     open(dir)
@@ -81,9 +81,9 @@ fn damage_found_by_a_view_or_cursor_puts_the_store_out_of_service() {
     assert_out_of_service(&store);
 }
 
-/// The manifest tells which files there are: without its last record the rows of the last flush are gone.
+/// The manifest lists the files: without its last record the rows of the last flush are gone.
 #[test]
-fn no_flipped_bit_of_the_manifest_takes_flushed_rows_away() {
+fn a_flipped_manifest_bit_never_silently_loses_flushed_rows() {
     let dir = TempDir::new().unwrap();
     for row in ["first", "later"] {
         let store = open(dir.path());
@@ -102,7 +102,8 @@ fn no_flipped_bit_of_the_manifest_takes_flushed_rows_away() {
     }
 }
 
-/// A flush writes an edit for each table, with the first and the last key of its new file: over several pages here.
+/// A flush writes an edit for each table, with the first and the last key of its new file. Long keys make the edits
+/// span several pages.
 #[test]
 fn a_flush_with_torn_manifest_edits_is_rolled_back() {
     let dir = TempDir::new().unwrap();
@@ -143,8 +144,8 @@ fn a_flush_with_torn_manifest_edits_is_rolled_back() {
                 );
             }
             let mut batch = Batch::default();
-            batch.put(SMALL, &[8], b"goes on");
-            batch.put(LARGE, &[8], b"goes on");
+            batch.put(SMALL, &[8], b"resumed");
+            batch.put(LARGE, &[8], b"resumed");
             store.write(batch).unwrap();
         }
     }

@@ -1,9 +1,9 @@
-//! Tables as files.
+//! Ingestion, file deletion, sizes and checkpoints.
 
 use super::*;
 
 /// Bytes that do not compress.
-pub(super) fn noise(seed: u64, length: usize) -> Vec<u8> {
+pub(super) fn random_bytes(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = || {
         state ^= state << 13;
@@ -55,7 +55,7 @@ fn a_bulk_writer_begins_a_new_file_when_one_is_full() {
     let mut writer = store.bulk_writer(&dir.path().join("staging")).unwrap();
     for row in 0..70u64 {
         writer
-            .put(LARGE, &row.to_be_bytes(), &noise(row, 1 << 20))
+            .put(LARGE, &row.to_be_bytes(), &random_bytes(row, 1 << 20))
             .unwrap();
     }
     let files = writer.finish().unwrap();
@@ -69,7 +69,7 @@ fn a_bulk_writer_begins_a_new_file_when_one_is_full() {
     store.ingest(files).unwrap();
     assert_eq!(store.scan(LARGE, b"", &[0xff]).count(), 70);
     let row = store.get(LARGE, &69u64.to_be_bytes()).unwrap().unwrap();
-    assert!(row[..] == noise(69, 1 << 20)[..]);
+    assert!(row[..] == random_bytes(69, 1 << 20)[..]);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn the_size_of_a_range_counts_its_large_values() {
     let store = open(dir.path());
     for row in 0..64u64 {
         let mut batch = Batch::default();
-        batch.put(LARGE, &row.to_be_bytes(), &noise(row, 64 << 10));
+        batch.put(LARGE, &row.to_be_bytes(), &random_bytes(row, 64 << 10));
         store.write(batch).unwrap();
     }
     store.flush().unwrap();

@@ -1,12 +1,12 @@
 //! Completion of flushes, and stalled writes.
 
-use super::files::noise;
+use super::files::random_bytes;
 use super::*;
 
 const BUFFER: usize = 1 << 20;
 
-/// RocksDB 11.8 fails here if it is not corrected, see scripts/correct-rocksdb.py: it waits for the buffer of one table
-/// by the number of another one's, which may be on the disk long before.
+/// Fails on RocksDB 11.8 without scripts/correct-rocksdb.py: it waits for one table's flush using another table's
+/// memtable id, which may have been flushed long before.
 #[test]
 fn a_flush_does_not_return_when_only_an_earlier_one_has_finished() {
     let dir = TempDir::new().unwrap();
@@ -17,17 +17,17 @@ fn a_flush_does_not_return_when_only_an_earlier_one_has_finished() {
     let store = StateStore::open(dir.path(), &tables(), options).unwrap();
     let write = |table, key: &str, bytes| {
         let mut batch = Batch::default();
-        batch.put(table, key.as_bytes(), &noise(1, bytes));
+        batch.put(table, key.as_bytes(), &random_bytes(1, bytes));
         store.write(batch).unwrap();
     };
-    // The numbers of the tables' buffers are far apart then.
+    // Make the tables' memtable ids diverge.
     for _ in 0..20 {
         write(LARGE, "flushed", 10);
         store.flush().unwrap();
     }
     for round in 0..10 {
         // Fills the buffer, which goes to the disk with the next write.
-        write(SMALL, "under way", BUFFER);
+        write(SMALL, "in flight", BUFFER);
         write(LARGE, "written meanwhile", BUFFER / 2);
         store.flush().unwrap();
         for table in [SMALL, LARGE] {

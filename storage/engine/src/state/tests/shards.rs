@@ -1,6 +1,6 @@
 //! Tables with shards.
 
-use super::files::noise;
+use super::files::random_bytes;
 use super::*;
 use crate::table::Shard;
 
@@ -64,7 +64,7 @@ fn a_scan_outlives_the_drop_of_its_shard() {
 }
 
 #[test]
-fn shards_come_and_go_while_another_thread_writes_flushes_and_compacts() {
+fn shards_can_be_created_and_dropped_during_writes_flushes_and_compactions() {
     let dir = TempDir::new().unwrap();
     let store = open(dir.path());
     store.create_shard(shard(b"aa")).unwrap();
@@ -111,10 +111,10 @@ fn quiet_shards_have_small_memtables_and_busy_ones_share_one_bound() {
         }
         sum_of_property(&store, "rocksdb.cur-size-active-mem-table") as usize
     };
-    write_to_all(0, &noise(0, 3000));
+    write_to_all(0, &random_bytes(0, 3000));
     let unflushed = sum_of_property(&store, "rocksdb.num-entries-active-mem-table");
     assert_eq!(unflushed, 20, "small rows have caused a flush");
     for row in 1..=10 {
-        assert!(write_to_all(row, &noise(0, 100_000)) < BOUND);
+        assert!(write_to_all(row, &random_bytes(0, 100_000)) < BOUND);
     }
 }

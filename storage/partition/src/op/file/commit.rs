@@ -18,7 +18,7 @@ pub struct CommitFile {
     pub condition: FileCondition,
     pub max_file_bytes: u64,
     pub max_total_bytes: u64,
-    /// The bytes of the hub's other partitions, as the proposer knows them.
+    /// The bytes of the hub's other partitions, at the time of the proposal.
     pub bytes_elsewhere: u64,
     pub notifications: NotificationLimits,
 }

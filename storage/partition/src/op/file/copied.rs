@@ -1,4 +1,4 @@
-//! Notes that an object store has a file, and releases its notification.
+//! Records that an object store has a file, and releases its notification.
 
 use bincode::{Decode, Encode};
 use roost_model::ETag;
@@ -9,7 +9,7 @@ use super::{FileOutcome, Halt, NotificationLimits};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Never refused. It changes nothing if the file was replaced or deleted meanwhile.
+/// Marks a file as copied. Never refused, but changes nothing if the file was replaced or deleted meanwhile.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MarkFileCopied {
     pub name: FileName,

@@ -3,12 +3,12 @@
 use bincode::{Decode, Encode};
 use roost_model::file::UploadId;
 
-use super::notification::drop_spent;
+use super::notification::remove_undeliverable;
 use super::{FileOutcome, Halt};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Never refused. An upload that has not expired stays.
+/// Deletes those of the listed uploads that have expired. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ExpireUploads {
     pub uploads: Vec<UploadId>,
@@ -29,7 +29,8 @@ impl ExpireUploads {
                 rows.remove_staged(&staged)?;
             }
             let found = rows.upload(id)?;
-            let Some(upload) = found.filter(|one| self.is_abort || one.expires_at <= context.at)
+            let Some(upload) =
+                found.filter(|stored| self.is_abort || stored.expires_at <= context.at)
             else {
                 continue;
             };
@@ -43,7 +44,7 @@ impl ExpireUploads {
                 _ => rows.counters.releases += 1,
             }
         }
-        drop_spent(&mut rows, context.at, self.max_deliveries)?;
+        remove_undeliverable(&mut rows, context.at, self.max_deliveries)?;
         rows.save();
         Ok(FileOutcome::Done)
     }

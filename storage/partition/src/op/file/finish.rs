@@ -9,7 +9,7 @@ use super::{FileOutcome, Halt, NotificationLimits};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Ends an upload. What it has committed stays, whether the device reports success or not. A second report changes
+/// Ends an upload. Committed content is kept, whether the device reports success or not. A second report changes
 /// nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FinishUpload {
@@ -35,7 +35,7 @@ impl FinishUpload {
         self.clone().apply(context)?;
 
         let mut rows = FileRows::open(&mut context.tx)?;
-        // A device does not see the file of a back end.
+        // Files uploaded by a back end are hidden from devices.
         let Some(mut file) = rows
             .file(&upload.name)?
             .filter(|file| file.device.is_some())

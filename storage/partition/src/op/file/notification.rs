@@ -13,7 +13,7 @@ use crate::error::PartitionError;
 use crate::file_rows::FileRows;
 use crate::table::file::NOTIFICATION_WINDOW;
 
-/// Locks the oldest notification that is free. Never refused; [`FileOutcome::Done`] if there is none.
+/// Locks the oldest available notification. Never refused; [`FileOutcome::Done`] if there is none.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LockFileNotification {
     /// Randomness for the lock token.
@@ -22,7 +22,8 @@ pub struct LockFileNotification {
     pub max_deliveries: u8,
 }
 
-/// Refused with [`FileRefusal::LockLost`]. A rejected notification is gone, like a completed one.
+/// Settles a notification, or fails with [`FileRefusal::LockLost`]. A rejected notification is deleted, like a
+/// completed one.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SettleFileNotification {
     pub token: LockToken,
@@ -33,12 +34,14 @@ impl LockFileNotification {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
         let at = context.at;
         let mut rows = FileRows::open(&mut context.tx)?;
-        let is_taken = |row: &Result<(u64, FileNotification), _>| {
-            let one = row.as_ref().map(|(_, one)| one);
-            one.is_ok_and(|one| one.is_locked(at) || one.is_spent(at, self.max_deliveries))
+        let is_unavailable = |row: &Result<(u64, FileNotification), _>| {
+            let stored = row.as_ref().map(|(_, stored)| stored);
+            stored.is_ok_and(|stored| {
+                stored.is_locked(at) || stored.is_spent(at, self.max_deliveries)
+            })
         };
         let window = rows.notifications().take(NOTIFICATION_WINDOW);
-        let found = { window }.find(|row| !is_taken(row)).transpose()?;
+        let found = { window }.find(|row| !is_unavailable(row)).transpose()?;
         let Some((number, mut notification)) = found else {
             return Ok(FileOutcome::Done);
         };
@@ -61,7 +64,7 @@ impl SettleFileNotification {
         let mut rows = FileRows::open(&mut context.tx)?;
         let is_held = |lock: Lock| lock.token == self.token && lock.is_valid(at);
         let found = rows.notification(number)?;
-        let found = found.filter(|one| one.lock.is_some_and(is_held));
+        let found = found.filter(|stored| stored.lock.is_some_and(is_held));
         let mut notification = found.ok_or(FileRefusal::LockLost)?;
         match self.how {
             Settlement::Abandon => {
@@ -104,7 +107,7 @@ pub(super) fn notify(
 }
 
 /// Removes expired and exhausted notifications within the first `NOTIFICATION_WINDOW`.
-pub(super) fn drop_spent(
+pub(super) fn remove_undeliverable(
     rows: &mut FileRows<'_, '_>,
     at: Timestamp,
     max_deliveries: u8,

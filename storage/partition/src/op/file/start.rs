@@ -11,7 +11,7 @@ use super::{FileOutcome, Halt, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Refused for a device that is unknown, disabled, or has `max_open` unfinished uploads.
+/// Starts an upload. Refused for a device that is unknown, disabled, or has `max_open` unfinished uploads.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StartUpload {
     pub id: UploadId,
@@ -35,7 +35,10 @@ impl StartUpload {
         if let Some(uploader) = &uploader {
             let mut open = 0;
             for id in rows.uploads_of(uploader)? {
-                open += u32::from(rows.upload(id)?.is_some_and(|one| at < one.expires_at));
+                open += u32::from(
+                    rows.upload(id)?
+                        .is_some_and(|stored| at < stored.expires_at),
+                );
             }
             if open >= self.max_open {
                 return Err(FileRefusal::TooManyUploads(open).into());

@@ -13,7 +13,7 @@ use crate::table::job::{self, Kind};
 /// An idempotent change to the job catalog. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
-    /// Refused if another job has the id, or `max_active` have not ended. A start time of
+    /// Refused if another job has the id, or `max_active` jobs are still active. A start time of
     /// [`NEVER`](Timestamp::NEVER) becomes the entry's time.
     Create {
         id: JobId,
@@ -38,7 +38,7 @@ pub enum CatalogCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobRequest {
     Pause,
-    /// With the job's present counts.
+    /// Carries the job's current counts.
     Resume(JobCounts),
     Cancel,
 }
@@ -215,7 +215,7 @@ fn put_transfer(
             if active.len() >= max_active as usize {
                 return Ok(too_many(ErrorCode::JobQuotaExceeded, max_active));
             }
-            let oldest = ended.iter().min_by_key(|one| one.ended_at);
+            let oldest = ended.iter().min_by_key(|item| item.ended_at);
             if let Some(oldest) = oldest.filter(|_| ended.len() >= MAX_ENDED_TRANSFERS) {
                 context
                     .tx

@@ -10,10 +10,10 @@ use roost_model::{
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::op::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
-use crate::op::update_twin::{UpdateTwin, stop};
+use crate::op::update_twin::{UpdateTwin, map_update_error};
 use crate::rejection::Rejection;
 
-/// Changes all twins or none. A missing module is created without credentials, which the Edge agent gives it.
+/// Changes all twins or none. A missing module is created without credentials, which the Edge agent sets later.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::TwinTooLarge`], [`Rejection::TooManyModules`] and
 /// [`Rejection::TooManyIdentities`].
@@ -92,7 +92,7 @@ impl DeployModules {
             let identity = Identity::module(self.device.clone(), module.clone());
             missing += u64::from(!context.has_identity(&identity)?);
             TwinUpdate::check_merge(&context.twin(&identity)?.view(), None, Some(patch), limits)
-                .map_err(stop)?;
+                .map_err(map_update_error)?;
         }
         if missing == 0 {
             return Ok(());

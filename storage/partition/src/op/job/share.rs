@@ -1,4 +1,4 @@
-//! Creates a partition's share of a job, directs it, adds its targets, and removes it.
+//! Commands on a share: the part of a job whose targets are in one partition.
 
 use bincode::{Decode, Encode};
 use roost_model::job::{
@@ -42,7 +42,7 @@ impl DirectShare {
         let stored: Option<JobShare> = context.job_row(&Kind::Share.of(&self.id))?;
         let mut share = match (stored, self.spec) {
             (Some(share), _) if share.number == self.number => share,
-            // An older share of this id is left from a job that a restored catalog does not know.
+            // An older share of this id is left from a job that is missing from a restored catalog.
             (older, Some(spec))
                 if older
                     .as_ref()

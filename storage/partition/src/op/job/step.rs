@@ -53,7 +53,7 @@ pub enum StepAction {
     Call,
     /// Rolls back an attempt whose call never reached the device.
     Undo(TargetState),
-    /// Gives the record this state and error, and a response if there is a new one.
+    /// Sets the record's state and error, and its response if there is a new one.
     Set {
         state: TargetState,
         response: Option<MethodResponse>,
@@ -83,7 +83,7 @@ impl StepTargets {
                 continue;
             };
             let mut record = before.clone();
-            let mut is_as_meant = true;
+            let mut is_applied = true;
             match action {
                 StepAction::Undo(state) => {
                     record.state = state;
@@ -100,7 +100,7 @@ impl StepTargets {
                     record.response = response.or(record.response);
                     if state == TargetState::Completed && share.directive.wave > 0 {
                         // The twin may have changed since the leader read it, so the soak must check it again.
-                        context.note_change(&identity);
+                        context.record_change(&identity);
                     }
                 }
                 start => match self.start(context, &share, &identity, &mut record, start)? {
@@ -108,12 +108,12 @@ impl StepTargets {
                     Err(error) => {
                         record.state = TargetState::Failed;
                         record.error = Some(error);
-                        is_as_meant = false;
+                        is_applied = false;
                     }
                 },
             }
             context.put_target_record(&mut share, &identity, Some(&before), record)?;
-            taken.push(is_as_meant);
+            taken.push(is_applied);
         }
         context.put_share(&share);
         Ok(JobOutcome::Changed { taken, desired })

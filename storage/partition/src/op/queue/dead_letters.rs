@@ -53,7 +53,7 @@ impl DeleteDeadLetters {
             }
         };
         for sequence in &to_delete {
-            queue.forget(context, *sequence);
+            queue.delete_dead_letter(context, *sequence);
         }
         queue.close(context);
         Ok(u32::try_from(to_delete.len()).unwrap_or(u32::MAX))
@@ -80,7 +80,7 @@ impl ResubmitDeadLetter {
             lock: None,
             ..letter.message
         };
-        queue.take_dead(context, self.sequence);
+        queue.unlink_dead_letter(context, self.sequence);
         queue.insert(context, self.sequence, &message);
         queue.close(context);
         Ok(1)

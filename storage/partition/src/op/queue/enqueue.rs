@@ -36,7 +36,7 @@ pub struct EnqueueMessage {
     pub hold: Option<Hold>,
 }
 
-/// For whom and how long messages are locked.
+/// The receiver and duration of message locks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Hold {
     /// The receiving session; 0 for a request without one.
@@ -115,9 +115,9 @@ impl EnqueueMessage {
         let latest = context.at.saturating_add(limits.max_ttl);
         let expires_at = match self.expires_at {
             None => context.at.saturating_add(limits.ttl),
-            Some(asked) if asked > latest => return Err(Rejection::InvalidExpiry.into()),
-            // Sweeps do not look back, so an expiry in the past becomes the present.
-            Some(asked) => asked.max(context.at),
+            Some(requested) if requested > latest => return Err(Rejection::InvalidExpiry.into()),
+            // Sweeps do not rescan earlier times, so a past expiry is clamped to now.
+            Some(requested) => requested.max(context.at),
         };
         let mut queue = Queue::open(context, &self.identity)?;
         let is_full = queue.header.depth >= limits.messages;

@@ -16,14 +16,14 @@ const MAX_SCANNED: usize = 1024;
 
 /// Locks the oldest unlocked batch; if there is none, a new one of pending records, once
 /// [`FEEDBACK_BATCH_RECORDS`] are pending or the oldest has waited long enough. Records of identities that
-/// were deleted or created again, are dropped on the way. Never refused.
+/// were deleted or recreated are dropped. Never refused.
 ///
 /// Source: IoT Hub developer guide, cloud-to-device messages, message feedback.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct LockFeedback {
     /// Randomness for lock tokens.
     pub seed: u64,
-    /// How long the receiver may hold it.
+    /// How long the receiver may hold the batch.
     pub duration: Duration,
     /// How long to wait for a batch to fill.
     pub wait: Duration,
@@ -36,8 +36,8 @@ type Granted = Option<(LockToken, Box<FeedbackBatch>)>;
 impl LockFeedback {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Granted, Stop> {
         let Some((number, mut batch)) = self
-            .waiting(context)?
-            .map_or_else(|| self.fresh(context), |batch| Ok(Some(batch)))?
+            .find_unlocked(context)?
+            .map_or_else(|| self.build_batch(context), |batch| Ok(Some(batch)))?
         else {
             return Ok(None);
         };
@@ -55,7 +55,7 @@ impl LockFeedback {
     }
 
     /// Returns an existing batch that is not locked.
-    fn waiting(
+    fn find_unlocked(
         &self,
         context: &mut Context<'_>,
     ) -> Result<Option<(u64, FeedbackBatch)>, PartitionError> {
@@ -68,7 +68,7 @@ impl LockFeedback {
             if !batch.is_available(context.at) {
                 continue;
             }
-            batch.records = self.kept(context, std::mem::take(&mut batch.records))?;
+            batch.records = self.filter_current(context, std::mem::take(&mut batch.records))?;
             if batch.records.is_empty() {
                 empty.push(tail);
                 continue;
@@ -83,13 +83,13 @@ impl LockFeedback {
     }
 
     /// Builds a batch from pending records, if there are enough or the oldest has waited long enough.
-    fn fresh(
+    fn build_batch(
         &self,
         context: &mut Context<'_>,
     ) -> Result<Option<(u64, FeedbackBatch)>, PartitionError> {
         let begin = context.row.feedback_begin;
-        let waiting = context.row.feedback_next - begin;
-        let is_full = waiting >= FEEDBACK_BATCH_RECORDS as u64;
+        let pending = context.row.feedback_next - begin;
+        let is_full = pending >= FEEDBACK_BATCH_RECORDS as u64;
         let Some(oldest) = context.feedback_record(begin)? else {
             return Ok(None);
         };
@@ -97,7 +97,7 @@ impl LockFeedback {
             return Ok(None);
         }
         let mut records = Vec::new();
-        for number in begin..begin + waiting.min(FEEDBACK_BATCH_RECORDS as u64) {
+        for number in begin..begin + pending.min(FEEDBACK_BATCH_RECORDS as u64) {
             records.extend(context.feedback_record(number)?);
             context.tx.delete(FEEDBACK, &feedback::record_tail(number));
             context.row.feedback_begin = number + 1;
@@ -107,23 +107,23 @@ impl LockFeedback {
             expires_at: oldest.at.saturating_add(self.limits.feedback_ttl),
             delivery_count: 0,
             lock: None,
-            records: self.kept(context, records)?,
+            records: self.filter_current(context, records)?,
         };
         // A batch is numbered like its first record.
         Ok((!batch.records.is_empty() && batch.is_available(context.at)).then_some((begin, batch)))
     }
 
-    fn kept(
+    fn filter_current(
         &self,
         context: &Context<'_>,
         records: Vec<roost_model::FeedbackRecord>,
     ) -> Result<Vec<roost_model::FeedbackRecord>, PartitionError> {
-        let mut kept = Vec::with_capacity(records.len());
+        let mut current = Vec::with_capacity(records.len());
         for record in records {
             if context.is_current(&record)? {
-                kept.push(record);
+                current.push(record);
             }
         }
-        Ok(kept)
+        Ok(current)
     }
 }

@@ -16,7 +16,7 @@ pub struct PurgeQueue {
     pub identity: Identity,
     /// Bounds the work of one entry.
     pub most: u32,
-    /// How feedback is kept.
+    /// The limits for feedback about purged messages.
     pub limits: QueueLimits,
 }
 
@@ -25,7 +25,7 @@ pub struct PurgeQueue {
 pub struct Purged {
     /// The number of messages deleted.
     pub count: u32,
-    /// There may be more.
+    /// Whether more messages may remain.
     pub more: bool,
 }
 

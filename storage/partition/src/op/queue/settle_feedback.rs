@@ -12,7 +12,7 @@ use crate::table::{FEEDBACK, feedback};
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SettleFeedback {
     pub token: LockToken,
-    /// The receiver's disposition; a rejected batch is gone.
+    /// The receiver's disposition; a rejected batch is deleted.
     pub how: Settlement,
     /// How often a batch may be abandoned.
     pub limits: QueueLimits,

@@ -8,7 +8,7 @@ use crate::context::{Context, Stop};
 use crate::queue_limits::QueueLimits;
 use crate::table::{FEEDBACK, QUEUE_EXPIRY, feedback, queue_expiry};
 
-/// The most expired messages that one sweep skips because they are still locked.
+/// The maximum number of expired messages that one sweep skips because they are still locked.
 const MAX_SKIPPED: usize = 4096;
 
 /// Dead-letters expired messages and deletes expired feedback. The leader decides when to sweep; expiry is
@@ -30,7 +30,7 @@ pub struct Swept {
     pub messages: u32,
     /// Feedback records and batches deleted.
     pub feedback: u32,
-    /// There may be more that is due.
+    /// Whether more expired items may remain.
     pub more: bool,
 }
 
@@ -83,10 +83,10 @@ impl SweepQueues {
         while count < self.most && context.row.feedback_begin < context.row.feedback_next {
             let number = context.row.feedback_begin;
             let record = context.feedback_record(number)?;
-            let stays = record.is_some_and(|record| {
+            let is_live = record.is_some_and(|record| {
                 context.at < record.at.saturating_add(self.limits.feedback_ttl)
             });
-            if stays {
+            if is_live {
                 break;
             }
             context.tx.delete(FEEDBACK, &feedback::record_tail(number));

@@ -91,18 +91,18 @@ impl Groups {
             .collect::<Result<Vec<_>, _>>()?;
         match self.by_key.entry(values) {
             Entry::Occupied(group) => Ok(group.into_mut()),
-            Entry::Vacant(free) => {
-                check_row_size(columns, free.key())?;
+            Entry::Vacant(vacant) => {
+                check_row_size(columns, vacant.key())?;
                 let places = keys
                     .iter()
                     .map(|slot| row.sort_value(program.lookup(*slot)));
                 let group = GroupRow {
-                    keys: free.key().clone(),
+                    keys: vacant.key().clone(),
                     places: places.collect(),
                     aggregates: self.all.aggregates.clone(),
                 };
                 self.bytes += group.size();
-                Ok(free.insert(group))
+                Ok(vacant.insert(group))
             }
         }
     }

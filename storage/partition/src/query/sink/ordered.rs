@@ -17,7 +17,7 @@ use crate::table::{PARTITION, TWIN, job};
 /// are evicted during the scan.
 #[derive(Debug)]
 pub(in crate::query) struct Ordered<'s> {
-    first: BinaryHeap<Placed>,
+    heap: BinaryHeap<HeapEntry>,
     descending: Arc<[bool]>,
     beyond: Option<&'s SortPlace>,
     limit: usize,
@@ -27,7 +27,7 @@ pub(in crate::query) struct Ordered<'s> {
 
 /// A sort position with its directions, so that it can implement `Ord`.
 #[derive(Debug)]
-struct Placed {
+struct HeapEntry {
     place: SortPlace,
     descending: Arc<[bool]>,
 }
@@ -35,7 +35,7 @@ struct Placed {
 impl<'s> Ordered<'s> {
     pub(super) fn new(program: &Program, slice: &'s QuerySlice) -> Self {
         Self {
-            first: BinaryHeap::new(),
+            heap: BinaryHeap::new(),
             descending: program.order.iter().map(|key| key.descending).collect(),
             beyond: slice.beyond.as_ref(),
             limit: slice.limit.max(1) as usize,
@@ -53,20 +53,21 @@ impl<'s> Ordered<'s> {
             values: program.order.iter().map(value).collect(),
             key: row.key.to_vec(),
         };
-        let passed = |beyond: &SortPlace| place.compare(beyond, &self.descending).is_le();
-        if self.beyond.is_some_and(passed) {
+        let is_already_returned =
+            |beyond: &SortPlace| place.compare(beyond, &self.descending).is_le();
+        if self.beyond.is_some_and(is_already_returned) {
             return;
         }
-        if self.first.len() >= self.limit {
+        if self.heap.len() >= self.limit {
             self.more = true;
-            let last = self.first.peek();
+            let last = self.heap.peek();
             if last.is_some_and(|last| place.compare(&last.place, &self.descending).is_gt()) {
                 return;
             }
-            self.first.pop();
+            self.heap.pop();
         }
         let descending = Arc::clone(&self.descending);
-        self.first.push(Placed { place, descending });
+        self.heap.push(HeapEntry { place, descending });
     }
 
     pub(super) fn finish(
@@ -75,7 +76,7 @@ impl<'s> Ordered<'s> {
         program: &Program,
     ) -> Result<QueryPart, QueryFailure> {
         let mut rows = Vec::new();
-        for Placed { place, .. } in std::mem::take(&mut self.first).into_sorted_vec() {
+        for HeapEntry { place, .. } in std::mem::take(&mut self.heap).into_sorted_vec() {
             if self.bytes == 0 {
                 self.more = true;
                 break;
@@ -113,8 +114,8 @@ impl SortPlace {
     /// Compares two sort positions. `descending` has the direction of each key.
     pub fn compare(&self, other: &Self, descending: &[bool]) -> Ordering {
         let values = self.values.iter().zip(&other.values).zip(descending);
-        for ((one, two), descending) in values {
-            let order = one.cmp(two);
+        for ((left, right), descending) in values {
+            let order = left.cmp(right);
             let order = if *descending { order.reverse() } else { order };
             if order.is_ne() {
                 return order;
@@ -124,22 +125,22 @@ impl SortPlace {
     }
 }
 
-impl Ord for Placed {
+impl Ord for HeapEntry {
     fn cmp(&self, other: &Self) -> Ordering {
         self.place.compare(&other.place, &self.descending)
     }
 }
 
-impl PartialOrd for Placed {
+impl PartialOrd for HeapEntry {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Placed {
+impl PartialEq for HeapEntry {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Placed {}
+impl Eq for HeapEntry {}

@@ -5,7 +5,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use roost_model::{Acknowledge, ConnectionEpoch, LockToken, Settlement, Timestamp};
 
-use crate::tests::support::queues::{NOBODY, limits, message};
+use crate::tests::support::queues::{NO_SESSION, limits, message};
 use crate::tests::support::{Replica, id};
 use crate::{
     Command, DeleteDeadLetters, Hold, LockFeedback, LockMessages, PurgeQueue, ResubmitDeadLetter,
@@ -15,33 +15,33 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(in crate::tests) enum QueueStep {
     Enqueue {
-        who: usize,
+        target: usize,
         acknowledge: usize,
         expires: Option<u64>,
         hold: bool,
     },
     Lock {
-        who: usize,
+        target: usize,
         by_session: bool,
         most: u32,
         millis: u64,
     },
     Settle {
-        who: usize,
+        target: usize,
         how: usize,
         stale: bool,
     },
     Sweep(u32),
     Purge {
-        who: usize,
+        target: usize,
         most: u32,
     },
-    Forget {
-        who: usize,
+    DeleteDeadLetters {
+        target: usize,
         all: bool,
     },
     Resubmit {
-        who: usize,
+        target: usize,
     },
     LockFeedback {
         wait: bool,
@@ -51,7 +51,7 @@ pub(in crate::tests) enum QueueStep {
     },
 }
 
-const HOW: [Settlement; 3] = [
+const SETTLEMENTS: [Settlement; 3] = [
     Settlement::Complete,
     Settlement::Abandon,
     Settlement::Reject,
@@ -59,20 +59,20 @@ const HOW: [Settlement; 3] = [
 const SEED: u64 = 5;
 
 pub(super) fn step(names: usize) -> impl Strategy<Value = QueueStep> {
-    let who = move || 0..names;
+    let target = move || 0..names;
     prop_oneof![
-        6 => (who(), 0usize..4, prop::option::of(0u64..200), any::<bool>()).prop_map(
-            |(who, acknowledge, expires, hold)| QueueStep::Enqueue { who, acknowledge, expires, hold }
+        6 => (target(), 0usize..4, prop::option::of(0u64..200), any::<bool>()).prop_map(
+            |(target, acknowledge, expires, hold)| QueueStep::Enqueue { target, acknowledge, expires, hold }
         ),
-        5 => (who(), any::<bool>(), 1u32..4, 1u64..100).prop_map(
-            |(who, by_session, most, millis)| QueueStep::Lock { who, by_session, most, millis }
+        5 => (target(), any::<bool>(), 1u32..4, 1u64..100).prop_map(
+            |(target, by_session, most, millis)| QueueStep::Lock { target, by_session, most, millis }
         ),
-        5 => (who(), 0usize..3, prop::bool::weighted(0.1))
-            .prop_map(|(who, how, stale)| QueueStep::Settle { who, how, stale }),
+        5 => (target(), 0usize..3, prop::bool::weighted(0.1))
+            .prop_map(|(target, how, stale)| QueueStep::Settle { target, how, stale }),
         1 => (1u32..4).prop_map(QueueStep::Sweep),
-        1 => (who(), 1u32..4).prop_map(|(who, most)| QueueStep::Purge { who, most }),
-        1 => (who(), any::<bool>()).prop_map(|(who, all)| QueueStep::Forget { who, all }),
-        1 => who().prop_map(|who| QueueStep::Resubmit { who }),
+        1 => (target(), 1u32..4).prop_map(|(target, most)| QueueStep::Purge { target, most }),
+        1 => (target(), any::<bool>()).prop_map(|(target, all)| QueueStep::DeleteDeadLetters { target, all }),
+        1 => target().prop_map(|target| QueueStep::Resubmit { target }),
         1 => any::<bool>().prop_map(|wait| QueueStep::LockFeedback { wait }),
         1 => (0usize..3).prop_map(|how| QueueStep::SettleFeedback { how }),
     ]
@@ -80,7 +80,7 @@ pub(super) fn step(names: usize) -> impl Strategy<Value = QueueStep> {
 
 pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Option<Command> {
     let reader = replica.reader();
-    let session = |who: usize| reader.session(&id(names[who])).map(|state| state.epoch);
+    let session = |target: usize| reader.session(&id(names[target])).map(|state| state.epoch);
     let hold = |receiver: ConnectionEpoch, millis| Hold {
         receiver,
         duration: Duration::from_millis(millis),
@@ -88,43 +88,45 @@ pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Op
     };
     Some(match step {
         QueueStep::Enqueue {
-            who,
+            target,
             acknowledge,
             expires,
             hold: with_hold,
         } => {
-            let mut command = message(names[*who], "m");
+            let mut command = message(names[*target], "m");
             command = command.acknowledged(Acknowledge::ALL[*acknowledge]);
             command.expires_at = expires.map(|after| Timestamp(replica.now.0 + after));
-            let receiver = session(*who).filter(|_| *with_hold);
+            let receiver = session(*target).filter(|_| *with_hold);
             command.hold = receiver.map(|receiver| hold(receiver, 50));
             command.into()
         }
         QueueStep::Lock {
-            who,
+            target,
             by_session,
             most,
             millis,
         } => {
-            let receiver = session(*who).filter(|_| *by_session).unwrap_or(NOBODY);
+            let receiver = session(*target)
+                .filter(|_| *by_session)
+                .unwrap_or(NO_SESSION);
             LockMessages {
-                identity: id(names[*who]),
+                identity: id(names[*target]),
                 hold: hold(receiver, *millis),
                 most: *most,
                 limits: limits(),
             }
             .into()
         }
-        QueueStep::Settle { who, how, stale } => {
+        QueueStep::Settle { target, how, stale } => {
             let queue = reader
-                .queue(&id(names[*who]), None, 10, usize::MAX)
+                .queue(&id(names[*target]), None, 10, usize::MAX)
                 .unwrap();
-            let held = queue.into_iter().find_map(|waiting| waiting.message.lock)?;
+            let held = queue.into_iter().find_map(|queued| queued.message.lock)?;
             let token = LockToken::new(held.token.sequence(), 0, 99);
             SettleMessage {
-                identity: id(names[*who]),
+                identity: id(names[*target]),
                 token: if *stale { token } else { held.token },
-                how: HOW[*how],
+                how: SETTLEMENTS[*how],
                 limits: limits(),
             }
             .into()
@@ -135,27 +137,29 @@ pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Op
             limits: limits(),
         }
         .into(),
-        QueueStep::Purge { who, most } => PurgeQueue {
-            identity: id(names[*who]),
+        QueueStep::Purge { target, most } => PurgeQueue {
+            identity: id(names[*target]),
             most: *most,
             limits: limits(),
         }
         .into(),
-        QueueStep::Forget { who, all } => {
+        QueueStep::DeleteDeadLetters { target, all } => {
             let letters = reader
-                .dead_letters(&id(names[*who]), None, 2, usize::MAX)
+                .dead_letters(&id(names[*target]), None, 2, usize::MAX)
                 .unwrap();
-            let last = letters.last().map(|kept| kept.sequence);
+            let last = letters.last().map(|letter| letter.sequence);
             DeleteDeadLetters {
-                identity: id(names[*who]),
+                identity: id(names[*target]),
                 sequence: last.filter(|_| !*all),
             }
             .into()
         }
-        QueueStep::Resubmit { who } => {
-            let letters = reader.dead_letters(&id(names[*who]), None, 1, 1).unwrap();
+        QueueStep::Resubmit { target } => {
+            let letters = reader
+                .dead_letters(&id(names[*target]), None, 1, 1)
+                .unwrap();
             ResubmitDeadLetter {
-                identity: id(names[*who]),
+                identity: id(names[*target]),
                 sequence: letters.first()?.sequence,
                 limits: limits(),
             }
@@ -173,7 +177,7 @@ pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Op
             let token = LockToken::new(0, super::super::support::PARTITION.get(), SEED);
             SettleFeedback {
                 token,
-                how: HOW[*how],
+                how: SETTLEMENTS[*how],
                 limits: limits(),
             }
             .into()

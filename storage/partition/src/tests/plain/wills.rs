@@ -69,7 +69,7 @@ fn a_will_waits_for_its_delay_and_expires_from_its_publication() {
         Some(expected)
     );
     assert!(!is_due(&replica, Timestamp::MAX));
-    replica.assert_sound();
+    replica.assert_invariants();
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_resumed_session_cancels_its_pending_will_and_a_clean_start_publishes_it() {
 }
 
 #[test]
-fn a_late_will_does_not_replace_what_its_device_has_retained_since() {
+fn a_late_will_does_not_replace_a_newer_retained_message() {
     for reason in [DetachReason::NodeLost, DetachReason::Lost] {
         let mut replica = replica();
         go_online(&mut replica, "dev/old", Duration::ZERO);
@@ -112,7 +112,7 @@ fn below_level_7_a_will_is_neither_delayed_nor_dropped_nor_given_an_expiry() {
 }
 
 #[test]
-fn a_will_replaces_what_another_client_retained_while_it_was_connected() {
+fn a_will_replaces_a_message_retained_by_a_concurrent_client() {
     let mut replica = replica();
     go_online(&mut replica, "dev/a", Duration::ZERO);
     let epoch = connect(&mut replica, "dev/b", |_| {});

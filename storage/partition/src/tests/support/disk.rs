@@ -36,7 +36,7 @@ impl Replica {
 }
 
 /// Letters that LZ4 cannot compress.
-pub(crate) fn noise(mut seed: u64, length: usize) -> String {
+pub(crate) fn random_text(mut seed: u64, length: usize) -> String {
     let letters = (0..length).map(|_| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         char::from(b'a' + ((seed >> 40) % 26) as u8)
@@ -56,7 +56,7 @@ fn copy_once(from: &Path, to: &Path) -> bool {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
-        // A file that vanished shows in the manifest.
+        // A concurrent deletion changes the manifest, which causes a retry.
         let _ = std::fs::copy(entry.path(), to.join(entry.file_name()));
     }
     manifest(from) == before
@@ -69,8 +69,8 @@ fn manifest(dir: &Path) -> Vec<(String, u64)> {
         .filter_map(|entry| {
             let entry = entry.ok()?;
             let name = entry.file_name().into_string().ok()?;
-            let tells = name.starts_with("MANIFEST") || name == "CURRENT";
-            if tells {
+            let is_manifest = name.starts_with("MANIFEST") || name == "CURRENT";
+            if is_manifest {
                 Some((name, entry.metadata().ok()?.len()))
             } else {
                 None

@@ -15,9 +15,9 @@ use crate::{
     Swept,
 };
 
-pub(in crate::tests) const NOBODY: ConnectionEpoch = ConnectionEpoch(0);
+pub(in crate::tests) const NO_SESSION: ConnectionEpoch = ConnectionEpoch(0);
 /// The lock duration in tests, in milliseconds.
-pub(in crate::tests) const HOLD: u64 = 60_000;
+pub(in crate::tests) const LOCK_MILLIS: u64 = 60_000;
 
 pub(in crate::tests) fn limits() -> QueueLimits {
     QueueLimits {
@@ -39,7 +39,7 @@ pub(in crate::tests) fn message(name: &str, body: &str) -> EnqueueMessage {
 pub(in crate::tests) fn hold(receiver: ConnectionEpoch, seed: u64) -> Hold {
     Hold {
         receiver,
-        duration: Duration::from_millis(HOLD),
+        duration: Duration::from_millis(LOCK_MILLIS),
         seed,
     }
 }
@@ -56,7 +56,7 @@ impl Replica {
     ) -> QueueOutcome {
         match self.run(command) {
             Outcome::Queue(outcome) => outcome,
-            other => panic!("not of a queue: {other:?}"),
+            other => panic!("not a queue outcome: {other:?}"),
         }
     }
 
@@ -90,9 +90,9 @@ impl Replica {
         }
     }
 
-    /// Locks the first message for a request, which must get one.
+    /// Locks the first message without a session. Panics if none is available.
     pub(in crate::tests) fn receive(&mut self, name: &str) -> LockToken {
-        token(&self.lock(name, NOBODY, 1), 0)
+        token(&self.lock(name, NO_SESSION, 1), 0)
     }
 
     pub(in crate::tests) fn settle(
@@ -148,7 +148,7 @@ impl Replica {
     ) -> Option<(LockToken, Box<FeedbackBatch>)> {
         let command = LockFeedback {
             seed: self.now.0,
-            duration: Duration::from_millis(HOLD),
+            duration: Duration::from_millis(LOCK_MILLIS),
             wait,
             limits: limits(),
         };
@@ -159,10 +159,10 @@ impl Replica {
     }
 
     /// Drains all pending feedback as message ids and statuses.
-    pub(in crate::tests) fn told(&mut self) -> Vec<(String, FeedbackStatus)> {
-        let mut told = Vec::new();
+    pub(in crate::tests) fn drain_feedback(&mut self) -> Vec<(String, FeedbackStatus)> {
+        let mut statuses = Vec::new();
         while let Some((token, batch)) = self.feedback(Duration::ZERO) {
-            told.extend(
+            statuses.extend(
                 batch
                     .records
                     .into_iter()
@@ -170,7 +170,7 @@ impl Replica {
             );
             self.settle_feedback(token, Settlement::Complete).unwrap();
         }
-        told
+        statuses
     }
 
     pub(in crate::tests) fn settle_feedback(
@@ -191,7 +191,7 @@ impl Replica {
     }
 
     /// Returns the bodies of the queued messages, in order.
-    pub(in crate::tests) fn waiting(&self, name: &str) -> Vec<String> {
+    pub(in crate::tests) fn queued_bodies(&self, name: &str) -> Vec<String> {
         let queue = self
             .reader()
             .queue(&id(name), None, usize::MAX, usize::MAX)
@@ -209,7 +209,7 @@ impl Replica {
             .dead_letters(&id(name), None, usize::MAX, usize::MAX);
         let letters = letters.unwrap().into_iter();
         letters
-            .map(|kept| (text(&kept.content), kept.letter.reason.status()))
+            .map(|view| (text(&view.content), view.letter.reason.status()))
             .collect()
     }
 }
