@@ -1,7 +1,7 @@
 //! Moves a hub to other nodes while it serves.
 //!
 //! ```text
-//!  copying     the new nodes copy every partition, at a limited rate      abort: they discard their copies
+//!  copying     the new nodes copy every partition, at a limited rate       abort: they discard their copies
 //!  switching   the placement is the new one; voters, then leaders follow   the old nodes remain learners
 //!  addresses   each moves to a new node, so a device reconnects once
 //!  (end)       the old nodes drop their replicas, and free the disk space

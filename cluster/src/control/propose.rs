@@ -19,7 +19,7 @@ use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long one node may take to answer.
+/// How long one node may take to respond.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node may take to apply a committed change.
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(3);

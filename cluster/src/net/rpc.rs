@@ -1,7 +1,7 @@
 //! Calls and streams between nodes: a credit-controlled mux over authenticated connections.
 //!
 //! Every node dials every other node, once per [`Lane`], and sends its calls and opens its
-//! streams on the connections that it dialed; answers come back on the same connection.
+//! streams on the connections that it dialed; responses arrive on the same connection.
 //!
 //! ```text
 //!  call / open / send                                       Acceptor::on_call / on_stream

@@ -37,7 +37,7 @@ use crate::shared::{Cluster, Shared};
 /// A fork's term is this far above its replica's. Nodes that once held a replica remember its last term, and never vote
 /// for a log behind it.
 const TERM_JUMP: u64 = 1_000_000;
-/// How long a rescue waits for the new leaders before it answers.
+/// How long a rescue waits for the new leaders before it returns.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The plan or result of a hub's rescue.

@@ -30,7 +30,7 @@ use crate::net::rpc::Network;
 use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::server::RaftServer;
 
-/// How long a peer has to answer.
+/// How long a peer has to respond.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(1500);
 const CLAIM_BYTES: usize = 12;
 
@@ -166,7 +166,7 @@ fn encode_claims(claims: &BTreeSet<Claim>) -> Bytes {
     request.freeze()
 }
 
-/// Answers a leader: for each of its claims 1 if this node has voted in no later term, else 0.
+/// Responds to a leader: for each of its claims 1 if this node has voted in no later term, else 0.
 pub(crate) fn handle_claims(
     server: &RaftServer,
     leader: NodeId,

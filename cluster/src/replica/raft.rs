@@ -3,7 +3,7 @@
 //! ```text
 //!   proposer ──► openraft core ──► LogStore (shared flusher thread) ──► disk
 //!                    │  ▲
-//!        PeerClient  ▼  │ answers                         StateMachine ──► Machine
+//!        PeerClient  ▼  │ replies                         StateMachine ──► Machine
 //!        (rpc mux) followers' RaftServer                  (one apply = one batch)
 //! ```
 //!

@@ -30,7 +30,8 @@ pub trait Acceptor: Send + Sync + 'static {
     }
 }
 
-/// Answers one call, from any thread and at any time. Dropped unused, it refuses the call with [`Refused::UNANSWERED`].
+/// Responds to one call, from any thread and at any time. Dropped unused, it refuses the call with
+/// [`Refused::UNANSWERED`].
 pub struct Responder {
     to: Option<Destination>,
 }

@@ -12,7 +12,7 @@ pub enum CallError {
     /// There is no link to the node, or it broke before anything was sent.
     #[error("the node cannot be reached")]
     Unreachable,
-    /// No answer in time; the peer may have acted.
+    /// No response arrived in time; the peer may have acted.
     #[error("the call timed out")]
     TimedOut,
     /// The peer refused the call.
@@ -48,7 +48,7 @@ impl Refused {
     pub const OVERLOADED: u16 = 0xff01;
     /// The peer dropped the call without a response.
     pub const UNANSWERED: u16 = 0xff02;
-    /// The answer does not fit a frame.
+    /// The response does not fit a frame.
     pub const ANSWER_TOO_LARGE: u16 = 0xff03;
 
     /// A refusal with an application's code.

@@ -198,7 +198,7 @@ impl Connection {
         }
     }
 
-    /// Answers a call of the peer.
+    /// Responds to a call of the peer.
     pub(super) fn reply(&self, id: u64, response: Response, mut slot: Slot) {
         let frame = match response {
             Ok(payload) => Frame::new(FrameKind::Reply, 0, id, payload),

@@ -90,7 +90,7 @@ impl Node {
         }
     }
 
-    /// Answers every call with its own payload from now on.
+    /// Responds to every call with its own payload from now on.
     fn echo(self) -> Network {
         let Node {
             network,

@@ -157,7 +157,7 @@ impl RaftServer {
         })
     }
 
-    /// Answers one Raft call.
+    /// Responds to one Raft call.
     ///
     /// `leader_lost` returns whether this node's link to a given node is broken: a voter that lost
     /// its leader grants votes at once instead of waiting for the lease to expire.

@@ -51,7 +51,7 @@ pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeCon
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal(pub(crate) Bytes);
 
-/// The state machine's answer to one log entry.
+/// The state machine's reply to one log entry.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
     /// The entry carried no command.

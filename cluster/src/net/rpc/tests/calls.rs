@@ -138,7 +138,7 @@ async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
         .unwrap();
     b.next_stream().await;
     assert!(b.calls.recv().now_or_never().is_none());
-    // Every answer lets another one through.
+    // Each response lets another call through.
     for call in pending {
         call.reply.send(Ok(Bytes::new()));
     }
