@@ -1,4 +1,4 @@
-//! What a caller of the service API may do. Rights and [roles](crate::Role) are sets of actions.
+//! The actions of the service API. Rights and [roles](crate::Role) are sets of actions.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 
 macro_rules! actions {
     ($($(#[$doc:meta])* $action:ident $name:literal,)*) => {
-        /// What a route or an AMQP address requires of its caller. The order is the encoding: append only.
+        /// A permission that an HTTP route or an AMQP address requires. The order is the encoding: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
         #[non_exhaustive]
         pub enum Action {

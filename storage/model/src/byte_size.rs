@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_are_understood_whatever_their_case_and_spacing() {
+    fn units_ignore_case_and_spacing() {
         for (text, bytes) in [
             ("0", 0),
             ("17", 17),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_printed_form_is_read_back_as_the_same_size() {
+    fn display_round_trips() {
         for bytes in [
             0,
             1,

@@ -63,7 +63,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn a_set_of_channels_remembers_what_was_put_in() {
+    fn channels_can_be_added_and_removed() {
         let set: Channels = [Channel::Methods, Channel::Streams].into_iter().collect();
         assert!(set.contains(Channel::Methods) && set.contains(Channel::Streams));
         assert!(!set.contains(Channel::DeviceBound));

@@ -33,7 +33,7 @@ pub enum CodecError {
 ///
 /// # Panics
 ///
-/// If the type's `Encode` can fail. Derived ones over numbers, text and collections can't.
+/// If the type's `Encode` can fail. Derived implementations for numbers, strings and collections cannot.
 pub fn encode<T: bincode::Encode>(version: u8, value: &T) -> Vec<u8> {
     let mut out = vec![version];
     bincode::encode_into_std_write(value, &mut out, bincode::config::standard())
@@ -141,9 +141,9 @@ mod tests {
 
     /// A type that gained a second field in version 2.
     #[derive(Debug, PartialEq)]
-    struct Grown(u8, u8);
+    struct Extended(u8, u8);
 
-    impl bincode::Decode<Version> for Grown {
+    impl bincode::Decode<Version> for Extended {
         fn decode<D: bincode::de::Decoder<Context = Version>>(
             decoder: &mut D,
         ) -> Result<Self, bincode::error::DecodeError> {
@@ -156,10 +156,10 @@ mod tests {
     }
 
     #[test]
-    fn a_decoder_can_tell_versions_apart() {
-        let decode = |bytes| decode_versioned::<Option<Grown>>(2, bytes);
-        assert_eq!(decode(&[1, 1, 7]), Ok(Some(Grown(7, 0))));
-        assert_eq!(decode(&[2, 1, 7, 8]), Ok(Some(Grown(7, 8))));
+    fn a_decoder_receives_the_version() {
+        let decode = |bytes| decode_versioned::<Option<Extended>>(2, bytes);
+        assert_eq!(decode(&[1, 1, 7]), Ok(Some(Extended(7, 0))));
+        assert_eq!(decode(&[2, 1, 7, 8]), Ok(Some(Extended(7, 8))));
         assert!(decode(&[1, 1, 7, 8]).is_err());
         assert!(decode(&[3, 1, 7, 8]).is_err());
     }
@@ -187,8 +187,8 @@ mod tests {
     #[test]
     fn an_oversized_length_is_refused_before_allocating() {
         let mut bytes = encode(1, &(2 * DECODE_LIMIT as u64));
-        let refusal = CodecError::Malformed("LimitExceeded".to_owned());
-        assert_eq!(decode::<Vec<u8>>(1, &bytes), Err(refusal));
+        let expected = CodecError::Malformed("LimitExceeded".to_owned());
+        assert_eq!(decode::<Vec<u8>>(1, &bytes), Err(expected));
         bytes = encode(1, &u64::MAX);
         assert!(matches!(
             decode::<String>(1, &bytes),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_was_encoded_is_decoded_however_large_it_is() {
+    fn values_above_the_decode_limit_round_trip() {
         let text = vec![0u8; 2 * DECODE_LIMIT];
         assert!(decode::<Vec<u8>>(1, &encode(1, &text)) == Ok((1, text)));
         // One byte each in the encoding, sixteen in memory.

@@ -28,7 +28,7 @@ const EMITTED_SOURCES: [MessageSource; 6] = [
     MessageSource::DeviceStream,
 ];
 
-/// The configuration of a hub. As JSON it has the names and forms of a node's configuration file.
+/// The configuration of a hub. Its JSON form has the same keys and value formats as a node's configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, bincode::Encode, bincode::Decode)]
 pub struct HubConfiguration {
     /// The host name that connection strings carry.
@@ -142,29 +142,29 @@ pub(crate) fn merged<T: Serialize + DeserializeOwned>(
     before: &T,
     changes: &Value,
 ) -> Result<T, InvalidConfiguration> {
-    let not_a_section = || invalid(section, "has settings of its own");
+    let not_a_section = || invalid(section, "must be an object of settings");
     let changes = changes.as_object().ok_or_else(not_a_section)?;
-    let mut members: Map<String, Value> = read(section, &written(section, before)?)?;
-    for (member, value) in changes {
-        let key = format!("{section}.{member}");
-        members.remove(member).ok_or_else(|| unknown(&key))?;
+    let mut fields: Map<String, Value> = read(section, &to_json(section, before)?)?;
+    for (field, value) in changes {
+        let key = format!("{section}.{field}");
+        fields.remove(field).ok_or_else(|| unknown(&key))?;
         if !value.is_null() {
-            members.insert(member.clone(), value.clone());
+            fields.insert(field.clone(), value.clone());
         }
         // Deserialize after each field, so that an error names the invalid one.
-        read::<T>(&key, &Value::Object(members.clone()))?;
+        read::<T>(&key, &Value::Object(fields.clone()))?;
     }
-    read(section, &Value::Object(members))
+    read(section, &Value::Object(fields))
 }
 
-fn written(key: &str, value: &impl Serialize) -> Result<Value, InvalidConfiguration> {
+fn to_json(key: &str, value: &impl Serialize) -> Result<Value, InvalidConfiguration> {
     serde_json::to_value(value).map_err(|error| invalid(key, error))
 }
 
 fn read<T: DeserializeOwned>(key: &str, value: &Value) -> Result<T, InvalidConfiguration> {
     T::deserialize(value).map_err(|error| {
         let problem = reword_serde_error(key, &error.to_string());
-        invalid(key, format_args!("cannot be so: {problem}"))
+        invalid(key, format_args!("is invalid: {problem}"))
     })
 }
 
@@ -185,14 +185,14 @@ fn reword_serde_error(key: &str, error: &str) -> String {
             format!("it is a whole number{unit}, not {found}")
         }
         Some((found, "a sequence")) => format!("it is a list, not {found}"),
-        Some((found, wanted)) => format!("it is {wanted}, not {found}"),
+        Some((found, expected)) => format!("it is {expected}, not {found}"),
         None => error.to_owned(),
     }
 }
 
 fn unknown(key: &str) -> InvalidConfiguration {
     let key: String = key.chars().take(64).collect();
-    invalid(&key, "is no setting of a hub")
+    invalid(&key, "is not a setting of a hub")
 }
 
 fn invalid(key: &str, problem: impl Display) -> InvalidConfiguration {

@@ -21,7 +21,7 @@ pub enum InvalidConnectionString {
     #[error("connection string names both a policy and a device")]
     Ambiguous,
     #[error(
-        "the connection string ends behind its HostName: put quotes around it, else the shell ends it at the first ;"
+        "the connection string ends after its HostName: put quotes around it, else the shell ends it at the first ;"
     )]
     CutOff,
     #[error(
@@ -52,8 +52,8 @@ pub enum ConnectionSubject {
 /// `HostName=…;SharedAccessKeyName=…;SharedAccessKey=…` of a policy, or
 /// `HostName=…;DeviceId=…[;ModuleId=…];SharedAccessKey=…` of an identity.
 ///
-/// `Display` writes the key; `Debug` does not. The format has no escape: the text of a device whose id
-/// holds a `;` does not read back.
+/// `Display` writes the key; `Debug` does not. The format has no escaping, so a device id that contains `;` does not
+/// round-trip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionString {
     pub host: HubName,
@@ -177,13 +177,13 @@ impl fmt::Display for EventHubConnectionString<'_> {
 fn from_json(text: &str) -> Option<String> {
     #[derive(serde::Deserialize)]
     #[serde(rename_all = "camelCase")]
-    struct Shown {
+    struct AzOutput {
         connection_string: String,
     }
     let text = tidy(text);
-    let shown = text.starts_with('{').then(|| serde_json::from_str(text));
-    let shown: Shown = shown?.ok()?;
-    Some(shown.connection_string)
+    let output = text.starts_with('{').then(|| serde_json::from_str(text));
+    let output: AzOutput = output?.ok()?;
+    Some(output.connection_string)
 }
 
 /// The known pairs.
@@ -204,8 +204,8 @@ struct Pairs<'a> {
 impl<'a> Pairs<'a> {
     fn read(text: &'a str) -> Result<Self, InvalidConnectionString> {
         let mut pairs = Self::default();
-        let pairs_of_text = text.split(';').map(|pair| pair.trim_matches(is_blank));
-        for pair in pairs_of_text.filter(|pair| !pair.is_empty()) {
+        let parts = text.split(';').map(|pair| pair.trim_matches(is_blank));
+        for pair in parts.filter(|pair| !pair.is_empty()) {
             let (name, value) = pair
                 .split_once('=')
                 .ok_or(InvalidConnectionString::NotPairs)?;

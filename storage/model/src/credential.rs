@@ -1,4 +1,4 @@
-//! References to credentials, recorded by whatever is derived from one so that it ends when that is revoked.
+//! References to credentials. A stream, upload, link or job records one, so that revoking the credential ends it.
 //!
 //! They contain no secret. The expiry of a token is not a revocation, and is not recorded.
 

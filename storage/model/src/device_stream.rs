@@ -44,7 +44,7 @@ pub struct BridgePath {
     pub side: Side,
 }
 
-/// A stream as lists and events show it.
+/// The description of a stream in listings and events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Encode, Decode)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamSummary {

@@ -17,7 +17,7 @@ const METADATA: &str = "$metadata";
 /// The key and value that mark an object as a component.
 pub(crate) const COMPONENT: (&str, &str) = ("__t", "c");
 
-/// Returns the document of `GET /digitaltwins/{id}`. `model` is empty for a device that has named none.
+/// Returns the document of `GET /digitaltwins/{id}`. `model` is empty if the device has announced no model id.
 pub fn view(device: &DeviceId, model: &str, twin: &TwinRef<'_>) -> Value {
     let mut view = properties(twin.desired, twin.reported, true);
     view.insert("$dtId".to_owned(), device.as_str().into());
@@ -40,14 +40,14 @@ fn add_differences(path: &str, before: &Value, after: &Value, operations: &mut V
         }
         return;
     };
-    let below = |name: &str| format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
+    let child_path = |name: &str| format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
     for name in before.keys().filter(|name| !after.contains_key(*name)) {
-        operations.push(json!({"op": "remove", "path": below(name)}));
+        operations.push(json!({"op": "remove", "path": child_path(name)}));
     }
     for (name, value) in after {
         match before.get(name) {
-            Some(old) => add_differences(&below(name), old, value, operations),
-            None => operations.push(json!({"op": "add", "path": below(name), "value": value})),
+            Some(old) => add_differences(&child_path(name), old, value, operations),
+            None => operations.push(json!({"op": "add", "path": child_path(name), "value": value})),
         }
     }
 }
@@ -74,42 +74,46 @@ fn properties(
             values.insert(key.to_owned(), inner.into());
             continue;
         }
-        let mut facts = Map::new();
-        if let Some(wanted) = desired.entry(key) {
-            facts.insert("desiredValue".to_owned(), to_json(wanted.value));
-            let version = wanted.stamp.and_then(|stamp| stamp.version);
-            facts.extend(version.map(|version| ("desiredVersion".to_owned(), version.into())));
+        let mut property_metadata = Map::new();
+        if let Some(desired_entry) = desired.entry(key) {
+            property_metadata.insert("desiredValue".to_owned(), to_json(desired_entry.value));
+            let version = desired_entry.stamp.and_then(|stamp| stamp.version);
+            property_metadata
+                .extend(version.map(|version| ("desiredVersion".to_owned(), version.into())));
         }
-        if let Some(actual) = reported.entry(key) {
-            values.insert(key.to_owned(), reported_value(&actual, &mut facts));
+        if let Some(reported_entry) = reported.entry(key) {
+            values.insert(
+                key.to_owned(),
+                reported_value(&reported_entry, &mut property_metadata),
+            );
         }
-        metadata.insert(key.to_owned(), facts.into());
+        metadata.insert(key.to_owned(), property_metadata.into());
     }
     values.insert(METADATA.to_owned(), metadata.into());
     values
 }
 
-/// Returns a reported property's value, and adds its update time and any acknowledgement to `facts`.
-fn reported_value(reported: &Entry<'_>, facts: &mut Map<String, Value>) -> Value {
+/// Returns a reported property's value, and adds its update time and any acknowledgement to `property_metadata`.
+fn reported_value(reported: &Entry<'_>, property_metadata: &mut Map<String, Value>) -> Value {
     let acknowledged = match reported.value {
         ValueRef::Object(object) if object.get("ac").is_some() && object.get("av").is_some() => {
             object
         }
         _ => ObjectRef::EMPTY,
     };
-    for (member, name) in [
+    for (field, name) in [
         ("ac", "ackCode"),
         ("av", "ackVersion"),
         ("ad", "ackDescription"),
     ] {
-        facts.extend(
+        property_metadata.extend(
             acknowledged
-                .get(member)
+                .get(field)
                 .map(|value| (name.to_owned(), to_json(value))),
         );
     }
     let updated = reported.stamp.map(|stamp| stamp.at.to_iso());
-    facts.extend(updated.map(|at| ("lastUpdateTime".to_owned(), at.into())));
+    property_metadata.extend(updated.map(|at| ("lastUpdateTime".to_owned(), at.into())));
     to_json(acknowledged.get("value").unwrap_or(reported.value))
 }
 

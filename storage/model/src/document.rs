@@ -1,7 +1,7 @@
 //! Documents of a hub: small values that the meta group stores by kind and id, each in a row of its own.
 //!
 //! Every node has all documents in memory. The meta group replicates them, backs them up, restores them and deletes
-//! them with their hub without knowing what they mean. What grows with the number of devices belongs in the partitions.
+//! them with their hub without interpreting them. Data that grows with the number of devices belongs in the partitions.
 //!
 //! A new kind is a type that implements [`Document`], and a line in the table at the end of this file. The type of
 //! an *opaque* kind lives in a crate above this one, which validates it whenever it reads it.
@@ -75,7 +75,7 @@ pub trait Document: Encode + Decode<Version> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct DocumentKey {
     pub kind: DocumentKind,
-    /// Empty for a kind of which a hub has one document.
+    /// Empty for singleton kinds.
     pub id: String,
 }
 
@@ -133,7 +133,7 @@ macro_rules! kinds {
     (@validate $kind:ident $stored:ident) => { Document::validate(&$stored.read::<$kind>()?) };
     (@validate $kind:ident $stored:ident opaque) => { Ok(()) };
     ($($kind:ident $name:literal $(as $opaque:ident)?, since $level:expr;)*) => {
-        /// The kinds of documents, each named as the type of its content. Their order is the encoding: append only.
+        /// The kinds of documents, each named after its content type. Their order is the encoding: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
         #[non_exhaustive]
         pub enum DocumentKind {

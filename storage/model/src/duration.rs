@@ -31,16 +31,16 @@ pub enum InvalidDuration {
         /// The input with `M` replaced by `days`.
         days: String,
     },
-    #[error("`{0}` is no duration: write for example `90s`, `30min` or `7days`")]
+    #[error("`{0}` is not a duration: write for example `90s`, `30min` or `7days`")]
     Unreadable(String),
 }
 
 /// Parses a sequence of numbers with units.
 ///
 /// # Errors
-/// [`InvalidDuration`].
+/// Fails if `text` is malformed, or a unit is missing or ambiguous.
 pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
-    let with_unit = |unit| with_unit_for_m(text, unit);
+    let with_unit = |unit| replace_ambiguous_unit(text, unit);
     if let (Some(minutes), Some(days)) = (with_unit("min"), with_unit("days"))
         && humantime::parse_duration(&minutes).is_ok()
     {
@@ -70,24 +70,24 @@ pub fn to_text(duration: Duration) -> String {
 }
 
 /// Replaces each unit `M` in `text` with `unit`. Returns `None` if there is none.
-fn with_unit_for_m(text: &str, unit: &str) -> Option<String> {
-    let mut written = String::new();
+fn replace_ambiguous_unit(text: &str, unit: &str) -> Option<String> {
+    let mut output = String::new();
     let mut found = false;
     let mut after_number = false;
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
-        let ends = characters.peek().is_none_or(|next| !next.is_alphabetic());
-        if character == 'M' && after_number && ends {
+        let ends_unit = characters.peek().is_none_or(|next| !next.is_alphabetic());
+        if character == 'M' && after_number && ends_unit {
             found = true;
-            written.push_str(unit);
+            output.push_str(unit);
         } else {
-            written.push(character);
+            output.push(character);
         }
         if !character.is_whitespace() {
             after_number = character.is_ascii_digit();
         }
     }
-    found.then_some(written)
+    found.then_some(output)
 }
 
 /// Writes a duration as [`parse`] reads it.
@@ -101,7 +101,7 @@ pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S:
 /// Deserializes a duration from a string.
 ///
 /// # Errors
-/// A value that is not a string, and [`InvalidDuration`].
+/// Fails if the value is not a string that [`parse`] accepts.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     struct Visitor;
     impl de::Visitor<'_> for Visitor {
@@ -143,7 +143,7 @@ mod tests {
         age: Duration,
     }
 
-    fn refused(text: &str) -> String {
+    fn parse_error(text: &str) -> String {
         parse(text).unwrap_err().to_string()
     }
 
@@ -166,29 +166,29 @@ mod tests {
     }
 
     #[test]
-    fn a_number_without_a_unit_is_refused_with_units_that_it_may_have() {
+    fn the_error_for_a_missing_unit_suggests_units() {
         let expected = "`7` lacks a unit: write for example `7s`, `7min` or `7days`";
-        assert_eq!(refused("7"), expected);
+        assert_eq!(parse_error("7"), expected);
         for (text, example) in [
             ("1h 30", "`30min`"),
             ("1h30 ", "`30min`"),
             ("1.5", "`1.5days`"),
         ] {
-            assert!(refused(text).contains(example), "{}", refused(text));
+            assert!(parse_error(text).contains(example), "{}", parse_error(text));
         }
     }
 
     #[test]
-    fn minutes_are_not_taken_for_months() {
+    fn a_capital_m_is_refused_as_ambiguous() {
         let expected = "`30M` may mean minutes or months: write `30min`, or for example `30days`";
-        assert_eq!(refused("30M"), expected);
+        assert_eq!(parse_error("30M"), expected);
         for (text, minutes) in [
             ("1h 30M", "`1h 30min`"),
             ("1h30M", "`1h30min`"),
             ("2 M", "`2 min`"),
             ("1M 2s", "`1min 2s`"),
         ] {
-            assert!(refused(text).contains(minutes), "{}", refused(text));
+            assert!(parse_error(text).contains(minutes), "{}", parse_error(text));
         }
     }
 
@@ -206,34 +206,37 @@ mod tests {
             "1h;2m",
             "99999999999999years",
         ] {
-            let told = refused(text);
-            assert!(told.contains("is no duration: write for example"), "{told}");
+            let message = parse_error(text);
+            assert!(
+                message.contains("is not a duration: write for example"),
+                "{message}"
+            );
         }
     }
 
     #[test]
-    fn settings_hold_durations_as_texts() {
+    fn durations_serialize_as_strings() {
         let week = Settings {
             age: Duration::from_secs(604_800),
         };
-        let written = serde_json::to_value(&week).unwrap();
-        assert_eq!(written, json!({"age": "7days"}));
-        assert_eq!(Settings::deserialize(&written).unwrap(), week);
-        for (age, told) in [
+        let output = serde_json::to_value(&week).unwrap();
+        assert_eq!(output, json!({"age": "7days"}));
+        assert_eq!(Settings::deserialize(&output).unwrap(), week);
+        for (age, message) in [
             (json!(7), "`7days`"),
-            (json!(-7), "`-7` is no duration"),
+            (json!(-7), "`-7` is not a duration"),
             (json!(true), "\"7days\""),
             (json!(1.5), "`1.5days`"),
             (json!(null), "\"7days\""),
             (json!("7"), "`7days`"),
         ] {
             let error = Settings::deserialize(json!({ "age": age })).unwrap_err();
-            assert!(error.to_string().contains(told), "{error}");
+            assert!(error.to_string().contains(message), "{error}");
         }
     }
 
     #[test]
-    fn a_written_value_is_read_back() {
+    fn formatted_durations_round_trip() {
         for seconds in [0, 1, 59, 3600, 86_400, 2_630_016, 31_557_600, 40_000_000] {
             let duration = Duration::from_secs(seconds);
             assert_eq!(parse(&format_duration(duration).to_string()), Ok(duration));

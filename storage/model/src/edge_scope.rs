@@ -8,7 +8,7 @@ use crate::id::{DeviceId, Generation};
 
 /// The module of the Edge runtime that runs the others.
 pub const EDGE_AGENT: &str = "$edgeAgent";
-/// The module of the Edge runtime that acts for the devices and modules below it.
+/// The module of the Edge runtime that connects on behalf of child devices and modules.
 pub const EDGE_HUB: &str = "$edgeHub";
 /// `managedBy` of the modules that the Edge runtime manages.
 pub const EDGE_MODULE_OWNER: &str = "iotEdge";
@@ -40,7 +40,7 @@ impl EdgeScope {
         }
     }
 
-    /// Returns whether a `deviceScope` is a label of the user's own, and not meant as the scope of an Edge device.
+    /// Returns whether a `deviceScope` is a user-defined label rather than the scope of an Edge device.
     pub fn is_free_text(text: &str) -> bool {
         !text.to_ascii_lowercase().contains(PREFIX) && !text.contains(char::is_control)
     }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scope_names_its_device_and_reads_back() {
+    fn a_scope_round_trips() {
         let text = "ms-azure-iot-edge://gate-way-1-637";
         let scope = EdgeScope::parse(text).unwrap();
         assert_eq!(scope.device.as_str(), "gate-way-1");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_names_no_device_or_number_is_no_scope() {
+    fn a_malformed_scope_is_refused() {
         for text in [
             "",
             "edge-1",

@@ -6,7 +6,7 @@ use bincode::error::{DecodeError, EncodeError};
 
 macro_rules! error_codes {
     ($($variant:ident = $number:literal;)*) => {
-        /// Why the hub refused something, in the numbers and names that SDKs know.
+        /// An IoT Hub error code, with the number and name that SDKs expect.
         ///
         /// Source: "Understand and resolve IoT Hub error codes"; the service SDK's `ErrorCode`. Written in
         /// bincode as its number.
@@ -158,7 +158,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn a_code_has_the_number_name_and_status_that_sdks_know() {
+    fn a_code_has_the_documented_number_name_and_status() {
         let code = ErrorCode::DeviceNotFound;
         assert_eq!(
             (code.number(), code.name(), code.http_status()),

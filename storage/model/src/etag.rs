@@ -46,7 +46,7 @@ impl fmt::Display for ETag {
 impl FromStr for ETag {
     type Err = InvalidETag;
 
-    /// Accepts what SDKs send: `tag`, `"tag"` and `W/"tag"` (RFC 7232 §2.3).
+    /// Accepts the forms that SDKs send: `tag`, `"tag"` and `W/"tag"` (RFC 7232 §2.3).
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
         // A bare tag may itself begin with `W/`, so that is the weak prefix only if a quote follows.
@@ -97,7 +97,7 @@ impl Precondition {
         match self {
             Self::None => true,
             Self::Any => current.is_some(),
-            Self::Matches(wanted) => current == Some(wanted),
+            Self::Matches(required) => current == Some(required),
             Self::Never => false,
         }
     }
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_tag_that_begins_like_a_weak_one_is_read_whole() {
+    fn a_bare_tag_may_start_with_the_weak_prefix() {
         let tag = ETag(0x5bf0_0000_0000_0000);
         assert_eq!(tag.to_string(), "W/AAAAAAAAA=");
         assert_eq!(tag.to_string().parse(), Ok(tag));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_precondition_allows_exactly_what_it_names() {
+    fn a_precondition_allows_only_matching_tags() {
         let one = Some(ETag(1));
         let two = Some(ETag(2));
         let table = [

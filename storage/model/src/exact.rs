@@ -8,14 +8,14 @@ use thiserror::Error;
 use crate::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
 
 /// The number of decimal digits that a double always preserves.
-const KEPT_DIGITS: usize = 15;
-/// The most characters of a number that an error quotes.
+const EXACT_DIGITS: usize = 15;
+/// The maximum length of a number quoted in an error.
 const QUOTED_CHARS: usize = 48;
 
 /// An integer that would lose precision.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
-    "`{path}` is an integer outside of {MIN_TWIN_INTEGER} to {MAX_TWIN_INTEGER}: write {number} as a text, in quotes"
+    "`{path}` is an integer outside of {MIN_TWIN_INTEGER} to {MAX_TWIN_INTEGER}: write {number} as a string, in quotes"
 )]
 pub struct InexactInteger {
     /// The dot-separated path to the number.
@@ -28,8 +28,8 @@ pub struct InexactInteger {
 /// such as twins or settings, because parsing discards the original digits. Input that is forwarded verbatim, such as
 /// messages and method payloads, needs no check.
 ///
-/// Integers must fit into 64 bits. `1e30` is kept, `12345678901234567890.0` is not; other numbers are
-/// doubles, and have as many digits as those. Invalid JSON is left to the parser.
+/// Integers must fit into 64 bits. `1e30` is accepted, but `12345678901234567890.0` is not. Other numbers have double
+/// precision. Invalid JSON is left to the parser.
 ///
 /// # Errors
 /// Returns an error for the first such number, with its path.
@@ -43,11 +43,11 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
     let mut at = 0;
     while let Some(byte) = json.get(at) {
         let end = match byte {
-            b'"' => end_of_text(json, at),
+            b'"' => end_of_string(json, at),
             b'-' | b'0'..=b'9' => end_of_number(json, at),
             _ => at + 1,
         };
-        if end - at > KEPT_DIGITS && *byte != b'"' {
+        if end - at > EXACT_DIGITS && *byte != b'"' {
             let number = String::from_utf8_lossy(&json[at..end]);
             if loses_digits(&number) {
                 return Err(InexactInteger {
@@ -62,7 +62,7 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
 }
 
 /// Returns the offset just past the string that starts at `from`.
-fn end_of_text(json: &[u8], from: usize) -> usize {
+fn end_of_string(json: &[u8], from: usize) -> usize {
     let mut at = from + 1;
     while let Some(byte) = json.get(at) {
         match byte {
@@ -75,8 +75,8 @@ fn end_of_text(json: &[u8], from: usize) -> usize {
 }
 
 fn end_of_number(json: &[u8], from: usize) -> usize {
-    let belongs = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
-    let length = json[from..].iter().take_while(|byte| belongs(byte));
+    let is_number_byte = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+    let length = json[from..].iter().take_while(|byte| is_number_byte(byte));
     from + length.count()
 }
 
@@ -85,22 +85,25 @@ fn loses_digits(number: &str) -> bool {
     if !number.contains(['.', 'e', 'E']) {
         return number.parse::<i64>().is_err();
     }
-    let Some(written) = Significant::of(number).filter(|written| written.exponent >= 0) else {
+    let Some(original) = Decimal::of(number).filter(|original| original.exponent >= 0) else {
         return false;
     };
     // Every parser rejects a number that overflows a double.
-    let kept = number.parse::<f64>().ok().filter(|kept| kept.is_finite());
-    kept.is_some_and(|kept| Significant::of(&format!("{kept:e}")) != Some(written))
+    let parsed = number
+        .parse::<f64>()
+        .ok()
+        .filter(|parsed| parsed.is_finite());
+    parsed.is_some_and(|parsed| Decimal::of(&format!("{parsed:e}")) != Some(original))
 }
 
 /// A number as its significant digits times a power of ten.
 #[derive(Debug, PartialEq, Eq)]
-struct Significant {
+struct Decimal {
     digits: String,
     exponent: i64,
 }
 
-impl Significant {
+impl Decimal {
     /// Returns `None` for zero, and for text that is not a number.
     fn of(number: &str) -> Option<Self> {
         let number = number.trim_start_matches('-');
@@ -116,20 +119,20 @@ impl Significant {
 }
 
 /// Returns the dot-separated path to the value at a byte offset.
-fn path_to(json: &[u8], place: usize) -> String {
-    let mut open: Vec<Option<String>> = Vec::new();
+fn path_to(json: &[u8], offset: usize) -> String {
+    let mut key_stack: Vec<Option<String>> = Vec::new();
     let mut at = 0;
-    while at < place {
+    while at < offset {
         let end = match json[at] {
-            b'"' => end_of_text(json, at),
+            b'"' => end_of_string(json, at),
             _ => at + 1,
         };
         match json[at] {
-            b'{' | b'[' => open.push(None),
-            b'}' | b']' => drop(open.pop()),
+            b'{' | b'[' => key_stack.push(None),
+            b'}' | b']' => drop(key_stack.pop()),
             b'"' => {
-                let behind = json[end..].iter().find(|byte| !byte.is_ascii_whitespace());
-                if let (Some(b':'), Some(key)) = (behind, open.last_mut()) {
+                let next_byte = json[end..].iter().find(|byte| !byte.is_ascii_whitespace());
+                if let (Some(b':'), Some(key)) = (next_byte, key_stack.last_mut()) {
                     *key = serde_json::from_slice(&json[at..end]).ok();
                 }
             }
@@ -137,7 +140,7 @@ fn path_to(json: &[u8], place: usize) -> String {
         }
         at = end;
     }
-    let keys: Vec<String> = open.into_iter().flatten().collect();
+    let keys: Vec<String> = key_stack.into_iter().flatten().collect();
     if keys.is_empty() {
         "the value".to_owned()
     } else {
@@ -153,7 +156,7 @@ mod tests {
 
     fn path(json: &str) -> Option<String> {
         let checked = check_integers(json.as_bytes());
-        checked.err().map(|refused| refused.path)
+        checked.err().map(|error| error.path)
     }
 
     #[test]
@@ -174,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn other_numbers_and_texts_are_left_alone() {
+    fn other_numbers_and_strings_are_accepted() {
         for json in [
             r#"{"a":9223372036854775807,"b":-9223372036854775808}"#,
             r#"{"a":"89490200001234567890","89490200001234567890":1}"#,
@@ -190,23 +193,23 @@ mod tests {
     }
 
     #[test]
-    fn the_error_says_what_to_write() {
-        let refused = check_integers(br#"{"a":89490200001234567890}"#).unwrap_err();
+    fn the_error_suggests_quoting_the_number() {
+        let error = check_integers(br#"{"a":89490200001234567890}"#).unwrap_err();
         assert_eq!(
-            refused.to_string(),
+            error.to_string(),
             "`a` is an integer outside of -4503599627370496 to 4503599627370495: \
-             write 89490200001234567890 as a text, in quotes"
+             write 89490200001234567890 as a string, in quotes"
         );
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(text in "[{}\\[\\]\":,\\\\a0-9.eE+-]{0,60}") {
+        fn arbitrary_text_never_panics(text in "[{}\\[\\]\":,\\\\a0-9.eE+-]{0,60}") {
             let _ = check_integers(text.as_bytes());
         }
 
         #[test]
-        fn a_double_comes_out_as_it_was_written(value in prop::num::f64::NORMAL) {
+        fn doubles_round_trip(value in prop::num::f64::NORMAL) {
             let text = serde_json::to_string(&value).unwrap();
             prop_assert_eq!(check_integers(text.as_bytes()), Ok(()));
             let read: f64 = serde_json::from_str(&text).unwrap();

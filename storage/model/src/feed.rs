@@ -48,7 +48,7 @@ pub enum Severity {
     Error,
 }
 
-/// Something that the hub did or refused.
+/// An operation that the hub performed or refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -93,7 +93,7 @@ pub struct FeedPage {
     pub operations: Vec<Operation>,
     /// The cursor from which to continue reading.
     pub next: FeedPosition,
-    /// Records before these that the node no longer has.
+    /// The number of earlier records that were evicted before they were read.
     pub missed: u64,
 }
 
@@ -132,7 +132,7 @@ impl Operation {
             time: Timestamp::NEVER,
             node: 0,
             category,
-            operation: shortened(operation),
+            operation: truncate(operation),
             level: Severity::Information,
             device_id: None,
             module_id: None,
@@ -158,8 +158,8 @@ impl Operation {
     /// Sets the client's protocol and, unless empty, its address.
     #[must_use]
     pub fn via(mut self, protocol: &str, peer: &str) -> Self {
-        self.protocol = Some(shortened(protocol));
-        self.peer = (!peer.is_empty()).then(|| shortened(peer));
+        self.protocol = Some(truncate(protocol));
+        self.peer = (!peer.is_empty()).then(|| truncate(peer));
         self
     }
 
@@ -167,7 +167,7 @@ impl Operation {
     #[must_use]
     pub fn because(mut self, level: Severity, reason: &str) -> Self {
         self.level = level;
-        self.reason = Some(shortened(reason));
+        self.reason = Some(truncate(reason));
         self
     }
 
@@ -181,13 +181,13 @@ impl Operation {
     /// Adds a property.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl ToString) -> Self {
-        let value = shortened(&value.to_string());
+        let value = truncate(&value.to_string());
         self.properties.insert(name.to_owned(), value);
         self
     }
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned()
 }
 

@@ -19,7 +19,7 @@ pub enum Grant {
     Authority(AuthorityGrant),
     /// A password of the device's [login](crate::plain::Login). Since level 6.
     Password,
-    /// A gateway above the device. Since level 6.
+    /// A gateway that is an ancestor of the device. Since level 6.
     Gateway(Box<GatewayGrant>),
 }
 
@@ -28,7 +28,7 @@ pub enum Grant {
 pub struct GatewayGrant {
     /// The Edge device that has connected for the identity.
     pub gateway: DeviceId,
-    /// The scopes of the Edge devices from the identity up to that one.
+    /// The scopes of the Edge devices from the identity up to `gateway`.
     pub scopes: Vec<String>,
     pub proof: GatewayProof,
 }
@@ -53,7 +53,10 @@ impl Grant {
             Self::Own | Self::Password | Self::Gateway(_) => true,
             Self::Policy { name, key } => policies.get(name).is_some_and(|policy| {
                 policy.permissions.contains(Permissions::DEVICE_CONNECT)
-                    && policy.keys().iter().any(|one| one.fingerprint() == *key)
+                    && policy
+                        .keys()
+                        .iter()
+                        .any(|candidate| candidate.fingerprint() == *key)
             }),
             Self::Authority(grant) => trust.holds(grant),
         }
@@ -90,12 +93,12 @@ mod tests {
     #[test]
     fn a_policy_grant_is_valid_while_its_key_and_permission_remain() {
         let trust = TrustStore::default();
-        let now = policies(Permissions::DEVICE_CONNECT);
-        assert!(granted_by(1).holds(&now, &trust) && granted_by(2).holds(&now, &trust));
-        assert!(!granted_by(3).holds(&now, &trust));
+        let current = policies(Permissions::DEVICE_CONNECT);
+        assert!(granted_by(1).holds(&current, &trust) && granted_by(2).holds(&current, &trust));
+        assert!(!granted_by(3).holds(&current, &trust));
         assert!(!granted_by(1).holds(&BTreeMap::new(), &trust));
-        let without = policies(Permissions::SERVICE_CONNECT);
-        assert!(!granted_by(1).holds(&without, &trust));
+        let no_permission = policies(Permissions::SERVICE_CONNECT);
+        assert!(!granted_by(1).holds(&no_permission, &trust));
         assert!(Grant::Own.holds(&BTreeMap::new(), &trust));
     }
 

@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 /// The number of connections that are kept for each identity.
 pub const KEPT_CONNECTIONS: usize = 20;
 
-/// Why connections were closed, where their [`DetachReason`] does not say it.
+/// Close reasons that add detail to a connection's [`DetachReason`].
 pub type CloseCauses = std::collections::BTreeMap<ConnectionEpoch, String>;
 
 /// One connection.
@@ -32,7 +32,7 @@ pub struct Connection {
     pub end: Option<(Timestamp, ConnectionEnd)>,
 }
 
-/// What a connection was opened with. The order of variants is the encoding: append only.
+/// The kind of credential that authenticated a connection. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum CredentialKind {

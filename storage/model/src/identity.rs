@@ -21,7 +21,9 @@ use crate::x509::{CertificateError, CertificateFacts, thumbprints};
 pub enum InvalidThumbprint {
     #[error("a thumbprint is 40 (SHA-1) or 64 (SHA-256) hexadecimal digits, this one has {0}")]
     Length(usize),
-    #[error("a thumbprint is 40 (SHA-1) or 64 (SHA-256) hexadecimal digits, and {0:?} is none")]
+    #[error(
+        "a thumbprint is 40 (SHA-1) or 64 (SHA-256) hexadecimal digits, and {0:?} is not such a digit"
+    )]
     Character(char),
 }
 
@@ -94,17 +96,17 @@ const THUMBPRINT_LABELS: [&str; 8] = [
 /// # Errors
 /// Fails on a wrong length or a non-hexadecimal character.
 pub fn tidy_thumbprint(text: &str) -> Result<String, InvalidThumbprint> {
-    let between = |char: char| is_blank(char) || matches!(char, ':' | '-');
+    let is_separator = |char: char| is_blank(char) || matches!(char, ':' | '-');
     let mut rest = tidy(text);
-    while let Some(behind) = THUMBPRINT_LABELS.iter().find_map(|label| {
+    while let Some(after_label) = THUMBPRINT_LABELS.iter().find_map(|label| {
         let start = rest.get(..label.len())?;
         start
             .eq_ignore_ascii_case(label)
             .then(|| &rest[label.len()..])
     }) {
-        rest = behind.trim_start_matches(between);
+        rest = after_label.trim_start_matches(is_separator);
     }
-    let digits: String = rest.chars().filter(|char| !between(*char)).collect();
+    let digits: String = rest.chars().filter(|char| !is_separator(*char)).collect();
     if let Some(other) = digits.chars().find(|char| !char.is_ascii_hexdigit()) {
         return Err(InvalidThumbprint::Character(other));
     }

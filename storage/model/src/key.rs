@@ -30,7 +30,7 @@ pub enum InvalidKey {
 
 /// A shared secret of 16 to 64 bytes, written as base64. Never shown by `Debug`.
 ///
-/// Equality tells whether a stored key changed; to check a signature use [`Self::verify`], which runs in
+/// Use equality only to detect that a stored key changed. To check a signature use [`Self::verify`], which runs in
 /// constant time.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SymmetricKey(Vec<u8>);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pasted_key_is_read_without_what_came_with_it() {
+    fn paste_artifacts_in_a_key_are_ignored() {
         let key = SymmetricKey::from_bytes(vec![7; 64]).unwrap();
         let text = key.to_base64();
         let (first, second) = text.split_at(64);
@@ -212,26 +212,34 @@ mod tests {
     #[test]
     fn a_truncated_key_is_reported_as_truncated() {
         let text = STANDARD.encode([7; 32]);
-        let cut = SymmetricKey::from_base64(text.trim_end_matches('='));
-        assert_eq!(cut, Err(InvalidKey::CutOff(43)));
-        assert!(cut.unwrap_err().to_string().contains("a part is missing"));
+        let truncated = SymmetricKey::from_base64(text.trim_end_matches('='));
+        assert_eq!(truncated, Err(InvalidKey::CutOff(43)));
+        assert!(
+            truncated
+                .unwrap_err()
+                .to_string()
+                .contains("a part is missing")
+        );
     }
 
     #[test]
     fn debug_shows_nothing_of_a_key() {
         let key = SymmetricKey::from_bytes(vec![b'x'; 32]).unwrap();
-        let shown = format!(
+        let output = format!(
             "{key:?} {:?}",
             SymmetricKeys {
                 primary: key.clone(),
                 secondary: key.clone()
             }
         );
-        assert!(!shown.contains("eHh4") && !shown.contains("120"), "{shown}");
+        assert!(
+            !output.contains("eHh4") && !output.contains("120"),
+            "{output}"
+        );
     }
 
     #[test]
-    fn a_fingerprint_tells_keys_apart() {
+    fn a_fingerprint_distinguishes_keys() {
         let key = |byte| SymmetricKey::from_bytes(vec![byte; 32]).unwrap();
         let keys = SymmetricKeys {
             primary: key(1),

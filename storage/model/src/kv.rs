@@ -11,7 +11,7 @@ use crate::id::DeviceId;
 /// The first byte of a group's key in [`Keyspace::SharedSubscription`].
 pub const SHARED_GROUP_TAG: u8 = b'g';
 
-/// The owner of an entry. The order of variants is the encoding: append only.
+/// The namespace of an entry. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[non_exhaustive]
 pub enum Keyspace {
@@ -41,24 +41,25 @@ pub enum Keyspace {
     GroupRegistration,
     /// Registrations that are being assigned.
     PendingRegistration,
-    /// MQTT sessions that outlive their connection. Those of [`Key::of_device`] are deleted with their device.
+    /// MQTT sessions that outlive their connection. Entries keyed by [`Key::of_device`] are deleted with their device.
     KeptSession,
     /// The offsets of shared subscriptions.
     SharedSubscription,
-    /// Operators' changes.
+    /// The audit log.
     Audit,
     /// The [locks](MoveLock) of devices that move to another hub. Deleted with their device.
     MoveLock,
     /// The intermediate certificates with which each device last registered. Deleted with their device. Written only
     /// from level 7.
     Intermediates,
-    /// The progress and the unreleased packet identifiers of kept MQTT sessions. Written only from level 7.
+    /// The progress and the unreleased packet identifiers of persistent MQTT sessions. Written only from level 7.
     SessionProgress,
     /// The [rules](crate::plain::PublishRules) against which wills are checked, by profile. Written only from level 7.
     PublishRules,
-    /// The credentials to which an identity's download links are bound. Deleted with it. Written only from level 7.
+    /// The credentials to which an identity's download links are bound. Deleted with the identity. Written only from
+    /// level 7.
     LinkCredentials,
-    /// Why the connections in an identity's history were closed. Deleted with it. Written only from level 7.
+    /// Why the connections in an identity's history were closed. Deleted with the identity. Written only from level 7.
     CloseCauses,
     /// The time of each device's last telemetry, apart from that of its current sessions. Written only from level 7.
     LastMessage,
@@ -77,7 +78,7 @@ pub struct Key {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Entry {
     pub key: Key,
-    /// Changes with every write, and is never given out again in the partition.
+    /// Changes with every write, and is never reused in the partition.
     pub etag: ETag,
     pub value: Vec<u8>,
 }

@@ -1,7 +1,7 @@
 //! Cluster feature levels for rolling upgrades.
 //!
 //! Nodes are upgraded one by one, so two releases share a cluster for a while. Everything new in logs, rows and
-//! messages belongs to a level. A cluster works at the level that every node knows, and an operator raises it once
+//! messages belongs to a level. A cluster works at the level that every node supports, and an operator raises it once
 //! the last node runs the new release. Until then each node can go back to the old one.
 //!
 //! Every command of a log and every request between nodes names its level in an exhaustive match or in a column of
@@ -13,7 +13,7 @@ use std::fmt;
 ///
 /// | level | adds |
 /// |---|---|
-/// | 1 | everything that the first release knows |
+/// | 1 | the formats of the first release |
 /// | 2 | the meta state holds the level; partition entries carry it as their version; event numbers may have gaps |
 /// | 3 | multiple hubs, their certificates, and the cluster key |
 /// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
@@ -40,7 +40,7 @@ impl Level {
     pub const DOCUMENTS: Self = Self(6);
     /// The level of release 0.4: store health, superseded jobs, resumable uploads and MQTT QoS 2.
     pub const V0_4: Self = Self(7);
-    /// The highest that this release knows.
+    /// The highest level that this release supports.
     pub const NEWEST: Self = Self::V0_4;
 }
 

@@ -13,8 +13,8 @@
 //! | [`exact`] | whole numbers in JSON text that would lose digits |
 //! | [`twin`] | tags, desired and reported properties: documents, patches, their encoding and JSON |
 //! | [`permission`], [`policy`] | shared access policies |
-//! | [`Action`], [`Role`], [`User`] | the callers of the service API, and what they may do |
-//! | [`queue`] | cloud-to-device messages: their life, dead letters and feedback |
+//! | [`Action`], [`Role`], [`User`] | the callers of the service API, and their permissions |
+//! | [`queue`] | cloud-to-device messages: their life cycle, dead letters and feedback |
 //! | [`mod@file`] | uploads, files and their notifications |
 //! | [`job`] | jobs, rollouts, and the records of their targets |
 //! | [`x509`], [`grant`] | client certificates, their CAs, and a session's authorization |
@@ -28,14 +28,14 @@
 //! | [`telemetry`] | queries over a device's stored events, their fields and aggregates |
 //! | [`kv`] | key-value entries in partitions |
 //! | [`quota`], [`pool`] | the bounds of each kind of stored row; hubs' shares of a node's pools |
-//! | [`partition_hash`] | which partition a device lives in |
-//! | [`error_code`], [`limits`] | the numbers of the service contract |
+//! | [`partition_hash`] | the mapping from devices to partitions |
+//! | [`error_code`], [`limits`] | error codes and service limits |
 //! | [`configuration`], [`byte_size`], [`duration`] | a hub's settings and their notation |
 //! | [`document`] | the kinds of documents that the meta group stores for a hub |
-//! | [`text`] | files, pipes and pasted values as people and programs save them |
+//! | [`text`] | lenient decoding of files, piped input and pasted values |
 //! | [`network`] | IP networks |
 //! | [`oidc`] | OpenID Connect issuers, their keys, grants and blocks |
-//! | [`nearest`] | the name that was meant by a mistyped one |
+//! | [`nearest`] | suggestions for mistyped names |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
 mod action;

@@ -1,7 +1,7 @@
-//! Every number of the service contract, on one page.
+//! The service's limits and defaults.
 //!
 //! Constants are part of the contract with clients; [`Limits`] are the numbers that an operator may
-//! change. Sources: IoT Hub developer guide, pages named at each; "limits" is its page on quotas and
+//! change. Sources: IoT Hub developer guide, at the page named for each item; "limits" is its page on quotas and
 //! throttling.
 
 mod encoding;
@@ -11,13 +11,13 @@ use thiserror::Error;
 
 // Identities: developer guide, identity registry.
 
-/// Characters of a device or module id.
+/// Maximum length of a device or module id.
 pub const MAX_ID_CHARS: usize = 128;
-/// Characters of `statusReason`.
+/// Maximum length of `statusReason`.
 pub const MAX_STATUS_REASON_CHARS: usize = 128;
-/// Characters of a module's `managedBy`: as long as an id, whose owner it usually names.
+/// Maximum length of a module's `managedBy`. It is usually an id, so it has the same limit.
 pub const MAX_MANAGED_BY_CHARS: usize = 128;
-/// Characters of an Edge device's scope, `ms-azure-iot-edge://{id}-{number}`.
+/// Maximum length of an Edge device's scope, `ms-azure-iot-edge://{id}-{number}`.
 pub const MAX_SCOPE_CHARS: usize = 256;
 /// Maximum parent scopes per device; IoT Hub accepts one.
 pub const MAX_PARENT_SCOPES: usize = 1;
@@ -25,13 +25,13 @@ pub const MAX_PARENT_SCOPES: usize = 1;
 pub const MIN_KEY_BYTES: usize = 16;
 /// Maximum decoded length of a client-supplied symmetric key.
 pub const MAX_KEY_BYTES: usize = 64;
-/// Bytes of a symmetric key that the hub generates.
+/// Size of a symmetric key that the hub generates.
 pub const GENERATED_KEY_BYTES: usize = 32;
-/// Characters of a host name (RFC 1035 §2.3.4, without the trailing dot).
+/// Maximum length of a host name (RFC 1035 §2.3.4, without the trailing dot).
 pub const MAX_HOST_CHARS: usize = 253;
 /// Maximum alternative names and addresses per hub. Roost-specific.
 pub const MAX_ALIASES: usize = 256;
-/// Characters of a shared access policy's name.
+/// Maximum length of a shared access policy's name.
 pub const MAX_POLICY_NAME_CHARS: usize = 64;
 
 // Device streams: developer guide, "IoT Hub device streams (preview)".
@@ -51,15 +51,15 @@ pub const MAX_ROLE_GRANTS: usize = 1000;
 pub const MAX_BLOCKED_USERS: usize = 1000;
 /// Maximum signing keys per issuer.
 pub const MAX_SIGNING_KEYS: usize = 64;
-/// Bytes of a subject, a group or a key id.
+/// Maximum size of a subject, a group or a key id.
 pub const MAX_CLAIM_BYTES: usize = 255;
-/// Bytes of an issuer's URL, audience, or other one-line setting.
+/// Maximum size of an issuer's URL, audience, or other one-line setting.
 pub const MAX_ISSUER_SETTING_BYTES: usize = 1024;
-/// Bytes of an issuer's CA certificates in PEM.
+/// Maximum size of an issuer's CA certificates in PEM.
 pub const MAX_ISSUER_CA_BYTES: usize = 32 * 1024;
-/// Bytes of a provider's response.
+/// Maximum size of a provider's response.
 pub const MAX_PROVIDER_RESPONSE_BYTES: usize = 256 * 1024;
-/// Bytes of a JWT.
+/// Maximum size of a JWT.
 pub const MAX_JWT_BYTES: usize = 16 * 1024;
 /// How long before `nbf` and after `exp` a JWT is accepted.
 pub const JWT_LEEWAY_SECONDS: u64 = 60;
@@ -69,9 +69,9 @@ pub const JWT_LEEWAY_SECONDS: u64 = 60;
 /// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds
 /// [`MAX_AUTHORITIES`] lists of [`MAX_CRL_BYTES`].
 pub const MAX_HUB_SETTINGS_BYTES: usize = 8 * 1024 * 1024;
-/// Stored bytes of one document of a hub.
+/// Maximum stored size of one document of a hub.
 pub const MAX_DOCUMENT_BYTES: usize = 1024 * 1024;
-/// Stored bytes of all documents of a hub.
+/// Maximum stored size of all documents of a hub.
 pub const MAX_HUB_DOCUMENTS_BYTES: usize = 32 * 1024 * 1024;
 
 // Access control: developer guide, "Control access" and "Authenticate identities with X.509 certificates".
@@ -80,9 +80,9 @@ pub const MAX_HUB_DOCUMENTS_BYTES: usize = 32 * 1024 * 1024;
 pub const MAX_SERVICE_POLICIES: usize = 10;
 /// Maximum CAs per hub.
 pub const MAX_AUTHORITIES: usize = 25;
-/// Characters of a certificate authority's name.
+/// Maximum length of a certificate authority's name.
 pub const MAX_AUTHORITY_NAME_CHARS: usize = 64;
-/// Bytes of a revocation list in DER: about seven thousand entries.
+/// Maximum size of a revocation list in DER: about seven thousand entries.
 pub const MAX_CRL_BYTES: usize = 256 * 1024;
 /// Maximum certificates in a device's chain.
 pub const MAX_CHAIN_CERTIFICATES: usize = 10;
@@ -98,7 +98,7 @@ pub const DEFAULT_PARTITIONS: u16 = 4;
 pub const MAX_PARTITIONS: u16 = 128;
 /// Maximum replicas per partition.
 pub const MAX_REPLICATION: u8 = 7;
-/// Characters of a consumer group's name (Event Hubs quotas).
+/// Maximum length of a consumer group's name (Event Hubs quotas).
 pub const MAX_CONSUMER_GROUP_CHARS: usize = 50;
 /// The consumer group that every hub has; names of groups are compared without case.
 pub const DEFAULT_CONSUMER_GROUP: &str = "$Default";
@@ -123,9 +123,9 @@ pub const MAX_MODEL_ID_CHARS: usize = 2048;
 
 // Cloud-to-device messages: developer guide, cloud-to-device messages.
 
-/// Characters of a message's `message-id`. Telemetry is bounded by its size alone.
+/// Maximum length of a message's `message-id`. Telemetry is bounded by its size alone.
 pub const MAX_MESSAGE_ID_CHARS: usize = 128;
-/// Bytes of a cloud-to-device message.
+/// Maximum size of a cloud-to-device message.
 pub const MAX_DEVICEBOUND_BYTES: usize = 64 * 1024;
 /// Maximum queued messages per device.
 pub const MAX_DEVICEBOUND_QUEUE: u32 = 50;
@@ -146,7 +146,7 @@ pub const FEEDBACK_BATCH_SECONDS: u32 = 15;
 
 // Direct methods: developer guide, direct methods.
 
-/// Characters of a direct method's name: the topic must hold them, percent-encoded.
+/// Maximum length of a direct method's name: it must fit in a topic when percent-encoded.
 pub const MAX_METHOD_NAME_CHARS: usize = 128;
 /// Default response timeout.
 pub const DEFAULT_METHOD_RESPONSE_SECONDS: u32 = 30;
@@ -169,13 +169,13 @@ pub const MAX_CONFIGURABLE_TWIN_DEPTH: usize = 32;
 
 // Queries: developer guide, query language. All but the first two are Roost-specific.
 
-/// Characters of a query.
+/// Maximum length of a query.
 pub const MAX_QUERY_CHARS: usize = 8192;
 /// Default rows per result page.
 pub const DEFAULT_QUERY_PAGE: u32 = 100;
 /// Maximum nesting depth of expressions and lists.
 pub const MAX_QUERY_DEPTH: usize = 64;
-/// Columns of a query.
+/// Maximum columns per query.
 pub const MAX_QUERY_COLUMNS: usize = 100;
 /// Maximum `GROUP BY` paths, and maximum `ORDER BY` keys.
 pub const MAX_QUERY_KEYS: usize = 8;
@@ -188,18 +188,18 @@ pub const MAX_QUERY_ROW_BYTES: usize = 4 * 1024 * 1024;
 pub const MAX_QUERY_GROUPS: usize = 10_000;
 /// Maximum total size of a query's group keys and aggregates, which must be sent between nodes.
 pub const MAX_QUERY_GROUP_BYTES: usize = 8 * 1024 * 1024;
-/// Bytes of a path that is indexed.
+/// Maximum size of a path that is indexed.
 pub const MAX_INDEX_PATH_BYTES: usize = 512;
 
-/// Indexed paths of a partition, whatever `max_indexed_paths` says: their list is one row, which must fit a frame
-/// between nodes.
+/// Maximum indexed paths per partition, regardless of `max_indexed_paths`. Their list is one row, which must fit a
+/// frame between nodes.
 pub const MAX_INDEXED_PATHS: u32 = 4096;
 
-/// Endpoints of a hub's routing; IoT Hub has 10.
+/// Maximum routing endpoints per hub; IoT Hub has 10.
 pub const MAX_ENDPOINTS: usize = 100;
-/// Routes of a hub, besides the fallback.
+/// Maximum routes per hub, besides the fallback.
 pub const MAX_ROUTES: usize = 100;
-/// Enrichments of a hub.
+/// Maximum enrichments per hub.
 pub const MAX_ENRICHMENTS: usize = 10;
 /// Maximum length of an endpoint name, route name or enrichment key.
 pub const MAX_ROUTING_NAME_CHARS: usize = 64;
@@ -218,18 +218,18 @@ pub const MAX_SET_ASIDE: usize = 50;
 /// An endpoint's failure reason is truncated to this length.
 pub const MAX_FAILURE_REASON_CHARS: usize = 400;
 
-/// Ids that a job lists as its targets.
+/// Maximum device ids in a job's target list.
 pub const MAX_JOB_DEVICE_IDS: usize = 10_000;
 /// A method response in a job record is truncated to this length.
 pub const MAX_JOB_ANSWER_BYTES: usize = 4096;
-/// Files to which one job hands out links.
+/// Maximum linked files per job.
 pub const MAX_JOB_FILES: usize = 16;
 /// Custom metrics of one configuration. Source: "IoT Hub automatic device and module management".
 pub const MAX_CONFIGURATION_METRICS: usize = 5;
 
-/// Characters of a file's name, with the id of its device. Source: Azure Storage, "Naming and referencing blobs".
+/// Maximum length of a file's name, with the id of its device. Source: Azure Storage, "Naming and referencing blobs".
 pub const MAX_FILE_NAME_CHARS: usize = 1024;
-/// Bytes of a file's content type, encoding and metadata together.
+/// Maximum size of a file's content type, encoding and metadata together.
 pub const MAX_FILE_HEADER_BYTES: usize = 8 * 1024;
 
 /// A limit outside its allowed range.
@@ -242,7 +242,7 @@ pub struct InvalidLimits {
     pub value: u64,
 }
 
-/// The numbers that an operator may change; the defaults are the service's.
+/// The configurable limits. The defaults are IoT Hub's; parentheses name the page of its developer guide.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
@@ -494,7 +494,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limits_of_queues_are_the_services_and_may_be_set_above_them() {
+    fn queue_limits_default_to_those_of_iot_hub_and_can_be_raised() {
         let limits = Limits::default();
         assert_eq!(
             (limits.max_devicebound_messages, MAX_DEVICEBOUND_QUEUE),
@@ -521,17 +521,17 @@ mod tests {
             (limits.feedback_batch_seconds, FEEDBACK_BATCH_SECONDS),
             (15, 15)
         );
-        let with = |change: fn(&mut Limits)| {
+        let check = |change: fn(&mut Limits)| {
             let mut limits = Limits::default();
             change(&mut limits);
             limits.validate()
         };
-        assert!(with(|limits| limits.max_devicebound_messages = 100_000).is_ok());
-        assert!(with(|limits| limits.max_devicebound_ttl_seconds = 30 * 24 * 3600).is_ok());
-        assert!(with(|limits| limits.max_delivery_count = 100).is_ok());
-        assert!(with(|limits| limits.max_delivery_count = 101).is_err());
-        assert!(with(|limits| limits.devicebound_ttl_seconds = 172_801).is_err());
-        assert!(with(|limits| limits.max_dead_letters = 0).is_err());
+        assert!(check(|limits| limits.max_devicebound_messages = 100_000).is_ok());
+        assert!(check(|limits| limits.max_devicebound_ttl_seconds = 30 * 24 * 3600).is_ok());
+        assert!(check(|limits| limits.max_delivery_count = 100).is_ok());
+        assert!(check(|limits| limits.max_delivery_count = 101).is_err());
+        assert!(check(|limits| limits.devicebound_ttl_seconds = 172_801).is_err());
+        assert!(check(|limits| limits.max_dead_letters = 0).is_err());
     }
 
     #[test]
@@ -572,7 +572,7 @@ mod tests {
                 _ => u32::MAX.into(),
             };
             // Zero is valid here: it disables indexes.
-            let least = u64::from(name != "max_indexed_paths");
+            let min_value = u64::from(name != "max_indexed_paths");
             // The default TTL must not exceed the maximum, so lower it too.
             let fits = |value| {
                 let mut limits = set(name, value)?;
@@ -581,27 +581,27 @@ mod tests {
                 }
                 limits.validate().ok()
             };
-            assert_eq!(fits(least), Some(()), "{name} at its least");
+            assert_eq!(fits(min_value), Some(()), "{name} at its minimum");
             assert_eq!(fits(max_value), Some(()), "{name} at its maximum");
-            if least > 0 {
+            if min_value > 0 {
                 assert_eq!(fits(0), None, "{name} of 0");
             }
-            if let Some(past) = max_value.checked_add(1) {
-                assert_eq!(fits(past), None, "{name} one past its maximum");
+            if let Some(over) = max_value.checked_add(1) {
+                assert_eq!(fits(over), None, "{name} one past its maximum");
             }
         }
-        let refused = set("max_delivery_count", 101).unwrap().validate();
+        let result = set("max_delivery_count", 101).unwrap().validate();
         assert_eq!(
-            refused.unwrap_err().to_string(),
+            result.unwrap_err().to_string(),
             "max_delivery_count must be from 1 to 100, not 101"
         );
     }
 
     #[test]
     fn a_configuration_may_name_some_limits_but_no_unknown_ones() {
-        let some: Limits = serde_json::from_str(r#"{"max_batch_messages": 7}"#).unwrap();
+        let partial: Limits = serde_json::from_str(r#"{"max_batch_messages": 7}"#).unwrap();
         assert_eq!(
-            some,
+            partial,
             Limits {
                 max_batch_messages: 7,
                 ..Limits::default()

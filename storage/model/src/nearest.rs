@@ -29,10 +29,10 @@ pub fn nearest<'a>(
     if given.len() > MAX_NAME_BYTES {
         return None;
     }
-    let given = plain(given);
+    let given = normalize(given);
     let within_reach = known
         .into_iter()
-        .filter_map(|name| Some((reach.distance(&given, &plain(name))?, name)));
+        .filter_map(|name| Some((reach.distance(&given, &normalize(name))?, name)));
     within_reach
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, name)| name)
@@ -40,10 +40,10 @@ pub fn nearest<'a>(
 
 /// Returns whether the names are equal, ignoring case and punctuation.
 pub fn is_same(one: &str, other: &str) -> bool {
-    plain(one) == plain(other)
+    normalize(one) == normalize(other)
 }
 
-fn plain(name: &str) -> String {
+fn normalize(name: &str) -> String {
     let letters = name.chars().filter(|c| c.is_alphanumeric());
     letters.map(|c| c.to_ascii_lowercase()).collect()
 }
@@ -54,20 +54,24 @@ impl Reach {
     /// Ranks a match of normalized names by kind, then edit distance, then the first letter, which is rarely mistyped.
     fn distance(self, given: &str, known: &str) -> Option<(usize, usize, bool)> {
         let letters = |name: &str| name.chars().count();
-        let own = letters(given);
+        let given_len = letters(given);
         let other = letters(known);
-        let changes = strsim::damerau_levenshtein(given, known);
-        let is_mistyped = changes * 3 <= own.max(other);
+        let edits = strsim::damerau_levenshtein(given, known);
+        let is_mistyped = edits * 3 <= given_len.max(other);
         let first_differs = given.chars().next() != known.chars().next();
         match self {
-            Reach::Mistyped => is_mistyped.then_some((0, changes, first_differs)),
-            Reach::Qualified if is_mistyped => Some((0, changes, first_differs)),
+            Reach::Mistyped => is_mistyped.then_some((0, edits, first_differs)),
+            Reach::Qualified if is_mistyped => Some((0, edits, first_differs)),
             Reach::Qualified => (other > 0 && given.ends_with(known)).then_some((1, 0, false)),
             Reach::Related => {
                 let is_part =
-                    own.min(other) > 2 && (given.contains(known) || known.contains(given));
-                let rank = if is_part { changes.min(1) } else { changes };
-                (rank <= MAX_EDIT_DISTANCE.min(own / 2)).then_some((rank, changes, first_differs))
+                    given_len.min(other) > 2 && (given.contains(known) || known.contains(given));
+                let rank = if is_part { edits.min(1) } else { edits };
+                (rank <= MAX_EDIT_DISTANCE.min(given_len / 2)).then_some((
+                    rank,
+                    edits,
+                    first_differs,
+                ))
             }
         }
     }
@@ -77,15 +81,15 @@ impl Reach {
 mod tests {
     use super::*;
 
-    fn assert_meant(reach: Reach, known: &[&str], cases: &[(&str, Option<&str>)]) {
-        for (given, meant) in cases {
+    fn assert_suggestions(reach: Reach, known: &[&str], cases: &[(&str, Option<&str>)]) {
+        for (given, expected) in cases {
             let found = nearest(given, known.iter().copied(), reach);
-            assert_eq!(found, *meant, "{given}, {reach:?}");
+            assert_eq!(found, *expected, "{given}, {reach:?}");
         }
     }
 
     #[test]
-    fn a_mistyped_name_leads_to_the_right_one_and_another_name_to_none() {
+    fn only_a_mistyped_name_gets_a_suggestion() {
         let known = ["deviceId", "version", "status", "etag", "tags", "id"];
         let cases = [
             ("devieId", Some("deviceId")),
@@ -101,7 +105,7 @@ mod tests {
             ("", None),
             ("_", None),
         ];
-        assert_meant(Reach::Mistyped, &known, &cases);
+        assert_suggestions(Reach::Mistyped, &known, &cases);
     }
 
     #[test]
@@ -116,11 +120,11 @@ mod tests {
             ("colour", None),
             ("", None),
         ];
-        assert_meant(Reach::Qualified, &known, &cases);
+        assert_suggestions(Reach::Qualified, &known, &cases);
     }
 
     #[test]
-    fn a_setting_is_found_by_a_part_of_its_name_and_by_more_than_it() {
+    fn related_matching_allows_substrings_in_both_directions() {
         let known = ["listen", "ports", "max_tokens", "idle_timeout"];
         let cases = [
             ("listen_on", Some("listen")),
@@ -131,27 +135,27 @@ mod tests {
             ("everything", None),
             ("", None),
         ];
-        assert_meant(Reach::Related, &known, &cases);
+        assert_suggestions(Reach::Related, &known, &cases);
         let levels = ["off", "error", "warn", "warning", "info", "debug", "trace"];
         let cases = [
             ("wran", Some("warn")),
             ("dbug", Some("debug")),
             ("loud", None),
         ];
-        assert_meant(Reach::Related, &levels, &cases);
+        assert_suggestions(Reach::Related, &levels, &cases);
     }
 
     #[test]
     fn the_nearest_name_wins_and_ties_go_to_the_first() {
         let known = ["formal", "forms", "form"];
-        assert_meant(
+        assert_suggestions(
             Reach::Mistyped,
             &known,
             &[("from", Some("form")), ("forma", Some("formal"))],
         );
-        assert_meant(Reach::Related, &known, &[("for", Some("form"))]);
+        assert_suggestions(Reach::Related, &known, &[("for", Some("form"))]);
         let twice = ["importMode", "ImportMode"];
-        assert_meant(
+        assert_suggestions(
             Reach::Qualified,
             &twice,
             &[("import_modes", Some("importMode"))],
@@ -159,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_longer_than_any_is_not_compared() {
+    fn an_overlong_name_is_not_compared() {
         let long = "a".repeat(MAX_NAME_BYTES + 1);
         for reach in [Reach::Mistyped, Reach::Qualified, Reach::Related] {
             assert_eq!(nearest(&long, [long.as_str()], reach), None);

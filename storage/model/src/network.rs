@@ -154,8 +154,8 @@ mod tests {
             "::/129",
             "10.0.0.1:80",
         ] {
-            let refused = text.parse::<Network>().unwrap_err().to_string();
-            assert!(refused.contains(&format!("`{text}`")), "{refused}");
+            let error = text.parse::<Network>().unwrap_err().to_string();
+            assert!(error.contains(&format!("`{text}`")), "{error}");
         }
     }
 }

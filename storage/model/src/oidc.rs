@@ -31,21 +31,21 @@ pub fn bearer_token(authorization: &str) -> Option<&str> {
     }
 }
 
-fn check_text(what: &str, text: &str, max_bytes: usize) -> Result<(), InvalidIssuer> {
+fn check_text(label: &str, text: &str, max_bytes: usize) -> Result<(), InvalidIssuer> {
     if text.is_empty()
         || text.len() > max_bytes
         || text.trim() != text
         || text.contains(char::is_control)
     {
         return Err(InvalidIssuer(format!(
-            "{what} must have 1 to {max_bytes} bytes, without control characters or surrounding spaces"
+            "{label} must have 1 to {max_bytes} bytes, without control characters or surrounding spaces"
         )));
     }
     Ok(())
 }
 
-fn check_url(what: &str, text: &str) -> Result<(), InvalidIssuer> {
-    check_text(what, text, crate::limits::MAX_ISSUER_SETTING_BYTES)?;
+fn check_url(label: &str, text: &str) -> Result<(), InvalidIssuer> {
+    check_text(label, text, crate::limits::MAX_ISSUER_SETTING_BYTES)?;
     let is_valid = url::Url::parse(text).is_ok_and(|url| {
         url.scheme() == "https"
             && url.username().is_empty()
@@ -54,7 +54,7 @@ fn check_url(what: &str, text: &str) -> Result<(), InvalidIssuer> {
     });
     if !is_valid {
         return Err(InvalidIssuer(format!(
-            "{what} must be an https:// URL without credentials or a fragment"
+            "{label} must be an https:// URL without credentials or a fragment"
         )));
     }
     Ok(())

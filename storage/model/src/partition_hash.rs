@@ -1,4 +1,4 @@
-//! Which partition a device lives in.
+//! Maps devices to partitions.
 //!
 //! Clients rely on it: some compute a device's partition and read only that one. Source: the C SDK's
 //! end-to-end tests (`ResolvePartitionIndex`), which follow the service: Bob Jenkins' lookup3
@@ -9,7 +9,7 @@ use crate::id::{DeviceId, PartitionId};
 /// The number of logical partitions, which map evenly onto the physical ones.
 const LOGICAL: i32 = i16::MAX as i32;
 
-/// Returns the partition, of `count`, that a device and its modules live in. The case of the id's letters does not
+/// Returns which of `count` partitions stores a device and its modules. The case of the id's letters does not
 /// matter. A count of 0 is taken as 1.
 pub fn partition_of(device: &DeviceId, count: u16) -> PartitionId {
     let key = device.as_str().to_ascii_uppercase();
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_hash_to_the_seed() {
+    fn empty_input_hashes_to_the_seed() {
         assert_eq!(lookup3(b""), (0xdead_beef, 0xdead_beef));
     }
 

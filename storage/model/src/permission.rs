@@ -58,7 +58,7 @@ impl Permissions {
         }
     }
 
-    /// Returns whether all of `needed` is in this set. A role replaces no right here: see [`Self::allows`].
+    /// Returns whether all of `needed` is in this set. Roles do not imply rights here: see [`Self::allows`].
     pub const fn contains(self, needed: Self) -> bool {
         self.rights & needed.rights == needed.rights && self.roles.contains_all(needed.roles)
     }
@@ -96,10 +96,10 @@ impl Permissions {
 
     /// Returns every action that is allowed.
     pub fn actions(self) -> Actions {
-        let of_rights = Actions::ALL
+        let from_rights = Actions::ALL
             .iter()
             .filter(|action| self.contains(action.rights()));
-        of_rights
+        from_rights
             .map(Actions::from)
             .fold(self.roles.actions(), Actions::union)
     }
@@ -125,12 +125,12 @@ impl Permissions {
                     .into_iter()
                     .find(|(_, known)| known.eq_ignore_ascii_case(name))
                     .ok_or_else(|| InvalidPermissions(name.to_owned()))?;
-                Ok(set.union(Self::from_bits(bit).closed()))
+                Ok(set.union(Self::from_bits(bit).with_implied()))
             })
     }
 
     /// Adds implied permissions: `RegistryWrite` implies `RegistryRead`.
-    const fn closed(self) -> Self {
+    const fn with_implied(self) -> Self {
         if self.rights & 0b0010 == 0 {
             self
         } else {
@@ -168,7 +168,7 @@ impl Action {
         }
     }
 
-    /// Describes who has the action, for a refusal: "the role reader or a policy with ServiceConnect".
+    /// Describes the required permission for an error message: "the role reader or a policy with ServiceConnect".
     pub fn requirement(self) -> String {
         let role = Role::least_for(self);
         format!("the role {role} or a policy with {}", self.rights())
@@ -233,7 +233,7 @@ impl<Context> bincode::Decode<Context> for Permissions {
         if bits & HAS_ROLES != 0 {
             set.roles = <Roles as bincode::Decode<Context>>::decode(decoder)?;
         }
-        Ok(set.closed())
+        Ok(set.with_implied())
     }
 }
 
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_contains_only_what_it_was_given() {
+    fn a_set_contains_only_added_permissions() {
         let set = Permissions::SERVICE_CONNECT | Permissions::REGISTRY_READ;
         assert!(set.contains(Permissions::SERVICE_CONNECT));
         assert!(set.contains(Permissions::NONE));
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn no_role_connects_as_a_device_or_completes_the_rights_of_an_owner() {
+    fn roles_do_not_imply_rights() {
         let owner = Permissions::from(Role::Owner);
         assert_eq!(owner.actions(), Permissions::ALL.actions());
         assert!(!owner.contains(Permissions::DEVICE_CONNECT));
@@ -323,7 +323,7 @@ mod tests {
     proptest! {
         #[test]
         fn sets_round_trip_as_text_and_bytes(bits in 0u8..16) {
-            let set = Permissions::from_bits(bits).closed();
+            let set = Permissions::from_bits(bits).with_implied();
             prop_assert_eq!(set.to_string().parse::<Permissions>().unwrap(), set);
             prop_assert_eq!(codec::decode(1, &codec::encode(1, &set)).unwrap(), (1, set));
         }

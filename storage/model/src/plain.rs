@@ -36,7 +36,7 @@ pub const fn is_plain(protocol: u8) -> bool {
 /// A device's plain MQTT profile and passwords.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Login {
-    /// Without one the device is refused, whatever its password.
+    /// Without a profile the device is refused, whatever its password.
     pub profile: Option<String>,
     pub primary: Option<PasswordHash>,
     pub secondary: Option<PasswordHash>,

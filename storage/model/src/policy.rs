@@ -117,7 +117,7 @@ mod tests {
     fn a_new_hub_has_the_five_documented_policies() {
         let got: Vec<_> = policies()
             .iter()
-            .map(|one| (one.name.clone(), one.permissions.to_string()))
+            .map(|policy| (policy.name.clone(), policy.permissions.to_string()))
             .collect();
         let expected = [
             (
@@ -164,11 +164,11 @@ mod tests {
         ] {
             assert_eq!(named(bad).validate(), Err(InvalidPolicy::Name), "{bad}");
         }
-        let idle = SharedAccessPolicy {
+        let unprivileged = SharedAccessPolicy {
             permissions: Permissions::NONE,
             ..named("idle")
         };
-        assert_eq!(idle.validate(), Err(InvalidPolicy::NoPermissions));
+        assert_eq!(unprivileged.validate(), Err(InvalidPolicy::NoPermissions));
     }
 
     #[test]
@@ -193,10 +193,10 @@ mod tests {
 
     #[test]
     fn debug_shows_no_key() {
-        let shown = format!("{:?}", policies());
+        let output = format!("{:?}", policies());
         assert!(
-            shown.contains("redacted") && !shown.contains("[1, 1"),
-            "{shown}"
+            output.contains("redacted") && !output.contains("[1, 1"),
+            "{output}"
         );
     }
 }

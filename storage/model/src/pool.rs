@@ -12,8 +12,8 @@ const SHARES: usize = 8;
 
 /// A semaphore that one hub cannot exhaust for the others. Clones refer to the same pool.
 ///
-/// Any hub may use the whole capacity. When that is taken, a hub still gets up to an eighth of it from a reserve of the
-/// same size, so at most twice the capacity is in use. Hubs that wait are served round-robin.
+/// Any hub may use the whole capacity. When the pool is exhausted, a hub still gets up to an eighth of it from a
+/// reserve of the same size, so at most twice the capacity is in use. Hubs that wait are served round-robin.
 #[derive(Debug, Clone)]
 pub struct SharedPool(Arc<Mutex<State>>);
 
@@ -31,7 +31,7 @@ struct State {
     capacity: usize,
     used: usize,
     held: BTreeMap<UnitId, usize>,
-    /// The hubs that wait, the next one first, each with its waiters by ticket.
+    /// The waiting hubs in round-robin order, each with its waiters by ticket.
     queues: VecDeque<(UnitId, BTreeMap<u64, Waker>)>,
     next_ticket: u64,
 }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_waits_for_one_turn_of_another_and_not_for_its_whole_queue() {
+    fn waiting_hubs_are_served_round_robin() {
         let pool = SharedPool::new(1);
         let running = pool.try_acquire(UnitId(0), 1).unwrap();
         let _reserve = pool.try_acquire(UnitId(1), 1).unwrap();
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_waiter_keeps_nothing_whether_it_was_granted_or_not() {
+    fn a_cancelled_waiter_leaks_no_permit() {
         let pool = SharedPool::new(1);
         let running = pool.try_acquire(UnitId(0), 1).unwrap();
         let [mut first, mut second] = [0, 0].map(|hub| pool.acquire(UnitId(hub)));

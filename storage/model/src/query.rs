@@ -12,7 +12,7 @@
 //! storage.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub query language for device and module twins, jobs, and message
-//! routing". Beyond it: `ORDER BY`, `LIKE`, `TOP`, several `GROUP BY` paths and the `IS_…` functions.
+//! routing". Extensions: `ORDER BY`, `LIKE`, `TOP`, several `GROUP BY` paths and the `IS_…` functions.
 
 mod aggregate;
 mod ast;

@@ -28,7 +28,7 @@ pub struct RowBounds {
     pub quota: Quota,
 }
 
-/// What limits the number of rows of a kind.
+/// The limit on the number of rows of a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Quota {
@@ -40,7 +40,7 @@ pub enum Quota {
     IndexOf(Keyspace),
     /// The hub's budget for documents.
     Documents,
-    /// The hub has one document, with an empty id and room of its own.
+    /// The hub has one document, which has an empty id and does not count against the budget.
     Reserved,
     /// A constant that no setting raises.
     Fixed,

@@ -59,7 +59,7 @@ impl Gcra {
     /// Consumes `count` operations at `per_second`, with a burst of one second.
     ///
     /// # Errors
-    /// The time to wait.
+    /// Returns the time to wait if the rate is exceeded.
     #[inline]
     pub fn take(&self, count: u32, per_second: u64, now: Duration) -> Result<(), Duration> {
         let interval = NANOS_PER_SECOND / per_second.max(1);

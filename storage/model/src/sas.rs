@@ -84,7 +84,7 @@ impl SasToken {
         })
     }
 
-    /// Returns the shared access policy whose key signed it (`skn`); without one it is an identity's own key.
+    /// Returns the shared access policy whose key signed it (`skn`), or `None` for an identity's own key.
     pub fn policy(&self) -> Option<&str> {
         self.policy.as_deref()
     }
@@ -100,8 +100,8 @@ impl SasToken {
     }
 
     /// Returns the id at an index of [`Self::path`], undoing the .NET device SDK's double encoding.
-    pub fn id_at(&self, place: usize) -> Cow<'_, str> {
-        let segment = self.resource.segments.get(place);
+    pub fn id_at(&self, index: usize) -> Cow<'_, str> {
+        let segment = self.resource.segments.get(index);
         segment.map_or(Cow::Borrowed(""), |segment| decode_again(segment))
     }
 
@@ -116,11 +116,11 @@ impl SasToken {
     /// Endpoints are case-insensitive. Ids are left to [`Self::covers`].
     pub fn allows_endpoint_of(&self, resource: &[&str]) -> bool {
         let length = identity_len(resource);
-        let mut wanted = resource[length..].iter().flat_map(|part| part.split('/'));
-        let is_next = |own: &String| {
-            wanted
+        let mut requested = resource[length..].iter().flat_map(|part| part.split('/'));
+        let is_next = |granted: &String| {
+            requested
                 .next()
-                .is_some_and(|part| own.eq_ignore_ascii_case(part))
+                .is_some_and(|part| granted.eq_ignore_ascii_case(part))
         };
         self.endpoint().is_empty()
             || (identity_len(self.path()) == length && self.endpoint().iter().all(is_next))
@@ -194,8 +194,9 @@ impl<'a> Fields<'a> {
 
 /// Returns the number of segments before the endpoint of a device or module; all of them if `path` has none.
 fn identity_len(path: &[impl AsRef<str>]) -> usize {
-    let is = |at: usize, word: &str| path.get(at).is_some_and(|segment| segment.as_ref() == word);
-    match (is(0, "devices"), is(2, "modules")) {
+    let is_segment =
+        |at: usize, word: &str| path.get(at).is_some_and(|segment| segment.as_ref() == word);
+    match (is_segment(0, "devices"), is_segment(2, "modules")) {
         (true, true) => path.len().min(4),
         (true, false) => path.len().min(2),
         (false, _) => path.len(),
@@ -250,8 +251,8 @@ impl Resource {
             segments.pop();
         }
         // Old samples append `/api-version=2016-11-14`. Strip it, unless it is in the position of an id.
-        let id_place = segments.len().is_multiple_of(2);
-        if !id_place && segments.last().is_some_and(|last| is_api_version(last)) {
+        let last_is_id = segments.len().is_multiple_of(2);
+        if !last_is_id && segments.last().is_some_and(|last| is_api_version(last)) {
             segments.pop();
         }
         Self {
@@ -259,18 +260,18 @@ impl Resource {
             segments,
             event_hubs: EVENT_HUBS
                 .iter()
-                .any(|one| scheme.eq_ignore_ascii_case(one)),
+                .any(|known| scheme.eq_ignore_ascii_case(known)),
         }
     }
 
     fn covers(&self, hub: &HubName, resource: &[&str]) -> bool {
         let has_ids = matches!(resource.first(), Some(&"devices" | &"twins"));
         let ignore_case = self.event_hubs && !has_ids;
-        let same = |(own, wanted): (&String, &&str)| {
+        let same = |(granted, requested): (&String, &&str)| {
             if ignore_case {
-                own.eq_ignore_ascii_case(wanted)
+                granted.eq_ignore_ascii_case(requested)
             } else {
-                own == wanted || (has_ids && decode_again(own) == *wanted)
+                granted == requested || (has_ids && decode_again(granted) == *requested)
             }
         };
         hub.matches(&self.host)

@@ -11,7 +11,7 @@ number_type! {
 }
 
 impl SequenceNumber {
-    /// Where the first event of a partition goes.
+    /// The position of a partition's first event.
     pub const FIRST: Self = Self(0);
 
     /// Returns the position `count` events further, or `None` past the end of the number space.

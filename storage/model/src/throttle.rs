@@ -42,7 +42,7 @@ impl OperationClass {
 }
 
 /// Returns a node's max-min fair share of `limit`, given its own demand and that of the other nodes. The shares of all
-/// nodes add up to the limit: what nobody asks for is split evenly.
+/// nodes add up to the limit: unused capacity is split evenly.
 pub fn fair_share(limit: f64, own: f64, others: &[f64]) -> f64 {
     let mut demands = [others, &[own]].concat();
     demands.sort_by(f64::total_cmp);

@@ -78,7 +78,7 @@ impl Timestamp {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
-    /// Formats as `2026-11-21T08:00:00.0000000Z`: seven digits of a second, as IoT Hub prints. [`Self::NEVER`] is
+    /// Formats as `2026-11-21T08:00:00.0000000Z`: seven fractional digits, as IoT Hub prints. [`Self::NEVER`] is
     /// `0001-01-01T00:00:00`, and a year past 9999 prints as the end of 9999.
     pub fn to_iso(self) -> String {
         if self.is_never() {
@@ -86,10 +86,10 @@ impl Timestamp {
         }
         let millis = self.0.min(LAST_PRINTABLE);
         let seconds = i64::try_from(millis / 1000).unwrap_or(i64::MAX);
-        let moment =
+        let datetime =
             OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-        let date = moment.date();
-        let clock = moment.time();
+        let date = datetime.date();
+        let clock = datetime.time();
         let mut text = String::with_capacity(28);
         // Writing to a String can't fail.
         let _ = write!(
@@ -111,11 +111,11 @@ impl Timestamp {
     ///
     /// Fails on malformed input and on any other time before 1970.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
-        let (moment, millis) = parse_date_time(text)?;
-        if moment.year() == 1 {
+        let (datetime, millis) = parse_date_time(text)?;
+        if datetime.year() == 1 {
             return Ok(Self::NEVER);
         }
-        let seconds = u64::try_from(moment.unix_timestamp()).map_err(|_| InvalidTimestamp)?;
+        let seconds = u64::try_from(datetime.unix_timestamp()).map_err(|_| InvalidTimestamp)?;
         Ok(Self(seconds * 1000 + u64::from(millis)))
     }
 }
@@ -134,8 +134,8 @@ fn parse_date_time(text: &str) -> Result<(OffsetDateTime, u16), InvalidTimestamp
     };
     let offset = parse_offset(rest)?;
     let date = parse_date(date)?;
-    let moment = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
-    Ok((moment, millis))
+    let datetime = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
+    Ok((datetime, millis))
 }
 
 fn parse_date(text: &str) -> Result<Date, InvalidTimestamp> {
@@ -249,7 +249,7 @@ mod tests {
     const MOMENT: Timestamp = Timestamp::from_secs(1_795_248_000);
 
     #[test]
-    fn a_moment_prints_with_seven_digits_of_a_second() {
+    fn a_timestamp_prints_with_seven_fractional_digits() {
         assert_eq!(MOMENT.to_iso(), "2026-11-21T08:00:00.0000000Z");
         assert_eq!(
             Timestamp(MOMENT.0 + 7).to_string(),
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_past_the_year_9999_prints_as_its_end() {
+    fn printing_clamps_to_the_end_of_year_9999() {
         assert_eq!(
             Timestamp(LAST_PRINTABLE).to_iso(),
             "9999-12-31T23:59:59.9990000Z"
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn arithmetic_stops_at_the_ends() {
+    fn arithmetic_saturates() {
         let second = Duration::from_secs(1);
         assert_eq!(Timestamp::MAX.saturating_add(second), Timestamp::MAX);
         assert_eq!(Timestamp(5).saturating_sub(second), Timestamp::NEVER);
@@ -346,7 +346,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn printed_moments_read_back(millis in 0..=LAST_PRINTABLE) {
+        fn printed_timestamps_round_trip(millis in 0..=LAST_PRINTABLE) {
             prop_assert_eq!(Timestamp(millis).to_iso().parse(), Ok(Timestamp(millis)));
         }
 

@@ -17,7 +17,7 @@ pub struct User {
     pub issuer_url: String,
     /// The claim `sub`.
     pub subject: String,
-    /// The display name, which may be empty. It identifies nobody.
+    /// The display name, which may be empty. It is not used for identification.
     pub name: String,
     /// The groups by which roles are looked up.
     pub groups: Vec<String>,

@@ -163,7 +163,7 @@ fn normalize_names(
                 format!(", did you mean {section}{suggestion}?")
             });
             let given: String = given.chars().take(64).collect();
-            let text = format!("{section}{given} is no setting of a hub{suggestion}");
+            let text = format!("{section}{given} is not a setting of a hub{suggestion}");
             return Err(ApiError::invalid(text));
         };
         let value =

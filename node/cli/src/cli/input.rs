@@ -240,7 +240,7 @@ mod tests {
         std::fs::write(&file, "{\n'a':1}").unwrap();
         for (given, told) in [
             (path, "line 2, column 1: JSON has double quotes"),
-            ("{interval:10}", "--desired is not JSON: names and texts"),
+            ("{interval:10}", "--desired is not JSON: names and strings"),
             ("no-such-file.json", "there is no file no-such-file.json"),
             (folder.path().to_str().unwrap(), "a folder, not a file"),
         ] {

@@ -12,19 +12,19 @@ fn changed(before: &HubConfiguration, changes: Value) -> Result<HubConfiguration
 }
 
 #[test]
-fn it_is_written_as_a_configuration_file_has_it() {
-    let written = serde_json::to_value(hub()).unwrap();
-    assert_eq!(written["name"], "hub.local");
-    assert_eq!(written["events"], json!([]));
+fn json_matches_the_configuration_file_format() {
+    let serialized = serde_json::to_value(hub()).unwrap();
+    assert_eq!(serialized["name"], "hub.local");
+    assert_eq!(serialized["events"], json!([]));
     assert_eq!(
-        written["retention"],
+        serialized["retention"],
         json!({ "age": "1day", "partition_size": "4 GiB" })
     );
-    assert_eq!(written["limits"]["max_twin_depth"], 10);
+    assert_eq!(serialized["limits"]["max_twin_depth"], 10);
 }
 
 #[test]
-fn settings_that_a_change_omits_stay() {
+fn omitted_settings_are_unchanged() {
     let first = json!({ "limits": { "max_twin_depth": 12 }, "retention": { "age": "7d" } });
     let first = changed(&hub(), first).unwrap();
     assert_eq!(first.limits.max_twin_depth, 12);
@@ -41,7 +41,7 @@ fn settings_that_a_change_omits_stay() {
 }
 
 #[test]
-fn null_brings_a_default_back() {
+fn null_restores_a_default() {
     let changes = json!({
         "limits": { "max_twin_depth": 12, "max_policies": 20 },
         "retention": { "partition_size": 1 << 30 },
@@ -81,34 +81,37 @@ fn a_renamed_hub_keeps_its_old_name_as_an_alias() {
     let both = json!({ "name": "new.local", "aliases": ["HUB.local", "10.0.0.1"] });
     let both = changed(&hub(), both).unwrap();
     assert_eq!(names(&both), ["new.local", "hub.local", "10.0.0.1"]);
-    let alone = changed(&renamed, json!({ "aliases": [] })).unwrap();
-    assert_eq!(names(&alone), ["new.local"]);
+    let without_aliases = changed(&renamed, json!({ "aliases": [] })).unwrap();
+    assert_eq!(names(&without_aliases), ["new.local"]);
 }
 
 #[test]
 fn an_invalid_setting_is_refused_by_name() {
-    for (changes, told) in [
-        (json!({ "nam": "x" }), "nam is no setting"),
+    for (changes, expected) in [
+        (json!({ "nam": "x" }), "nam is not a setting"),
         (
             json!({ "limits": { "max_twin_dept": 1 } }),
-            "limits.max_twin_dept is no setting",
+            "limits.max_twin_dept is not a setting",
         ),
         (
             json!({ "limits": { "max_twin_dept": null } }),
-            "limits.max_twin_dept is no setting",
+            "limits.max_twin_dept is not a setting",
         ),
         (
             json!({ "limits": { "max_policies": 20, "max_twin_depth": "deep" } }),
-            "limits.max_twin_depth cannot be so",
+            "limits.max_twin_depth is invalid",
         ),
         (
             json!({ "limits": { "max_twin_depth": 33 } }),
             "limits.max_twin_depth must be from 1 to 32, not 33",
         ),
-        (json!({ "limits": 3 }), "limits has settings of its own"),
+        (
+            json!({ "limits": 3 }),
+            "limits must be an object of settings",
+        ),
         (
             json!({ "retention": { "age": "soon" } }),
-            "retention.age cannot be so",
+            "retention.age is invalid",
         ),
         (
             json!({ "retention": { "age": "59s" } }),
@@ -119,19 +122,19 @@ fn an_invalid_setting_is_refused_by_name() {
             "retention.partition_size must be",
         ),
         (json!({ "events": ["Telemetry"] }), "events cannot have"),
-        (json!({ "events": ["tweets"] }), "events cannot be so"),
-        (json!({ "name": "not a host" }), "name cannot be so"),
-        (json!({ "name": null }), "name cannot be so"),
-        (json!({ "aliases": "10.0.0.1" }), "aliases cannot be so"),
+        (json!({ "events": ["tweets"] }), "events is invalid"),
+        (json!({ "name": "not a host" }), "name is invalid"),
+        (json!({ "name": null }), "name is invalid"),
+        (json!({ "aliases": "10.0.0.1" }), "aliases is invalid"),
     ] {
-        let refused = changed(&hub(), changes).unwrap_err();
-        assert!(refused.starts_with(told), "{refused}");
+        let error = changed(&hub(), changes).unwrap_err();
+        assert!(error.starts_with(expected), "{error}");
     }
 }
 
 #[test]
-fn a_value_that_lacks_a_unit_or_has_another_one_is_refused_with_an_example() {
-    for (changes, told) in [
+fn a_missing_or_wrong_unit_is_refused_with_an_example() {
+    for (changes, expected) in [
         (json!({ "retention": { "age": 7 } }), "`7days`"),
         (json!({ "retention": { "age": "7" } }), "`7days`"),
         (
@@ -160,21 +163,21 @@ fn a_value_that_lacks_a_unit_or_has_another_one_is_refused_with_an_example() {
             "it is a whole number, not integer `-1`",
         ),
     ] {
-        let refused = changed(&hub(), changes).unwrap_err();
-        assert!(refused.contains(told), "{refused}");
+        let error = changed(&hub(), changes).unwrap_err();
+        assert!(error.contains(expected), "{error}");
         for jargon in ["u8", "u32", "usize", "invalid type"] {
-            assert!(!refused.contains(jargon), "{refused}");
+            assert!(!error.contains(jargon), "{error}");
         }
     }
 }
 
 #[test]
 fn minimum_retention_and_maximum_aliases_are_accepted() {
-    let least = json!({ "age": "1min", "partition_size": MIN_RETENTION_BYTES });
-    let least = changed(&hub(), json!({ "retention": least })).unwrap();
-    assert_eq!(least.retention.age.as_secs(), MIN_RETENTION_SECONDS);
+    let minimum = json!({ "age": "1min", "partition_size": MIN_RETENTION_BYTES });
+    let minimum = changed(&hub(), json!({ "retention": minimum })).unwrap();
+    assert_eq!(minimum.retention.age.as_secs(), MIN_RETENTION_SECONDS);
     let aliases = |count: usize| json!({ "aliases": vec!["10.0.0.1"; count] });
     assert!(changed(&hub(), aliases(MAX_ALIASES)).is_ok());
-    let refused = changed(&hub(), aliases(MAX_ALIASES + 1)).unwrap_err();
-    assert_eq!(refused, "aliases has at most 256");
+    let error = changed(&hub(), aliases(MAX_ALIASES + 1)).unwrap_err();
+    assert_eq!(error, "aliases has at most 256");
 }

@@ -5,7 +5,7 @@ use super::*;
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 
 #[test]
-fn a_policys_string_reads_and_displays() {
+fn a_policy_string_round_trips() {
     let text =
         format!("HostName=hub.example;SharedAccessKeyName=iothubowner;SharedAccessKey={KEY}");
     let parsed = ConnectionString::parse(&text).unwrap();
@@ -19,7 +19,7 @@ fn a_policys_string_reads_and_displays() {
 }
 
 #[test]
-fn a_devices_and_a_modules_string_read_and_display() {
+fn device_and_module_strings_round_trip() {
     for ids in ["DeviceId=dev1", "DeviceId=dev=1;ModuleId=$edgeHub"] {
         let text = format!("HostName=hub.example;{ids};SharedAccessKey={KEY}");
         let parsed = ConnectionString::parse(&text).unwrap();
@@ -29,7 +29,7 @@ fn a_devices_and_a_modules_string_read_and_display() {
 }
 
 #[test]
-fn order_case_of_names_and_surplus_pairs_do_not_matter() {
+fn order_name_case_and_unknown_pairs_are_ignored() {
     let text = format!(
         " sharedaccesskey={KEY};GatewayHostName=gw;DEVICEID=d;hostname=Hub.Example;ModuleId=m; "
     );
@@ -107,7 +107,7 @@ fn an_invalid_connection_string_is_refused_with_its_reason() {
 }
 
 #[test]
-fn a_pasted_string_is_read_without_what_came_with_it() {
+fn paste_artifacts_are_ignored() {
     let text = format!("HostName=hub.example;SharedAccessKeyName=service;SharedAccessKey={KEY}");
     let expected = ConnectionString::parse(&text).unwrap();
     for pasted in [
@@ -127,9 +127,9 @@ fn a_pasted_string_is_read_without_what_came_with_it() {
 }
 
 #[test]
-fn the_fault_of_a_pasted_string_is_named() {
+fn errors_explain_common_paste_mistakes() {
     let key = KEY.trim_end_matches('=');
-    for (text, told) in [
+    for (text, expected) in [
         ("HostName=hub.example".to_owned(), "put quotes around it"),
         (
             format!("HostName=h;SharedAccessKeyName=p;SharedAccessKey={key}="),
@@ -145,8 +145,8 @@ fn the_fault_of_a_pasted_string_is_named() {
             "signature",
         ),
     ] {
-        let refused = ConnectionString::parse(&text).unwrap_err().to_string();
-        assert!(refused.contains(told), "{text}: {refused}");
+        let error = ConnectionString::parse(&text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{text}: {error}");
     }
 }
 

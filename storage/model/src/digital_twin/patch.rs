@@ -25,35 +25,35 @@ pub fn desired_patch(twin: &TwinRef<'_>, operations: &Value) -> Result<Object, I
         || InvalidPatch("the body must be a JSON Patch: an array of operations".to_owned());
     let current = to_json(twin.desired);
     let reported = to_json(twin.reported);
-    let mut wanted = current.clone();
+    let mut target = current.clone();
     for (index, operation) in operations
         .as_array()
         .ok_or_else(not_an_array)?
         .iter()
         .enumerate()
     {
-        apply(twin, &reported, &mut wanted, operation)
+        apply(twin, &reported, &mut target, operation)
             .map_err(|problem| InvalidPatch(format!("operation {index}: {problem}")))?;
     }
     let read = |value| {
         serde_json::from_value::<Object>(value).map_err(|error| InvalidPatch(error.to_string()))
     };
-    let wanted = read(wanted)?;
-    let mut patch = read(current)?.difference(wanted.clone());
-    // Each path is restated once, however many operations name it.
+    let target = read(target)?;
+    let mut patch = read(current)?.difference(target.clone());
+    // Copy each path's full value into the patch once, even if several operations use the path.
     let paths = operations.as_array().into_iter().flatten();
     let paths = BTreeSet::from_iter(paths.filter_map(|operation| operation["path"].as_str()));
     for path in paths {
         let path = Vec::from_iter(path.split('/').skip(1));
-        patch.restate(&wanted, &path);
+        patch.restate(&target, &path);
         if let [component, _] = path[..] {
-            patch.restate(&wanted, &[component, COMPONENT.0]);
+            patch.restate(&target, &[component, COMPONENT.0]);
         }
     }
     Ok(patch)
 }
 
-/// Applies one operation. `reported` is a copy of the twin's section in which names are found without a scan.
+/// Applies one operation. `reported` is a copy of the twin's section that allows fast lookups by name.
 fn apply(
     twin: &TwinRef<'_>,
     reported: &Value,
@@ -96,9 +96,9 @@ fn apply(
 
 /// Converts a top-level value to its twin form. An object with `$metadata` becomes a component.
 fn root_value(value: &Value) -> Result<Value, String> {
-    let Some(members) = value
+    let Some(fields) = value
         .as_object()
-        .filter(|members| members.contains_key(METADATA))
+        .filter(|fields| fields.contains_key(METADATA))
     else {
         return Ok(value.clone());
     };
@@ -106,7 +106,7 @@ fn root_value(value: &Value) -> Result<Value, String> {
         COMPONENT.0.to_owned(),
         COMPONENT.1.into(),
     )]));
-    for (name, value) in members.iter().filter(|(name, _)| *name != METADATA) {
+    for (name, value) in fields.iter().filter(|(name, _)| *name != METADATA) {
         set(&mut component, name, Some(value.clone()))?;
     }
     Ok(component)
@@ -114,9 +114,9 @@ fn root_value(value: &Value) -> Result<Value, String> {
 
 fn set(object: &mut Value, name: &str, value: Option<Value>) -> Result<(), String> {
     check_name(name)?;
-    if let Some(members) = object.as_object_mut() {
-        members.remove(name);
-        members.extend(
+    if let Some(fields) = object.as_object_mut() {
+        fields.remove(name);
+        fields.extend(
             value
                 .filter(|value| !value.is_null())
                 .map(|value| (name.to_owned(), value)),

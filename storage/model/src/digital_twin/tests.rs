@@ -23,7 +23,7 @@ fn patched(twin: &Twin, operations: Value) -> Twin {
     )
 }
 
-fn shown(twin: &Twin) -> Value {
+fn digital_twin(twin: &Twin) -> Value {
     view(&"d".parse().unwrap(), "dtmi:a;1", &twin.view())
 }
 
@@ -32,7 +32,7 @@ fn properties_acknowledgements_and_components_are_shown() {
     let reported =
         json!({"serial": "x", "fan": {"__t": "c", "speed": {"value": 2, "ac": 200, "av": 2}}});
     let twin = merged(&Twin::default(), Object::default(), reported);
-    let view = shown(&patched(
+    let view = digital_twin(&patched(
         &twin,
         json!([{"op": "add", "path": "/fan/speed", "value": 3}]),
     ));
@@ -59,9 +59,9 @@ fn a_value_replaces_the_whole_property_or_component() {
         json!({"fan": {"__t": "c", "mode": "eco"}})
     );
     let paths = Vec::from_iter(
-        diff(&shown(&before), &shown(&after))
+        diff(&digital_twin(&before), &digital_twin(&after))
             .into_iter()
-            .map(|one| one["path"].clone()),
+            .map(|operation| operation["path"].clone()),
     );
     assert_eq!(paths, ["/fan/$metadata/speed", "/fan/$metadata/mode"]);
 }

@@ -31,7 +31,7 @@ pub struct AccessSettings {
 }
 
 impl AccessSettings {
-    /// Returns settings that admit no address, to stand in for a stored section that cannot be decoded.
+    /// Returns settings that deny every address, for use when the stored section cannot be decoded.
     pub fn deny_all() -> Self {
         Self {
             least_privilege: true,

@@ -39,7 +39,7 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_open",
     "tunnels.max_per_device",
 ];
-/// Those that can have one from level 7.
+/// Settings that can have a ceiling from level 7.
 const COUNTS_SINCE_V0_4: [&str; 8] = [
     "alarms.max_rules",
     "backup.max_slots",
@@ -59,7 +59,7 @@ const SHARED: [(&str, &str); 2] = [
     ),
 ];
 const DEFAULT_TTL: &str = "limits.devicebound_ttl_seconds";
-const LONGEST_TTL: &str = "limits.max_devicebound_ttl_seconds";
+const MAX_TTL: &str = "limits.max_devicebound_ttl_seconds";
 
 /// Ceilings by the name of their setting, such as `limits.max_policies`, in seconds, bytes or items. A hub has none by
 /// default.
@@ -135,7 +135,7 @@ impl Ceilings {
         Ok(changed)
     }
 
-    /// Returns a setting whose ceiling the nodes of a cluster at `level` may not know.
+    /// Returns a setting whose ceiling the nodes of a cluster at `level` may not support.
     pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
         let mut settings = COUNTS_SINCE_V0_4
             .into_iter()
@@ -182,7 +182,8 @@ impl Ceilings {
         let above = section_values(section)
             .into_iter()
             .filter_map(|(setting, value)| {
-                let limit = written(&setting, self.get(&setting).filter(|limit| value > *limit)?);
+                let limit =
+                    format_value(&setting, self.get(&setting).filter(|limit| value > *limit)?);
                 Some((setting, limit))
             });
         above.collect()
@@ -191,7 +192,7 @@ impl Ceilings {
     /// Returns the ceilings in the notation of their settings.
     pub fn to_json(&self) -> Map<String, Value> {
         let all = self.0.iter();
-        all.map(|(setting, limit)| (setting.clone(), written(setting, *limit)))
+        all.map(|(setting, limit)| (setting.clone(), format_value(setting, *limit)))
             .collect()
     }
 
@@ -206,7 +207,7 @@ impl Ceilings {
         let (setting, limit) = self.0.iter().find(|(setting, limit)| {
             after.get(*setting) > Some(*limit) && after.get(*setting) > before.get(*setting)
         })?;
-        let ceiling = match written(setting, *limit) {
+        let ceiling = match format_value(setting, *limit) {
             Value::String(text) => text,
             number => number.to_string(),
         };
@@ -217,14 +218,14 @@ impl Ceilings {
     pub fn lowering(&self, configuration: &HubConfiguration) -> Map<String, Value> {
         let mut changes = Map::new();
         for (setting, value) in values(configuration) {
-            // The default time to live cannot exceed the longest one.
-            let longest = self.0.get(LONGEST_TTL).filter(|_| setting == DEFAULT_TTL);
-            let limit = self.0.get(&setting).into_iter().chain(longest).min();
+            // The default time to live cannot exceed the maximum.
+            let max_ttl = self.0.get(MAX_TTL).filter(|_| setting == DEFAULT_TTL);
+            let limit = self.0.get(&setting).into_iter().chain(max_ttl).min();
             if let Some(limit) = limit.filter(|limit| value > **limit)
-                && let Some((section, member)) = setting.split_once('.')
+                && let Some((section, field)) = setting.split_once('.')
             {
                 let section = changes.entry(section).or_insert_with(|| Map::new().into());
-                section[member] = written(&setting, *limit);
+                section[field] = format_value(&setting, *limit);
             }
         }
         changes
@@ -253,9 +254,9 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
 
 /// Returns the numbers and sizes of a section.
 fn section_values<S: SettingsSection>(section: &S) -> BTreeMap<String, u64> {
-    let members = serde_json::to_value(section).unwrap_or_default();
-    let members = members.as_object().into_iter().flatten();
-    let values = members.filter_map(|(name, value)| {
+    let fields = serde_json::to_value(section).unwrap_or_default();
+    let fields = fields.as_object().into_iter().flatten();
+    let values = fields.filter_map(|(name, value)| {
         let setting = format!("{}.{name}", S::NAME);
         let value = parse(&setting, value).ok()?;
         Some((setting, value))
@@ -275,13 +276,13 @@ fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
     parsed.map_err(|error| invalid(setting, format!("is invalid: {error}")))
 }
 
-fn written(setting: &str, number: u64) -> Value {
-    let written = match setting {
+fn format_value(setting: &str, number: u64) -> Value {
+    let formatted = match setting {
         AGE => duration::serialize(&Duration::from_secs(number), serde_json::value::Serializer),
         _ if SIZES.contains(&setting) => serde_json::to_value(ByteSize::new(number)),
         _ => Ok(number.into()),
     };
-    written.unwrap_or_default()
+    formatted.unwrap_or_default()
 }
 
 fn invalid(setting: &str, problem: impl ToString) -> InvalidConfiguration {
@@ -324,8 +325,7 @@ mod tests {
 
     #[test]
     fn lowering_gives_a_valid_configuration_at_the_ceilings() {
-        let limit =
-            json!({AGE: "2h", SIZE: 20_000_001, LONGEST_TTL: 60, "limits.max_policies": 99});
+        let limit = json!({AGE: "2h", SIZE: 20_000_001, MAX_TTL: 60, "limits.max_policies": 99});
         let limit = ceilings(&limit).unwrap();
         let before = hub(&json!({}));
         let after = before.changed(&limit.lowering(&before)).unwrap();
@@ -351,8 +351,8 @@ mod tests {
                 "must be a whole number",
             ),
         ] {
-            let refusal = ceilings(&changes).unwrap_err();
-            assert!(refusal.contains(cause), "{refusal}");
+            let error = ceilings(&changes).unwrap_err();
+            assert!(error.contains(cause), "{error}");
         }
     }
 
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn the_history_of_jobs_has_a_ceiling_once_the_upgrade_is_finished() {
+    fn the_job_history_ceiling_requires_level_7() {
         let limit = ceilings(&json!({"jobs.job_history_seconds": 60})).unwrap();
         let lowered = limit.lower(JobSettings::default()).unwrap();
         assert_eq!(lowered.job_history_seconds, 60);
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stored_layout_stays() {
+    fn the_stored_layout_is_stable() {
         let limit = ceilings(&json!({AGE: "1m"})).unwrap();
         assert_eq!(codec::encode(1, &limit), b"\x01\x01\x0dretention.age\x3c");
     }

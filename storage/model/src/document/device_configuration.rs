@@ -28,7 +28,7 @@ const MAX_ID_CHARS: usize = 128;
 /// Maximum length of [`ConfigurationRemovals`].
 const MAX_REMOVALS: usize = 1000;
 
-/// One configuration. Its id is that of its document.
+/// An automatic configuration, identified by its document id.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceConfiguration {
     /// A random number that distinguishes this configuration from an earlier one with the same id.
@@ -111,7 +111,7 @@ impl ContentKind {
     /// Checks the size of `content` without building its values, which can take a hundred times its length.
     ///
     /// # Errors
-    /// Fails if no document can store it, or if it has more objects than a twin can hold.
+    /// Fails if it exceeds the document size limit, or has more objects than a twin can hold.
     pub fn check_size(self, content: &str, limits: &Limits) -> Result<(), InvalidDocument> {
         if content.len() > MAX_DOCUMENT_BYTES {
             return Err(invalid(format!(
@@ -132,13 +132,13 @@ impl ContentKind {
                 serde_json::from_str(content).unwrap_or_default();
             modules
                 .values()
-                .map(|one| count_objects(one.get()))
+                .map(|module| count_objects(module.get()))
                 .max()
                 .unwrap_or(0)
         } else {
             count_objects(content)
         };
-        // Each has a name of at least one byte, except for the content itself and the section.
+        // Each object has a name of at least one byte, except for the content itself and the section.
         if objects.saturating_sub(2) > limits.max_desired_bytes {
             return Err(invalid(format!(
                 "no twin can hold the content: it has {objects} objects, and limits.max_desired_bytes is {}",
@@ -237,20 +237,21 @@ impl DeviceConfiguration {
     /// # Errors
     /// Returns an error for the first rule or limit of twins that the content breaks.
     pub fn patch(&self, limits: &Limits) -> Result<Patch, InvalidDocument> {
-        let unfit = |error: &dyn std::fmt::Display| {
+        let invalid_content = |error: &dyn std::fmt::Display| {
             invalid(format!("no twin can hold the content: {error}"))
         };
-        let mut whole = Object::default();
+        let mut desired = Object::default();
         if self.kind == ContentKind::Modules {
             ModulesContent::parse(&self.content)?.check(limits)?;
         } else {
             for (path, value) in self.paths()? {
-                paths::set(&mut whole, &path, Some(value));
+                paths::set(&mut desired, &path, Some(value));
             }
         }
-        let patch = Patch::new(whole, limits).map_err(|error| unfit(&error))?;
+        let patch = Patch::new(desired, limits).map_err(|error| invalid_content(&error))?;
         let fits = TwinUpdate::check_merge(&TwinRef::NEW, None, Some(&patch), limits.into());
-        fits.map(|()| patch).map_err(|error| unfit(&error))
+        fits.map(|()| patch)
+            .map_err(|error| invalid_content(&error))
     }
 
     /// Returns the paths and values that the content sets, outermost first. A key for the whole section is expanded
@@ -272,16 +273,19 @@ type Paths = Vec<(Vec<String>, Value)>;
 fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
     let malformed = |error| invalid(format!("invalid content: {error}"));
     let entries: BTreeMap<String, &RawValue> = serde_json::from_str(content).map_err(malformed)?;
-    let is_whole = entries.contains_key(DESIRED);
+    let sets_whole_section = entries.contains_key(DESIRED);
     let mut paths = Paths::new();
     for (key, value) in entries {
-        let below = key
+        let subpath = key
             .strip_prefix(DESIRED)
             .map(|rest| rest.strip_prefix('.').ok_or(rest));
-        match (below, serde_json::from_str(value.get()).map_err(malformed)?) {
+        match (
+            subpath,
+            serde_json::from_str(value.get()).map_err(malformed)?,
+        ) {
             (Some(Err("")), Value::Object(Object(all))) => {
-                let own = all.into_iter().filter(|(name, _)| !name.starts_with('$'));
-                paths.extend(own.map(|(name, value)| (vec![name], value)));
+                let properties = all.into_iter().filter(|(name, _)| !name.starts_with('$'));
+                paths.extend(properties.map(|(name, value)| (vec![name], value)));
             }
             (Some(Ok(path)), value)
                 if !path.split('.').any(str::is_empty) && !path.starts_with('$') =>
@@ -302,15 +306,15 @@ fn read_paths(content: &str) -> Result<(bool, Paths), InvalidDocument> {
         ));
     }
     paths.sort_by(|(a, _), (b, _)| a.cmp(b));
-    Ok((is_whole, paths))
+    Ok((sets_whole_section, paths))
 }
 
 impl std::iter::Sum for ConfigurationCounts {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
-        all.fold(Self::default(), |sum, one| Self {
-            targeted: sum.targeted + one.targeted,
-            applied: sum.applied + one.applied,
-            refused: sum.refused + one.refused,
+        all.fold(Self::default(), |sum, counts| Self {
+            targeted: sum.targeted + counts.targeted,
+            applied: sum.applied + counts.applied,
+            refused: sum.refused + counts.refused,
         })
     }
 }

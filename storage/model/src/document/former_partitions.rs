@@ -24,7 +24,7 @@ impl FormerPartitions {
         self.ends.push(ends);
     }
 
-    /// Returns the ranges that can hold a device's events, newest first. The first is in its present partition among
+    /// Returns the ranges that can hold a device's events, newest first. The first is in its current partition among
     /// `count`, and is unbounded.
     pub fn ranges_of(
         &self,

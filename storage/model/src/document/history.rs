@@ -16,9 +16,9 @@ const MAX_BYTES: ByteSize = ByteSize::gibibytes(1);
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct HistorySettings {
-    /// The matching events that one query may read.
+    /// The maximum number of matching events that one query may read.
     pub max_events_per_query: u32,
-    /// The stored batches that one query may read, including other devices' events in them.
+    /// The maximum size of the stored batches that one query may read, including other devices' events in them.
     pub max_bytes_per_query: ByteSize,
 }
 

@@ -15,11 +15,11 @@ pub struct JobSettings {
     pub max_configurations: u32,
     /// How long a job and its records are kept after its end.
     pub job_history_seconds: u32,
-    /// Downloads by link that one node serves at once.
+    /// Maximum concurrent link downloads per node.
     pub max_downloads: u32,
     /// Combined download rate per node; 0 is unlimited.
     pub max_download_bytes_per_second: u64,
-    /// The host in links, which must be an alias of the hub; empty for its name.
+    /// The host in links, which must be an alias of the hub. If empty, the hub's name is used.
     pub link_host: String,
 }
 

@@ -15,11 +15,11 @@ use crate::limits::{Limits, MAX_CONFIGURABLE_MESSAGE_BYTES};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MqttLimits {
-    /// The topic, payload and properties of a message or will.
+    /// Maximum total size of the topic, payload and properties of a message or will.
     pub max_message_bytes: u32,
-    /// The filters of one connection, with a fixed overhead for each.
+    /// Maximum total size of one connection's filters, with a fixed overhead for each.
     pub max_subscription_bytes: u32,
-    /// For a profile with `"connections": "many"`. The device's registered modules count, too.
+    /// Applies to profiles with `"connections": "many"`. The device's registered modules count, too.
     pub max_connections_per_device: u32,
 }
 
@@ -53,7 +53,7 @@ impl SettingsSection for MqttLimits {
                 self.max_message_bytes,
                 1..=MAX_CONFIGURABLE_MESSAGE_BYTES as u32,
             ),
-            // Bounded because a kept session's filters must fit into one log entry.
+            // Bounded because a persistent session's filters must fit into one log entry.
             (
                 "max_subscription_bytes",
                 self.max_subscription_bytes,

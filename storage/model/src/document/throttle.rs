@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::configuration::InvalidConfiguration;
 
-/// What happens above a limit.
+/// The behaviour when a limit is exceeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
 pub enum ThrottleMode {
@@ -35,7 +35,7 @@ pub struct ThrottleSettings {
     /// Twin reads and reports per device or module.
     pub device_twins_per_second: u32,
     pub max_connections: u32,
-    /// Telemetry messages from 00:00 UTC on.
+    /// Telemetry messages per UTC day.
     pub daily_messages: u64,
 }
 

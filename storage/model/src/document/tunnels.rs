@@ -13,11 +13,11 @@ const MIN_BYTES_PER_SECOND: u64 = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
 pub struct TunnelSettings {
-    /// Streams of the hub that are open or being opened; 0 turns the feature off.
+    /// Maximum open or opening streams in the hub; 0 turns the feature off.
     pub max_open: u32,
     /// Maximum streams per device, including its modules.
     pub max_per_device: u32,
-    /// Requests for streams within one second.
+    /// Maximum stream requests per second.
     pub max_new_per_second: u32,
     /// A stream that carries no byte for this long is closed; 0 is no limit.
     pub idle_timeout_seconds: u32,
@@ -78,10 +78,10 @@ mod tests {
 
     #[test]
     fn a_change_keeps_other_settings_and_null_restores_the_default() {
-        let usual = TunnelSettings::default();
-        let changed = usual.changed(&json!({"max_open": 0})).unwrap();
+        let defaults = TunnelSettings::default();
+        let changed = defaults.changed(&json!({"max_open": 0})).unwrap();
         assert_eq!((changed.max_open, changed.max_per_device), (0, 16));
-        assert_eq!(changed.changed(&json!({"max_open": null})), Ok(usual));
+        assert_eq!(changed.changed(&json!({"max_open": null})), Ok(defaults));
     }
 
     #[test]
@@ -93,8 +93,8 @@ mod tests {
             ("idle_timeout_seconds", json!("1h")),
             ("max_opened", json!(1)),
         ] {
-            let refused = TunnelSettings::default().changed(&json!({setting: value}));
-            let text = refused.unwrap_err().to_string();
+            let result = TunnelSettings::default().changed(&json!({setting: value}));
+            let text = result.unwrap_err().to_string();
             assert!(text.starts_with(&format!("tunnels.{setting} ")), "{text}");
         }
     }

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_read_back_and_unknown_ones_do_not() {
+    fn known_codes_round_trip_and_others_are_refused() {
         let mut known = 0;
         for scope in 0..=u8::MAX {
             for kind in 0..=u8::MAX {

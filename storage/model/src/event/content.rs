@@ -38,7 +38,7 @@ impl Event {
     /// Sets a system property, replacing its previous value.
     pub fn set_system_property(&mut self, property: SystemProperty, value: String) {
         match self.system.iter_mut().find(|(name, _)| *name == property) {
-            Some((_, present)) => *present = value,
+            Some((_, existing)) => *existing = value,
             None => self.system.push((property, value)),
         }
     }

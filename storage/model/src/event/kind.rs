@@ -20,7 +20,7 @@ coded_enum! {
 }
 
 impl EventKind {
-    /// Returns the nearest [`MessageSource`]. That of an alarm is the connection state.
+    /// Returns the nearest [`MessageSource`]. An alarm maps to the connection state.
     pub fn source(self) -> MessageSource {
         MessageSource::from_code(self.code()).unwrap_or(MessageSource::DeviceConnectionState)
     }

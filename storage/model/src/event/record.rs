@@ -35,11 +35,11 @@ use crate::limits::MAX_ID_CHARS;
 /// The layout described above.
 const VERSION: u8 = 1;
 /// The length field in front of a record.
-const PREFIX: usize = 4;
+const PREFIX_LEN: usize = 4;
 /// Length field and fixed header.
-const FIXED: usize = 34;
+const HEADER_LEN: usize = 34;
 /// Two ids and a separator.
-const MAX_KEY: usize = 2 * MAX_ID_CHARS + 1;
+const MAX_KEY_LEN: usize = 2 * MAX_ID_CHARS + 1;
 /// Separates the device and module ids in an identity key. No id contains it.
 const KEY_SEPARATOR: u8 = 0;
 
@@ -119,7 +119,7 @@ impl Record {
     pub fn frames(mut records: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
         std::iter::from_fn(move || {
             let (raw, rest) = records.split_at(frame_len(records).ok()?);
-            let (header, content) = raw.split_at_checked(FIXED)?;
+            let (header, content) = raw.split_at_checked(HEADER_LEN)?;
             let key_len = u16::from_le_bytes(*header.last_chunk::<2>()?);
             records = rest;
             Some((content.get(..usize::from(key_len))?, raw))
@@ -127,7 +127,7 @@ impl Record {
     }
 
     fn read_header(raw: Bytes) -> Result<Self, RecordError> {
-        let mut rest = raw.get(PREFIX..).ok_or(RecordError::Truncated)?;
+        let mut rest = raw.get(PREFIX_LEN..).ok_or(RecordError::Truncated)?;
         let [version] = read_array(&mut rest)?;
         if version != VERSION {
             return Err(RecordError::UnknownVersion(version));
@@ -139,7 +139,7 @@ impl Record {
         let sequence = u64::from_le_bytes(read_array(&mut rest)?);
         let generation = Generation(u64::from_le_bytes(read_array(&mut rest)?));
         let key_len = usize::from(u16::from_le_bytes(read_array(&mut rest)?));
-        if key_len == 0 || key_len > MAX_KEY {
+        if key_len == 0 || key_len > MAX_KEY_LEN {
             return Err(RecordError::InvalidIdentity);
         }
         if rest.len() < key_len {
@@ -151,19 +151,19 @@ impl Record {
             generation,
             auth,
             source,
-            key_end: FIXED + key_len,
+            key_end: HEADER_LEN + key_len,
             raw,
         })
     }
 
-    /// Returns the record's bytes, the length in front included, as [`encode_record`] wrote them.
+    /// Returns the record's bytes, including the length prefix, as [`encode_record`] wrote them.
     pub fn raw(&self) -> &Bytes {
         &self.raw
     }
 
     /// Returns the sender's [`identity_key`], unvalidated.
     pub fn identity_key(&self) -> &[u8] {
-        self.raw.get(FIXED..self.key_end).unwrap_or_default()
+        self.raw.get(HEADER_LEN..self.key_end).unwrap_or_default()
     }
 
     /// Returns the sender. Fails with [`RecordError::InvalidIdentity`].
@@ -209,7 +209,7 @@ impl Record {
         self.source
     }
 
-    /// Returns the value of the event's first system property, if it is this one. Allocates nothing.
+    /// Returns the value of the event's first system property, if that is `property`. Allocates nothing.
     pub(crate) fn first_system_property(&self, property: SystemProperty) -> Option<&[u8]> {
         let mut rest = self.raw.get(self.key_end..)?;
         if take_varint(&mut rest).ok()? == 0 || read_array(&mut rest).ok()? != [property.code()] {
@@ -238,7 +238,7 @@ impl Record {
             let name = take_text(&mut rest, length)?;
             let value = match take_varint(&mut rest)? {
                 0 => None,
-                more => Some(take_text(&mut rest, more - 1)?),
+                length_plus_one => Some(take_text(&mut rest, length_plus_one - 1)?),
             };
             properties.push((name, value));
         }
@@ -258,7 +258,7 @@ pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
     if rest.len() < length {
         Err(RecordError::Truncated)
     } else {
-        Ok(PREFIX + length)
+        Ok(PREFIX_LEN + length)
     }
 }
 

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_read_back_and_unknown_ones_do_not() {
+    fn known_codes_round_trip_and_others_are_refused() {
         for &source in MessageSource::ALL {
             assert_eq!(MessageSource::from_code(source.code()), Some(source));
         }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::MessageSource;
 
-/// A set of [`MessageSource`]s. In configurations a list of their names.
+/// A set of [`MessageSource`]s. Serialized as a list of their names.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub struct EventSources(u8);
 
@@ -58,14 +58,14 @@ impl serde::Serialize for EventSources {
 impl<'de> serde::Deserialize<'de> for EventSources {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let names = <Vec<String> as serde::Deserialize>::deserialize(deserializer)?;
-        let known = |name: &String| {
+        let parse_source = |name: &String| {
             let all = MessageSource::ALL.iter().copied();
-            let mut named = all.filter(|source| source.name() == name);
-            named.next().ok_or_else(|| {
-                serde::de::Error::custom(format_args!("`{name}` is no source of events"))
+            let mut matching = all.filter(|source| source.name() == name);
+            matching.next().ok_or_else(|| {
+                serde::de::Error::custom(format_args!("`{name}` is not an event source"))
             })
         };
-        names.iter().map(known).collect()
+        names.iter().map(parse_source).collect()
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_holds_what_was_put_in() {
+    fn a_set_contains_only_added_sources() {
         let set = EventSources::NONE.with(MessageSource::DeviceConnectionState);
         assert!(set.contains(MessageSource::DeviceConnectionState));
         assert!(!set.contains(MessageSource::TwinChange));
@@ -85,14 +85,14 @@ mod tests {
 
     #[test]
     fn a_configuration_lists_names() {
-        let told = EventSources::NONE
+        let sources = EventSources::NONE
             .with(MessageSource::TwinChange)
             .with(MessageSource::DeviceLifecycle);
-        let text = serde_json::to_string(&told).unwrap();
+        let text = serde_json::to_string(&sources).unwrap();
         assert_eq!(text, r#"["twinChangeEvents","deviceLifecycleEvents"]"#);
         let read: EventSources = serde_json::from_str(&text).unwrap();
-        assert_eq!(read, told);
-        let refused = serde_json::from_str::<EventSources>(r#"["twinEvents"]"#).unwrap_err();
-        assert!(refused.to_string().contains("`twinEvents`"), "{refused}");
+        assert_eq!(read, sources);
+        let error = serde_json::from_str::<EventSources>(r#"["twinEvents"]"#).unwrap_err();
+        assert!(error.to_string().contains("`twinEvents`"), "{error}");
     }
 }

@@ -3,8 +3,8 @@
 use super::coded_enum::coded_enum;
 
 coded_enum! {
-    /// A system property of an event, next to the application's own properties. The properties that only the hub
-    /// vouches for (connection device id, generation, authentication method) are not among them.
+    /// A system property of an event, next to the application's own properties. The properties that the hub sets from
+    /// authentication (connection device id, generation, authentication method) are not among them.
     ///
     /// Source: IoT Hub developer guide, "Create and read IoT Hub messages".
     pub enum SystemProperty;
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_read_back_and_unknown_ones_do_not() {
+    fn known_codes_round_trip_and_others_are_refused() {
         for &property in SystemProperty::ALL {
             assert_eq!(SystemProperty::from_code(property.code()), Some(property));
         }
@@ -59,7 +59,10 @@ mod tests {
 
     #[test]
     fn names_are_distinct() {
-        let names: HashSet<_> = SystemProperty::ALL.iter().map(|one| one.name()).collect();
+        let names: HashSet<_> = SystemProperty::ALL
+            .iter()
+            .map(|property| property.name())
+            .collect();
         assert_eq!(names.len(), SystemProperty::ALL.len());
     }
 
@@ -67,7 +70,7 @@ mod tests {
     fn only_the_hub_sets_the_model_id_and_marks_publishes() {
         let hub_set: Vec<_> = SystemProperty::ALL
             .iter()
-            .filter(|one| !one.is_device_settable())
+            .filter(|property| !property.is_device_settable())
             .collect();
         assert_eq!(
             hub_set,

@@ -44,7 +44,7 @@ mod tests {
 
     use super::*;
 
-    fn written(value: u64) -> BytesMut {
+    fn encoded(value: u64) -> BytesMut {
         let mut out = BytesMut::new();
         put(&mut out, value);
         out
@@ -52,28 +52,28 @@ mod tests {
 
     #[test]
     fn numbers_take_a_byte_for_every_seven_bits() {
-        assert_eq!(written(0)[..], [0]);
-        assert_eq!(written(127)[..], [0x7f]);
-        assert_eq!(written(128)[..], [0x80, 0x01]);
-        assert_eq!(written(u64::MAX).len(), 10);
+        assert_eq!(encoded(0)[..], [0]);
+        assert_eq!(encoded(127)[..], [0x7f]);
+        assert_eq!(encoded(128)[..], [0x80, 0x01]);
+        assert_eq!(encoded(u64::MAX).len(), 10);
     }
 
     #[test]
-    fn cut_off_too_large_and_padded_numbers_are_refused() {
+    fn truncated_overflowing_and_padded_numbers_are_refused() {
         assert_eq!(get(&[]), None);
         assert_eq!(get(&[0x80]), None);
         assert_eq!(get(&[0x80, 0x00]), None);
         assert_eq!(get(&[0xff; 9]), None);
         assert_eq!(get(&[0xff; 11]), None);
-        let mut past = [0xff; 10];
-        past[9] = 2;
-        assert_eq!(get(&past), None);
+        let mut overflowing = [0xff; 10];
+        overflowing[9] = 2;
+        assert_eq!(get(&overflowing), None);
     }
 
     proptest! {
         #[test]
         fn numbers_round_trip(value: u64) {
-            let bytes = written(value);
+            let bytes = encoded(value);
             prop_assert_eq!(bytes.len(), len(value));
             prop_assert_eq!(get(&bytes), Some((value, bytes.len())));
         }

@@ -24,7 +24,8 @@ pub struct FileContent {
     pub size: u64,
 }
 
-/// The `sig` of an upload's URL, in base64url. It names the upload, so clients may re-encode the path as they like.
+/// The `sig` of an upload's URL, in base64url. It identifies the upload, so the encoding of the URL's path does not
+/// matter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct UploadToken {
     pub partition: PartitionId,
@@ -79,7 +80,7 @@ impl FileContent {
         [&self.upload.0[..], &self.manifest, &self.size.to_be_bytes()].concat()
     }
 
-    /// Reads what [`FileContent::to_bytes`] wrote.
+    /// Decodes the output of [`FileContent::to_bytes`].
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (upload, rest) = bytes.split_first_chunk()?;
         let (manifest, size) = rest.split_first_chunk()?;
@@ -134,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_contents_and_tokens_read_back_and_nothing_else_does() {
+    fn ids_contents_and_tokens_round_trip_and_malformed_ones_are_refused() {
         let upload = UploadId::from_bytes([0x0f; 16]);
         assert_eq!(upload.to_string().parse(), Ok(upload));
         for text in ["", "f", &format!("+{}", "0".repeat(31)), &"0".repeat(33)] {

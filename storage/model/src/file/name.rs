@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_device_names_files_as_people_do_and_never_outside_its_folder() {
+    fn a_device_may_use_ordinary_names_only_inside_its_folder() {
         let device = DeviceId::parse("cam-1").unwrap();
         let name = |text: &str| FileName::of_device(&device, text).map(|name| name.to_string());
         assert_eq!(
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_lives_with_its_device_and_its_url_is_escaped() {
+    fn a_file_is_in_its_device_partition_and_its_url_is_escaped() {
         let device = DeviceId::parse("cam-1").unwrap();
         let name = FileName::of_device(&device, "a b/#1.txt").unwrap();
         assert_eq!(name.partition(32), partition_of(&device, 32));

@@ -1,4 +1,4 @@
-//! Tells the back end that a device has uploaded a file.
+//! Notifications of completed device uploads.
 
 use bincode::{Decode, Encode};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use crate::time::Timestamp;
 pub struct FileNotification {
     pub device: DeviceId,
     pub name: FileName,
-    /// For a file that is in an object store.
+    /// Set if the file is in an object store.
     pub object: Option<ObjectRef>,
     pub size: u64,
     pub modified_at: Timestamp,
@@ -27,7 +27,7 @@ impl FileNotification {
     /// The content type of its body.
     pub const CONTENT_TYPE: &str = "application/vnd.microsoft.iothub.filenotification.json";
 
-    /// Returns whether a receiver holds it.
+    /// Returns whether a receiver has locked the notification.
     pub fn is_locked(&self, at: Timestamp) -> bool {
         self.lock.is_some_and(|lock| lock.is_valid(at))
     }

@@ -1,12 +1,12 @@
-//! The space that uploads take beside the content of files.
+//! The space that uploads use in addition to the content of files.
 
 use bincode::{Decode, Encode};
 
-/// The space that uploads take beside [`FileTotals::local_bytes`](super::FileTotals::local_bytes).
+/// The space that uploads use in addition to [`FileTotals::local_bytes`](super::FileTotals::local_bytes).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct FileOverhead {
-    /// Blocks that are part of no file.
+    /// Blocks that belong to no committed file.
     pub block_bytes: u64,
     /// Names, headers and rows, and the padding of small blocks and files to a page.
     pub metadata_bytes: u64,

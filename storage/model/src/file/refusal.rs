@@ -7,7 +7,8 @@ use crate::byte_size::ByteSize;
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_FILE_HEADER_BYTES;
 
-/// A refusal that has changed nothing. The order of variants is the encoding: append only.
+/// The reason why an operation was refused. The operation had no effect. The order of variants is the encoding: append
+/// only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum FileRefusal {

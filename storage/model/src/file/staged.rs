@@ -1,6 +1,7 @@
-//! What the log knows of uncommitted blocks.
+//! Replicated records of uncommitted blocks.
 //!
-//! Clients reuse block ids. Without these records, a list would take an older block in place of one that is lost.
+//! Clients reuse block ids. Without these records, committing a block list could use a stale block if the newer one was
+//! lost.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ pub struct BlockRecord {
     checksum: u32,
 }
 
-/// The uploads of a name that have uncommitted blocks, and their acknowledged blocks, as one upload sees them.
+/// The uploads with uncommitted blocks for one file name, and their acknowledged blocks. `own` refers to the upload
+/// that is being committed.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct StagedUploads {
     uploads: Vec<UploadId>,
@@ -40,7 +42,8 @@ impl BlockRecord {
         }
     }
 
-    /// A copy of the acknowledged block may have lost its stamp, and a newer write its acknowledgement.
+    /// Returns whether this is the acknowledged block or a newer write. A copy may have lost its stamp, so an equal
+    /// checksum suffices. A newer write may not have been acknowledged.
     fn is_current(self, (stamp, checksum): (u64, u32)) -> bool {
         self.checksum == checksum || self.stamp > stamp
     }
@@ -63,18 +66,19 @@ impl StagedUploads {
         }
     }
 
-    /// Returns the uploads, which may include the own one.
+    /// Returns the uploads, which may include the one being committed.
     pub fn uploads(&self) -> &[UploadId] {
         &self.uploads
     }
 
-    /// Returns whether a block of the own upload is the latest of its id.
+    /// Returns whether a block of the upload being committed is the latest of its id.
     pub fn allows_own(&self, block: BlockRecord) -> bool {
         let known = self.own.get(&block.id_hash);
         known.is_none_or(|known| block.is_current(*known))
     }
 
-    /// Returns whether a block of another upload is the latest of an id that the own upload has not written.
+    /// Returns whether a block of another upload is the latest of an id that the upload being committed has not
+    /// written.
     pub fn allows_other(&self, block: BlockRecord) -> bool {
         let known = self.others.get(&block.id_hash);
         !self.own.contains_key(&block.id_hash)

@@ -28,7 +28,7 @@ pub struct StoredFile {
     pub device: Option<DeviceId>,
     /// Its copy in an object store. Once there is one, the nodes drop their bytes.
     pub object: Option<ObjectRef>,
-    /// The device has reported success, and the back end is notified when the object store has the file.
+    /// Whether the device has reported success, but the notification is delayed until the object store has the file.
     pub withholds_notification: bool,
 }
 
@@ -50,7 +50,7 @@ pub struct ObjectRef {
     pub endpoint: String,
     /// Relative to the endpoint's prefix.
     pub key: String,
-    /// Without credentials.
+    /// The object's URL, without credentials.
     pub url: String,
 }
 
@@ -98,13 +98,15 @@ impl StoredFile {
     /// Returns the object keys to try, since objects are never overwritten: the file name, if it is short enough, and a
     /// fallback unique to this content, such as `cam-1/log-{id}.txt`.
     pub fn object_keys(&self) -> (Option<String>, String) {
-        let segments = self.name.as_str().split('/').filter(|one| !one.is_empty());
-        let plain = Vec::from_iter(segments).join("/");
+        let segments = self
+            .name
+            .as_str()
+            .split('/')
+            .filter(|part| !part.is_empty());
+        let path = Vec::from_iter(segments).join("/");
         let is_extension = |text: &str| text.len() <= 16 && text.chars().all(char::is_alphanumeric);
-        let dot = plain
-            .rfind('.')
-            .filter(|dot| is_extension(&plain[dot + 1..]));
-        let (stem, extension) = plain.split_at(dot.unwrap_or(plain.len()));
+        let dot = path.rfind('.').filter(|dot| is_extension(&path[dot + 1..]));
+        let (stem, extension) = path.split_at(dot.unwrap_or(path.len()));
         let [a, b, c, d, ..] = self.content.manifest;
         let unique = format!(
             "{}-{}{:08x}{extension}",
@@ -112,7 +114,7 @@ impl StoredFile {
             self.content.upload,
             u32::from_be_bytes([a, b, c, d]),
         );
-        ((plain.len() <= MAX_KEY_BYTES).then_some(plain), unique)
+        ((path.len() <= MAX_KEY_BYTES).then_some(path), unique)
     }
 }
 
@@ -128,9 +130,9 @@ impl FileHeaders {
 
     /// Returns the total length of the strings, in bytes.
     pub fn size(&self) -> usize {
-        let texts = [&self.content_type, &self.content_encoding];
+        let headers = [&self.content_type, &self.content_encoding];
         let metadata = self.metadata.iter().flat_map(|(name, value)| [name, value]);
-        texts
+        headers
             .into_iter()
             .flatten()
             .chain(metadata)
@@ -153,14 +155,14 @@ impl FileCondition {
 
 impl std::iter::Sum for FileTotals {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
-        all.fold(Self::default(), |sum, one| Self {
-            files: sum.files + one.files,
-            local_bytes: sum.local_bytes.saturating_add(one.local_bytes),
-            object_bytes: sum.object_bytes.saturating_add(one.object_bytes),
-            open_uploads: sum.open_uploads + one.open_uploads,
-            uncopied_files: sum.uncopied_files + one.uncopied_files,
-            withheld_notifications: sum.withheld_notifications + one.withheld_notifications,
-            notifications: sum.notifications + one.notifications,
+        all.fold(Self::default(), |sum, totals| Self {
+            files: sum.files + totals.files,
+            local_bytes: sum.local_bytes.saturating_add(totals.local_bytes),
+            object_bytes: sum.object_bytes.saturating_add(totals.object_bytes),
+            open_uploads: sum.open_uploads + totals.open_uploads,
+            uncopied_files: sum.uncopied_files + totals.uncopied_files,
+            withheld_notifications: sum.withheld_notifications + totals.withheld_notifications,
+            notifications: sum.notifications + totals.notifications,
         })
     }
 }

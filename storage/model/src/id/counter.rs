@@ -62,7 +62,7 @@ number_type! {
     Incarnation(u64)
 }
 number_type! {
-    /// Orders the sessions of a partition: given out in log order, the higher one wins. 0 means
+    /// Orders the sessions of a partition. Epochs are assigned in log order, and the higher one wins. 0 means
     /// "no session" (a one-shot HTTPS request).
     ConnectionEpoch(u64)
 }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_past_its_type_or_with_a_sign_is_refused() {
+    fn an_overflowing_or_signed_number_is_refused() {
         for text in ["65536", "+1", "-1", "", " 1", "1 ", "0x1"] {
             assert_eq!(text.parse::<PartitionId>(), Err(InvalidNumber), "{text:?}");
         }

@@ -115,7 +115,7 @@ macro_rules! text_id {
 }
 
 text_id! {
-    /// The id of a device: unique in its hub, case-sensitive, fixed for life.
+    /// The id of a device: unique in its hub, case-sensitive, immutable.
     ///
     /// Source: IoT Hub developer guide, identity registry.
     DeviceId
@@ -169,9 +169,9 @@ mod tests {
             '\u{1F600}',
             '\n',
         ] {
-            let refused = DeviceId::parse(&format!("ab{bad}"));
+            let result = DeviceId::parse(&format!("ab{bad}"));
             assert_eq!(
-                refused,
+                result,
                 Err(InvalidId::Character {
                     character: bad,
                     position: 2

@@ -10,7 +10,7 @@ use super::{DeviceId, InvalidId, ModuleId};
 /// An id that is allowed for existing identities but not for new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "a new id cannot have {character:?}, which no MQTT topic may have (at position {position}): take another character"
+    "a new id cannot have {character:?}, which no MQTT topic may have (at position {position}): use another character"
 )]
 pub struct NoNewId {
     pub character: char,
@@ -19,7 +19,7 @@ pub struct NoNewId {
 
 /// A device, or a module of a device. Each has credentials and sessions of its own.
 ///
-/// The text form is the MQTT client id: `dev` or `dev/mod`. `/` is in no id, so it is unambiguous.
+/// The text form is the MQTT client id: `dev` or `dev/mod`. Ids cannot contain `/`, so it is unambiguous.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
 pub struct Identity {
     pub device: DeviceId,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_identity_has_no_wildcard_of_mqtt_in_its_own_id() {
+    fn a_new_id_must_not_contain_mqtt_wildcards() {
         let check = |text: &str| text.parse::<Identity>().unwrap().check_new();
         let refused = |character, position| {
             Err(NoNewId {
@@ -160,7 +160,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_text_never_panics_and_what_parses_displays_the_same(text in "\\PC{0,40}") {
+        fn arbitrary_text_round_trips_or_is_refused(text in "\\PC{0,40}") {
             if let Ok(identity) = text.parse::<Identity>() {
                 prop_assert_eq!(identity.to_string(), text);
             }

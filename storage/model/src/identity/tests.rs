@@ -126,21 +126,21 @@ fn thumbprints_have_40_or_64_hexadecimal_digits() {
         );
     }
     for other in ['g', 'é'] {
-        let refused = parse(&other.to_string().repeat(40));
-        assert_eq!(refused, Err(InvalidThumbprint::Character(other)));
+        let result = parse(&other.to_string().repeat(40));
+        assert_eq!(result, Err(InvalidThumbprint::Character(other)));
     }
 }
 
 #[test]
-fn a_thumbprint_is_read_as_other_programs_show_it() {
+fn thumbprints_printed_by_other_tools_are_accepted() {
     let lower = SHA1.to_ascii_lowercase();
     let upper = SHA1.to_ascii_uppercase();
-    let pairs = |between: &str| {
+    let pairs = |separator: &str| {
         let digits: Vec<char> = SHA1.chars().collect();
         let pairs = digits.chunks(2).map(|pair| pair.iter().collect::<String>());
-        pairs.collect::<Vec<_>>().join(between)
+        pairs.collect::<Vec<_>>().join(separator)
     };
-    for shown in [
+    for input in [
         lower.clone(),
         pairs(":"),
         pairs(" "),
@@ -153,8 +153,8 @@ fn a_thumbprint_is_read_as_other_programs_show_it() {
         format!("\"{SHA1}\""),
         format!("Thumbprint : {SHA1}"),
     ] {
-        let read = tidy_thumbprint(&shown);
-        assert_eq!(read.as_deref(), Ok(upper.as_str()), "{shown:?}");
+        let read = tidy_thumbprint(&input);
+        assert_eq!(read.as_deref(), Ok(upper.as_str()), "{input:?}");
     }
 }
 

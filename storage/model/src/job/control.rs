@@ -22,9 +22,9 @@ pub struct Job {
     /// Why it is paused or aborted.
     pub reason: Option<String>,
     pub ended_at: Option<Timestamp>,
-    /// As of the last change; final once it has ended.
+    /// The counts at the last change. They are final once the job has ended.
     pub counts: JobCounts,
-    /// The index of the present wave.
+    /// The index of the current wave.
     pub wave: u32,
     pub soak_until: Option<Timestamp>,
     /// How many targets each partition may start. Empty, meaning unlimited, without a rollout.
@@ -49,7 +49,7 @@ pub enum JobPhase {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobEnd {
-    /// Every target has an outcome, good or bad.
+    /// Every target has succeeded or failed.
     Completed,
     /// The time limit was reached.
     Expired,

@@ -17,7 +17,8 @@ use crate::key::SymmetricKey;
 use crate::time::Timestamp;
 
 const MAC_BYTES: usize = 16;
-/// In a bound token, the MAC's field begins with two keyed hashes of this size, and the rest signs them as well.
+/// In a token bound to credentials, `mac` holds two keyed credential hashes of this size, then a signature that also
+/// covers them.
 const HASH_BYTES: usize = 3;
 
 /// A file as it was when the job was created.
@@ -44,7 +45,7 @@ pub struct LinkToken {
     pub partition: PartitionId,
     /// The job's number.
     pub job: u64,
-    /// Names the target within its partition.
+    /// Identifies the target within its partition.
     pub generation: Generation,
     /// The index in the job's files.
     pub file: u8,
@@ -77,7 +78,7 @@ impl LinkToken {
         is_prefix(&self.mac, key.sign(&self.signed_bytes()))
     }
 
-    /// Returns a token that also names two credentials, which may be equal. Requires level 7.
+    /// Returns a token bound to two credentials, which may be equal. Requires level 7.
     #[must_use]
     pub fn bind(mut self, key: &SymmetricKey, credentials: &[Vec<u8>; 2]) -> Self {
         let hashes = credentials
@@ -96,7 +97,7 @@ impl LinkToken {
         is_prefix(&self.mac[2 * HASH_BYTES..], self.bound_signature(key))
     }
 
-    /// Returns whether the token is bound, and names this credential.
+    /// Returns whether the token is bound to this credential.
     pub fn is_bound_to(&self, key: &SymmetricKey, credential: &[u8]) -> bool {
         let hash = self.credential_hash(key, credential);
         let mut slots = self.mac.chunks(HASH_BYTES).take(2);
@@ -182,15 +183,15 @@ pub fn named_files(json: &str) -> Vec<String> {
 
 /// Replaces each placeholder in `json` with its link, preserving all other bytes.
 pub fn with_links(json: &str, link: impl Fn(&str) -> Option<FileLink>) -> String {
-    let mut filled = String::new();
+    let mut output = String::new();
     let mut copied = 0;
     for (range, name) in placeholders(json) {
         if let Some(Ok(link)) = link(&name).as_ref().map(serde_json::to_string) {
-            filled.extend([&json[copied..range.start], &link]);
+            output.extend([&json[copied..range.start], &link]);
             copied = range.end;
         }
     }
-    filled + &json[copied..]
+    output + &json[copied..]
 }
 
 /// Returns the strings that are values and have the form `${file:NAME}`, however they are escaped.

@@ -1,4 +1,4 @@
-//! Who created an import or export job, and with which input.
+//! The creator and inputs of an import or export job.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,11 @@ use crate::Actions;
 use crate::codec::{self, CodecError};
 use crate::credential::ServiceCredential;
 
-/// The layout of a checkpoint with an origin. One without is empty or JSON, so it never begins with this byte.
+/// The first byte of a checkpoint with an origin. Any other checkpoint is empty or JSON, so it never begins with this
+/// byte.
 const VERSION: u8 = 1;
 
-/// What a job records at its creation. It is stored in the job's checkpoint, from level 7.
+/// The credential and inputs with which a job was created. Stored in the job's checkpoint, from level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct TransferOrigin {

@@ -45,9 +45,10 @@ impl TwinWrites {
 
     /// Returns whether a twin's desired properties hold another value at a path of this job. Links are ignored.
     pub fn contradicts(&self, desired: ObjectRef<'_>) -> bool {
-        let held = serde_json::json!(ValueRef::Object(desired));
-        held.as_object()
-            .is_some_and(|held| differs(&self.desired, held, is_link))
+        let current = serde_json::json!(ValueRef::Object(desired));
+        current
+            .as_object()
+            .is_some_and(|current| differs(&self.desired, current, is_link))
     }
 
     /// Removes the paths that conflict with `newer`.
@@ -78,15 +79,16 @@ pub(super) fn is_link(value: &Value) -> bool {
         .is_some_and(|text| text.starts_with("${file:") && text.ends_with('}'))
 }
 
-fn conflict(one: &Section, other: &Section) -> bool {
-    differs(one, other, |_| false)
+fn conflict(first: &Section, other: &Section) -> bool {
+    differs(first, other, |_| false)
 }
 
-/// Returns whether the sections differ at a path that both have, apart from the ignored values of `one`.
-fn differs(one: &Section, other: &Section, is_ignored: fn(&Value) -> bool) -> bool {
-    one.iter()
+/// Returns whether the sections differ at a path that both have, apart from the ignored values of `first`.
+fn differs(first: &Section, other: &Section, is_ignored: fn(&Value) -> bool) -> bool {
+    first
+        .iter()
         .any(|(key, value)| match (value, other.get(key)) {
-            (Value::Object(one), Some(Value::Object(other))) => differs(one, other, is_ignored),
+            (Value::Object(first), Some(Value::Object(other))) => differs(first, other, is_ignored),
             (_, other) => !is_ignored(value) && other.is_some_and(|other| other != value),
         })
 }

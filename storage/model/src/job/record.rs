@@ -8,7 +8,7 @@ use crate::id::{Generation, Identity};
 use crate::limits::MAX_JOB_ANSWER_BYTES;
 use crate::time::Timestamp;
 
-/// Begins the description of a [`TargetFault::TwinUpdateRefused`] that a newer job has caused. It is stored, and
+/// The prefix of the description of a [`TargetFault::TwinUpdateRefused`] that a newer job has caused. It is stored, and
 /// identifies such errors, so it must not change.
 const SUPERSEDED: &str = "superseded by job ";
 
@@ -41,7 +41,7 @@ pub enum TargetState {
     Calling {
         reported_version: u64,
     },
-    /// The attempt is made, and waits for `succeedWhen`.
+    /// The action was performed, and the target is waiting for `succeedWhen`.
     Awaiting {
         deadline: Timestamp,
         /// `$version` of the reported properties when the attempt began.
@@ -52,7 +52,7 @@ pub enum TargetState {
         not_before: Timestamp,
         /// When the leader next checks the target, unless the device connects first.
         due: Timestamp,
-        /// It fails if it has not started by then.
+        /// The target fails if the retry has not started by this time.
         deadline: Timestamp,
     },
     Completed,
@@ -96,7 +96,7 @@ impl TargetState {
         matches!(self, Self::Completed | Self::Failed | Self::Canceled)
     }
 
-    /// Returns when a running target needs the leader's attention.
+    /// Returns when the leader must next check a running target.
     pub fn due(self) -> Option<Timestamp> {
         match self {
             Self::Calling { .. } => Some(Timestamp::MAX),
@@ -196,7 +196,7 @@ impl TargetRecord {
         }
     }
 
-    /// Returns the error, unless it only notes a newer job.
+    /// Returns the error, unless it only records that a newer job superseded the update.
     pub fn failure(&self) -> Option<TargetError> {
         self.error.clone().filter(|error| !error.is_superseded())
     }

@@ -16,7 +16,7 @@ const DEFAULT_RETRY_DELAY: u32 = 60;
 const DEFAULT_LINK_LIFETIME: u32 = 3600;
 const MAX_LINK_LIFETIME: u32 = 7 * 24 * 3600;
 /// 100 % in the unit of [`Wave::Share`].
-const WHOLE: u32 = 10_000;
+const FULL_SHARE: u32 = 10_000;
 
 /// The field `rollout` of a job. The order of fields is the encoding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
@@ -39,7 +39,7 @@ pub struct Rollout {
     /// A condition that fails a target. Properties reported before the attempt began are ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_when: Option<String>,
-    /// How long an attempt waits for `succeed_when`, and a retry for its device.
+    /// How long an attempt waits for `succeed_when`, and how long a retry waits for the device to connect.
     pub timeout_seconds: u32,
     pub retries: u8,
     pub retry_delay_seconds: u32,
@@ -51,7 +51,7 @@ pub struct Rollout {
     pub window: Option<Window>,
 }
 
-/// How many targets have started when a wave is full. Written `10` or `"2.5%"`.
+/// The cumulative number of targets started by the end of a wave. Written `10` or `"2.5%"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "serde_json::Value", into = "String")]
 pub enum Wave {
@@ -114,11 +114,11 @@ impl Rollout {
     /// Returns how many of `total` targets may have started in the wave with this index; `u64::MAX` in the last one.
     pub fn wave_limit(&self, index: usize, total: u64) -> u64 {
         match self.waves.get(index) {
-            None | Some(Wave::Share(WHOLE)) => u64::MAX,
+            None | Some(Wave::Share(FULL_SHARE)) => u64::MAX,
             Some(Wave::Count(count)) => *count,
-            Some(Wave::Share(share)) => {
-                total.saturating_mul((*share).into()).div_ceil(WHOLE.into())
-            }
+            Some(Wave::Share(share)) => total
+                .saturating_mul((*share).into())
+                .div_ceil(FULL_SHARE.into()),
         }
     }
 
@@ -160,7 +160,7 @@ impl Rollout {
         self.conditions(source)?;
         self.window.iter().try_for_each(Window::validate)?;
         let is_percentage = |abort: Abort| (0.0..100.0).contains(&abort.failed_percent);
-        let faults = [
+        let checks = [
             (
                 self.rate_per_minute == Some(0),
                 "ratePerMinute must be at least 1",
@@ -187,17 +187,17 @@ impl Rollout {
                 "manual and soakSeconds need at least two waves",
             ),
         ];
-        let first = faults
+        let first = checks
             .into_iter()
-            .find(|(is_fault, _)| *is_fault)
-            .map(|(_, fault)| fault);
-        match first.or_else(|| self.fault_of_waves()) {
-            Some(fault) => Err(InvalidJob(format!("invalid rollout: {fault}"))),
+            .find(|(is_invalid, _)| *is_invalid)
+            .map(|(_, message)| message);
+        match first.or_else(|| self.waves_error()) {
+            Some(message) => Err(InvalidJob(format!("invalid rollout: {message}"))),
             None => Ok(()),
         }
     }
 
-    fn fault_of_waves(&self) -> Option<&'static str> {
+    fn waves_error(&self) -> Option<&'static str> {
         let (last, before) = self.waves.split_last()?;
         let mut count = 0;
         let mut share = 0;
@@ -205,7 +205,7 @@ impl Rollout {
             Wave::Count(next) => std::mem::replace(&mut count, next) < next,
             Wave::Share(next) => std::mem::replace(&mut share, next) < next,
         });
-        if *last != Wave::Share(WHOLE) {
+        if *last != Wave::Share(FULL_SHARE) {
             Some("the last of the waves must be 100%")
         } else if self.waves.len() > MAX_WAVES {
             Some("there must be at most 100 waves")

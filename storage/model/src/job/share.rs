@@ -1,4 +1,4 @@
-//! A partition's share of a job, and what it exchanges with the coordinator.
+//! A partition's share of a job, and the messages that it exchanges with the coordinator.
 
 use bincode::{Decode, Encode};
 
@@ -27,7 +27,7 @@ pub struct Directive {
     pub mode: ShareMode,
     /// How many targets the partition may have started in all.
     pub allowance: u64,
-    /// The present wave, from 1; 0 without a rollout.
+    /// The current wave, from 1; 0 without a rollout.
     pub wave: u32,
 }
 
@@ -67,7 +67,7 @@ pub struct ShareReport {
     /// Whether the counts are complete: all targets are selected, and no soaking target has an unchecked report.
     pub is_selected: bool,
     pub counts: JobCounts,
-    /// Pending targets that could start now, as far as the leader has looked.
+    /// Pending targets that could start now, among those that the leader has scanned.
     pub demand: u64,
 }
 
@@ -94,14 +94,14 @@ impl JobCounts {
 
 impl std::iter::Sum for JobCounts {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
-        all.fold(Self::default(), |sum, one| Self {
-            pending: sum.pending + one.pending,
-            running: sum.running + one.running,
-            succeeded: sum.succeeded + one.succeeded,
-            failed: sum.failed + one.failed,
-            canceled: sum.canceled + one.canceled,
-            started: sum.started + one.started,
-            untouched: sum.untouched + one.untouched,
+        all.fold(Self::default(), |sum, counts| Self {
+            pending: sum.pending + counts.pending,
+            running: sum.running + counts.running,
+            succeeded: sum.succeeded + counts.succeeded,
+            failed: sum.failed + counts.failed,
+            canceled: sum.canceled + counts.canceled,
+            started: sum.started + counts.started,
+            untouched: sum.untouched + counts.untouched,
         })
     }
 }

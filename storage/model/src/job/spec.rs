@@ -40,7 +40,7 @@ pub struct JobSpec {
 /// The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum JobTargets {
-    /// For [`Program::of_condition`](crate::query::Program::of_condition).
+    /// A condition for [`Program::of_condition`](crate::query::Program::of_condition).
     Condition(String),
     Devices(Vec<DeviceId>),
     /// The targets for which that job has failed.
@@ -108,10 +108,10 @@ impl JobTargets {
     pub fn in_partition(&self, partition: PartitionId, count: u16) -> Self {
         match self {
             Self::Devices(all) => {
-                let own = all
+                let devices = all
                     .iter()
                     .filter(|device| partition_of(device, count) == partition);
-                Self::Devices(own.cloned().collect())
+                Self::Devices(devices.cloned().collect())
             }
             other => other.clone(),
         }
@@ -138,7 +138,7 @@ impl JobSpec {
         let awaits_report = self
             .rollout
             .as_ref()
-            .is_some_and(|one| one.succeed_when.is_some());
+            .is_some_and(|rollout| rollout.succeed_when.is_some());
         awaits_report || !self.files.is_empty() || self.action.kind() == JobKind::InvokeMethod
     }
 }

@@ -16,8 +16,8 @@ const PACING_LEAD: u64 = 1_000_000;
 const MICROS_PER_MINUTE: u64 = 60_000_000;
 
 impl Job {
-    /// Returns the job's next state, if it has to change. `reports` has one of each partition, or is empty for a queued
-    /// job.
+    /// Returns the job's next state, if it has to change. `reports` has one entry per partition, or is empty for a
+    /// queued job.
     pub fn advance(&self, spec: &JobSpec, reports: &[ShareReport], now: Timestamp) -> Option<Job> {
         if reports
             .iter()
@@ -43,7 +43,7 @@ impl Job {
             }
             JobPhase::Running if is_selected && !self.is_paused => {
                 if let Some(rollout) = &spec.rollout {
-                    next.steer(rollout, reports, counts, now);
+                    next.advance_rollout(rollout, reports, counts, now);
                 }
             }
             JobPhase::Ending(end) if counts.unfinished() == 0 => {
@@ -58,7 +58,7 @@ impl Job {
         })
     }
 
-    fn steer(
+    fn advance_rollout(
         &mut self,
         rollout: &Rollout,
         reports: &[ShareReport],
@@ -127,7 +127,8 @@ impl Job {
         true
     }
 
-    /// Reclaims unused allowances, and distributes what the wave and rate limits permit in proportion to demand.
+    /// Reclaims unused allowances, and distributes the starts that the wave and rate limits permit in proportion to
+    /// demand.
     fn distribute(
         &mut self,
         rollout: &Rollout,
@@ -135,32 +136,33 @@ impl Job {
         limit: u64,
         now: Timestamp,
     ) {
-        let bound = |report: &ShareReport| report.directive.allowance.max(report.counts.started);
-        let wanted = |report: &ShareReport| report.counts.started.saturating_add(report.demand);
-        let lack = |report: &ShareReport| wanted(report).saturating_sub(bound(report));
-        let mut lacking: u64 = reports.iter().map(lack).sum();
-        let free = limit.saturating_sub(reports.iter().map(bound).sum());
-        let mut grant = self.pace(rollout, free.min(lacking), now);
+        let allocated =
+            |report: &ShareReport| report.directive.allowance.max(report.counts.started);
+        let requested = |report: &ShareReport| report.counts.started.saturating_add(report.demand);
+        let shortfall = |report: &ShareReport| requested(report).saturating_sub(allocated(report));
+        let mut total_shortfall: u64 = reports.iter().map(shortfall).sum();
+        let free = limit.saturating_sub(reports.iter().map(allocated).sum());
+        let mut grant = self.pace(rollout, free.min(total_shortfall), now);
         // Rounding favours the first partition, so rotate the order.
         let first = (self.revision % reports.len().max(1) as u64) as usize;
         for index in (first..reports.len()).chain(0..first) {
             let report = &reports[index];
             let part = grant
-                .saturating_mul(lack(report))
-                .div_ceil(lacking.max(1))
-                .min(lack(report));
+                .saturating_mul(shortfall(report))
+                .div_ceil(total_shortfall.max(1))
+                .min(shortfall(report));
             grant -= part;
-            lacking -= lack(report);
+            total_shortfall -= shortfall(report);
             if let Some(allowance) = self.allowances.get_mut(index) {
-                *allowance = bound(report).min(wanted(report)) + part;
+                *allowance = allocated(report).min(requested(report)) + part;
             }
         }
     }
 
-    /// Consumes up to `wanted` starts from the rate limit and returns the number granted.
-    fn pace(&mut self, rollout: &Rollout, wanted: u64, now: Timestamp) -> u64 {
-        let Some(rate) = rollout.rate_per_minute.filter(|_| wanted > 0) else {
-            return wanted;
+    /// Consumes up to `requested` starts from the rate limit and returns the number granted.
+    fn pace(&mut self, rollout: &Rollout, requested: u64, now: Timestamp) -> u64 {
+        let Some(rate) = rollout.rate_per_minute.filter(|_| requested > 0) else {
+            return requested;
         };
         let now = now.as_millis().saturating_mul(1000);
         let interval = MICROS_PER_MINUTE.div_ceil(u64::from(rate.max(1)));
@@ -169,7 +171,7 @@ impl Job {
         self.paced_until = self.paced_until.min(horizon.saturating_add(interval));
         let from = self.paced_until.max(now);
         let permitted = horizon.saturating_sub(from).div_ceil(interval);
-        let granted = permitted.min(wanted);
+        let granted = permitted.min(requested);
         if granted > 0 {
             self.paced_until = from + granted * interval;
         }

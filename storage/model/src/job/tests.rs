@@ -28,7 +28,7 @@ struct Fleet {
     spec: JobSpec,
     shares: Vec<ShareReport>,
     now: Timestamp,
-    do_fail: bool,
+    targets_fail: bool,
 }
 
 impl Fleet {
@@ -66,7 +66,7 @@ impl Fleet {
             },
             shares: pending.iter().map(share).collect(),
             now,
-            do_fail: false,
+            targets_fail: false,
         }
     }
 
@@ -78,16 +78,16 @@ impl Fleet {
                     continue;
                 };
                 share.directive = directive;
-                let room = directive.allowance.saturating_sub(share.counts.started);
+                let available = directive.allowance.saturating_sub(share.counts.started);
                 let starts = if directive.mode == ShareMode::Run {
-                    room.min(share.demand)
+                    available.min(share.demand)
                 } else {
                     0
                 };
                 share.demand -= starts;
                 share.counts.pending -= starts;
                 share.counts.started += starts;
-                *(if self.do_fail {
+                *(if self.targets_fail {
                     &mut share.counts.failed
                 } else {
                     &mut share.counts.succeeded
@@ -117,7 +117,7 @@ fn a_failed_first_wave_pauses_the_rollout_until_resumed() {
     let rules =
         json!({"waves": [10, "10%", "100%"], "abort": {"failedPercent": 5, "minDevices": 50}});
     let mut fleet = Fleet::new(rules, &[250, 250, 499, 1]);
-    fleet.do_fail = true;
+    fleet.targets_fail = true;
     assert_eq!(fleet.run(60), 10);
     assert_eq!(fleet.job.rollout_state(), RolloutState::Paused);
     assert_eq!(
@@ -127,7 +127,7 @@ fn a_failed_first_wave_pauses_the_rollout_until_resumed() {
     let counts = fleet.counts();
     fleet.job.resume(counts).unwrap();
     assert_eq!(fleet.run(60), 100);
-    fleet.do_fail = false;
+    fleet.targets_fail = false;
     let counts = fleet.counts();
     fleet.job.resume(counts).unwrap();
     assert_eq!((fleet.run(60), fleet.job.status()), (1000, "completed"));
@@ -200,8 +200,8 @@ fn a_rollout_that_cannot_work_is_refused_with_its_cause() {
             "IANA",
         ),
     ] {
-        let refused = rollout(value).unwrap_err();
-        assert!(refused.contains(cause), "{refused}");
+        let error = rollout(value).unwrap_err();
+        assert!(error.contains(cause), "{error}");
     }
     let waves = rollout(json!({"waves": ["10", "0.5%", "10%", "100%"]})).unwrap();
     assert_eq!(waves.wave_sizes(1001), [10, 101, 1001]);
@@ -212,7 +212,7 @@ fn a_rollout_that_cannot_work_is_refused_with_its_cause() {
 }
 
 #[test]
-fn a_window_crosses_midnight_and_follows_the_change_of_clocks() {
+fn a_window_crosses_midnight_and_follows_daylight_saving() {
     let value =
         json!({"days": ["Sat"], "from": "22:00", "to": "04:00", "timeZone": "Europe/Berlin"});
     let window: Window = serde_json::from_value(value).unwrap();
@@ -274,21 +274,21 @@ fn placeholders_become_signed_links_and_all_else_stays_as_written() {
 }
 
 #[test]
-fn a_record_says_when_an_answer_is_cut() {
+fn a_truncated_response_is_flagged() {
     assert!(!MethodResponse::new(200, &[b'1'; MAX_JOB_ANSWER_BYTES]).is_cut);
-    let cut = MethodResponse::new(200, &[b'1'; MAX_JOB_ANSWER_BYTES + 1]);
+    let truncated = MethodResponse::new(200, &[b'1'; MAX_JOB_ANSWER_BYTES + 1]);
     assert_eq!(
-        (cut.is_cut, cut.payload.len()),
+        (truncated.is_cut, truncated.payload.len()),
         (true, MAX_JOB_ANSWER_BYTES)
     );
 }
 
 #[test]
-fn a_record_keeps_the_beginning_of_a_long_answer() {
+fn a_long_response_is_truncated() {
     let limit = crate::limits::MAX_JOB_ANSWER_BYTES;
     assert!(!super::MethodResponse::new(200, &vec![b'1'; limit]).is_cut);
-    let cut = super::MethodResponse::new(200, &vec![b'1'; limit + 1]);
-    assert_eq!((cut.is_cut, cut.payload.len()), (true, limit));
+    let truncated = super::MethodResponse::new(200, &vec![b'1'; limit + 1]);
+    assert_eq!((truncated.is_cut, truncated.payload.len()), (true, limit));
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn a_time_zone_may_be_an_offset_and_a_blank_one_is_absent() {
 }
 
 #[test]
-fn a_window_that_the_change_of_clocks_skips_opens_a_week_later_with_a_warning() {
+fn a_window_skipped_by_daylight_saving_opens_a_week_later_with_a_warning() {
     let window =
         json!({"days": ["sun"], "from": "02:07", "to": "03:00", "timeZone": "Europe/Berlin"});
     let Fleet { mut spec, now, .. } = Fleet::new(json!({"window": window}), &[]);

@@ -63,7 +63,7 @@ pub enum TransferStatus {
     Cancelled,
 }
 
-/// Where the files of an import or export are.
+/// The location of an import's or export's files.
 #[derive(Debug, Clone)]
 pub enum Container {
     /// A folder of the hub's own files: empty, or ending with a slash.
@@ -73,7 +73,7 @@ pub enum Container {
 }
 
 impl Container {
-    /// Returns the host of a container's URL, which is no secret.
+    /// Returns the host of a container's URL, which is safe to log.
     pub fn host(url: &str) -> Option<String> {
         url::Url::parse(url.trim())
             .ok()?
@@ -82,7 +82,8 @@ impl Container {
     }
 
     /// # Errors
-    /// It is neither `https://{hub}/files/{folder}` nor a container's URL with a signature. The message has no secret.
+    /// Fails if `url` is neither `https://{hub}/files/{folder}` nor a container's URL with a signature. The error omits
+    /// the signature.
     pub fn parse(url: &str, configuration: &HubConfiguration) -> Result<Self, InvalidJob> {
         let hub = &configuration.name;
         let invalid = || {

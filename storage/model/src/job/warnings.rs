@@ -1,4 +1,4 @@
-//! Warnings about a job that is valid, but unlikely to do what its author meant.
+//! Warnings about a job that is valid, but probably a mistake.
 
 use serde_json::Value;
 
@@ -52,11 +52,11 @@ impl JobSpec {
         let end = self.end_at();
         let opening = self.next_window(now).filter(|opening| *opening >= end)?;
         let tag = &self.rollout.as_ref()?.window.as_ref()?.time_zone_tag;
-        let which = tag
+        let qualifier = tag
             .as_ref()
             .map_or_else(String::new, |tag| format!(" without {tag}"));
         Some(format!(
-            "no device{which} can start: rollout.window next opens at {opening}, but the job ends at {end}; \
+            "no device{qualifier} can start: rollout.window next opens at {opening}, but the job ends at {end}; \
              it needs a longer maxExecutionTimeInSeconds (--for)"
         ))
     }
@@ -64,16 +64,18 @@ impl JobSpec {
 
 /// Finds a key or string that resembles a file placeholder, but is not replaced.
 fn misplaced_link(value: &Value) -> Option<&str> {
-    let resembles = |text: &str| {
+    let looks_like_placeholder = |text: &str| {
         text.to_ascii_lowercase()
             .replace(' ', "")
             .contains("{file:")
     };
     match value {
-        Value::String(text) => (resembles(text) && !is_link(value)).then_some(text.as_str()),
+        Value::String(text) => {
+            (looks_like_placeholder(text) && !is_link(value)).then_some(text.as_str())
+        }
         Value::Array(values) => values.iter().find_map(misplaced_link),
         Value::Object(fields) => fields.iter().find_map(|(key, value)| {
-            if resembles(key) {
+            if looks_like_placeholder(key) {
                 Some(key.as_str())
             } else {
                 misplaced_link(value)

@@ -17,9 +17,9 @@ const DAYS: [&str; 7] = [
     "sunday",
 ];
 const MINUTES_PER_DAY: u16 = 24 * 60;
-/// A weekly window that a change of clocks skips opens again within this many days.
+/// A weekly window that a daylight saving transition skips opens again within this many days.
 const SEARCH_DAYS: u64 = 15;
-/// Clocks change only on a multiple of this many minutes.
+/// Daylight saving transitions occur only on a multiple of this many minutes.
 const CLOCK_CHANGE_MINUTES: u16 = 15;
 
 /// A span of local time. It wraps past midnight if `to` is not after `from`.
@@ -84,8 +84,9 @@ impl Window {
 
     /// Resolves a device's time zone. A blank one counts as absent.
     fn zone(&self, device_zone: Option<&str>) -> Option<TimeZone> {
-        let own = device_zone.filter(|name| !name.trim().is_empty());
-        own.or(self.time_zone.as_deref())
+        let zone_name = device_zone.filter(|name| !name.trim().is_empty());
+        zone_name
+            .or(self.time_zone.as_deref())
             .map_or(Some(TimeZone::UTC), parse_zone)
     }
 

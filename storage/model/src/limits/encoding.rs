@@ -31,8 +31,8 @@ mod tests {
 
     #[test]
     fn a_limit_that_was_not_written_is_at_its_default() {
-        let written = b"\x01\x15{\"max_twin_depth\":12}";
-        let read = codec::decode::<Limits>(1, written).unwrap();
+        let stored = b"\x01\x15{\"max_twin_depth\":12}";
+        let read = codec::decode::<Limits>(1, stored).unwrap();
         let expected = Limits {
             max_twin_depth: 12,
             ..Limits::default()
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn a_limit_of_a_later_version_is_refused_and_not_ignored() {
-        let written = b"\x01\x15{\"max_twin_width\":12}";
-        assert!(codec::decode::<Limits>(1, written).is_err());
+        let stored = b"\x01\x15{\"max_twin_width\":12}";
+        assert!(codec::decode::<Limits>(1, stored).is_err());
     }
 }

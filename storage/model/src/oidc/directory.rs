@@ -47,17 +47,17 @@ impl UserDirectory {
         if self.is_blocked(issuer, &user.subject) {
             return Err(UserRefused::Blocked);
         }
-        let of_groups = user
+        let group_roles = user
             .groups
             .iter()
             .map(|group| issuer.roles_of(Grantee::Group(group)));
-        Ok(of_groups.fold(
+        Ok(group_roles.fold(
             issuer.roles_of(Grantee::Subject(&user.subject)),
             Roles::union,
         ))
     }
 
-    /// Returns the directory if `user` is an owner in it. For a hub that no policy can manage.
+    /// Returns the directory if `user` is an owner in it. Prevents a lockout of a hub that no policy can manage.
     ///
     /// # Errors
     /// The user would be locked out.
@@ -185,14 +185,14 @@ impl UserDirectory {
     pub(crate) fn check(&self) -> Result<(), InvalidIssuer> {
         let grants = self.issuers.values().flat_map(Issuer::grants).count();
         let blocks = self.issuers.values().flat_map(Issuer::blocked).count();
-        for (what, count, limit) in [
+        for (label, count, limit) in [
             ("issuers", self.issuers.len(), MAX_ISSUERS),
             ("grants", grants, MAX_ROLE_GRANTS),
             ("blocked users", blocks, MAX_BLOCKED_USERS),
         ] {
             if count > limit {
                 return Err(InvalidIssuer(format!(
-                    "a hub may have at most {limit} {what}"
+                    "a hub may have at most {limit} {label}"
                 )));
             }
         }
@@ -221,7 +221,7 @@ impl UserDirectory {
             if other.settings.client_id.as_ref() == Some(audience) {
                 return Err(InvalidIssuer(format!(
                     "the audience of {name} must differ from the client id of {other_name}, \
-                     or ID tokens would open the API"
+                     or ID tokens would grant access to the API"
                 )));
             }
             if other_name != name && other.settings.audience == *audience {

@@ -160,7 +160,7 @@ impl IssuerSettings {
 
     pub(super) fn validate(&self) -> Result<(), InvalidIssuer> {
         check_url("url", &self.url)?;
-        for (what, text) in [
+        for (label, text) in [
             ("audience", Some(self.audience.as_str())),
             ("clientId", self.client_id.as_deref()),
             (
@@ -171,7 +171,7 @@ impl IssuerSettings {
             ("groupsClaim", Some(self.groups_claim.as_str())),
         ] {
             if let Some(text) = text {
-                check_text(what, text, MAX_ISSUER_SETTING_BYTES)?;
+                check_text(label, text, MAX_ISSUER_SETTING_BYTES)?;
             }
         }
         let ca = self.ca_certificate.as_deref().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What a provider publishes: its metadata (OpenID Connect Discovery 1.0, §3) and its key set (RFC 7517).
+//! A provider's published metadata (OpenID Connect Discovery 1.0, §3) and its key set (RFC 7517).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,7 +18,7 @@ pub struct Provider {
     pub device_authorization_endpoint: Option<String>,
     /// Whether the token endpoint takes the client secret by HTTP Basic authentication. If not, it goes in the body.
     pub supports_basic: bool,
-    /// Sorted, so that a reordered key set is no change.
+    /// Sorted, so that a reordered key set compares equal.
     pub keys: Vec<SigningKey>,
 }
 
@@ -50,17 +50,18 @@ impl Provider {
     /// The metadata is malformed, belongs to another issuer, or names an endpoint without TLS.
     pub fn from_metadata(url: &str, json: &[u8]) -> Result<Self, InvalidIssuer> {
         let metadata = parse_json("metadata", json)?;
-        let named = metadata["issuer"].as_str().unwrap_or_default();
-        if named != url {
-            let named = &named[..named.floor_char_boundary(MAX_CLAIM_BYTES)];
+        let reported_issuer = metadata["issuer"].as_str().unwrap_or_default();
+        if reported_issuer != url {
+            let reported_issuer =
+                &reported_issuer[..reported_issuer.floor_char_boundary(MAX_CLAIM_BYTES)];
             return Err(InvalidIssuer(format!(
-                "the provider's metadata names the issuer {named:?}, not {url:?}: the two must match exactly"
+                "the provider's metadata names the issuer {reported_issuer:?}, not {url:?}: the two must match exactly"
             )));
         }
         let endpoint = |name: &str| {
-            let what = format!("the provider's {name}");
+            let label = format!("the provider's {name}");
             let url = metadata[name].as_str();
-            url.map(|url| check_url(&what, url).map(|()| url.to_owned()))
+            url.map(|url| check_url(&label, url).map(|()| url.to_owned()))
                 .transpose()
         };
         let methods = metadata["token_endpoint_auth_methods_supported"].as_array();
@@ -140,7 +141,7 @@ impl SigningKey {
     }
 }
 
-fn parse_json(what: &str, json: &[u8]) -> Result<Value, InvalidIssuer> {
+fn parse_json(label: &str, json: &[u8]) -> Result<Value, InvalidIssuer> {
     serde_json::from_slice(json)
-        .map_err(|error| InvalidIssuer(format!("the provider's {what} is not JSON: {error}")))
+        .map_err(|error| InvalidIssuer(format!("the provider's {label} is not JSON: {error}")))
 }

@@ -22,7 +22,7 @@ fn directory() -> UserDirectory {
         .unwrap()
 }
 
-fn ada(directory: &UserDirectory, issuer: &str) -> User {
+fn test_user(directory: &UserDirectory, issuer: &str) -> User {
     let mut user = User::new(
         issuer.into(),
         URL.into(),
@@ -65,12 +65,12 @@ fn a_bearer_token_is_recognized_in_every_form_that_sdks_send() {
 }
 
 #[test]
-fn roles_add_up_and_end_with_their_grant() {
+fn roles_combine_and_are_revoked_with_their_grant() {
     let directory = directory()
         .with_grant("corp", Grantee::Subject("ada"), Role::Consumer)
         .and_then(|directory| directory.with_grant("corp", Grantee::Group("ada"), Role::Owner))
         .unwrap();
-    let user = ada(&directory, "corp");
+    let user = test_user(&directory, "corp");
     assert_eq!(
         directory.roles(&user).unwrap().names(),
         ["reader", "consumer"]
@@ -84,7 +84,7 @@ fn a_block_applies_to_every_audience_of_its_provider() {
     let directory = directory()
         .with_issuer("events", issuer(URL, "stream", 2))
         .unwrap();
-    let user = ada(&directory, "events");
+    let user = test_user(&directory, "events");
     let directory = directory.with_block("corp", "ada").unwrap();
     assert_eq!(directory.roles(&user), Err(UserRefused::Blocked));
     assert_eq!(
@@ -99,7 +99,7 @@ fn a_block_applies_to_every_audience_of_its_provider() {
 
 #[test]
 fn a_sign_in_ends_when_its_issuer_is_recreated_or_changes_its_audience() {
-    let user = ada(&directory(), "corp");
+    let user = test_user(&directory(), "corp");
     for (before, audience, expected) in [
         (directory(), "hub", Ok(Roles::from(Role::Reader))),
         (directory(), "other", Err(UserRefused::IssuerChanged)),
@@ -182,7 +182,7 @@ fn metadata_must_name_the_issuer_exactly_and_use_tls() {
 }
 
 #[test]
-fn the_order_of_keys_and_unusable_keys_are_no_change() {
+fn key_order_and_unusable_keys_are_ignored() {
     let mut for_encryption = rsa_key("c", 256);
     for_encryption["use"] = json!("enc");
     let mut keys = vec![
@@ -252,7 +252,7 @@ fn the_largest_directory_fits_a_document_passes_a_restore_and_cannot_grow() {
 fn every_change_that_locks_an_owner_out_is_recognized() {
     let ops = Grantee::Group("ops");
     let before = || directory().with_grant("corp", ops, Role::Owner).unwrap();
-    let user = ada(&before(), "corp");
+    let user = test_user(&before(), "corp");
     for after in [
         before().without_issuer("corp"),
         before().without_grant("corp", ops, Role::Owner),

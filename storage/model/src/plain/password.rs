@@ -23,7 +23,7 @@ const MAX_SALT_BYTES: usize = 64;
 /// Low, because a random password needs no key stretching and a whole fleet may connect at once.
 const GENERATED_ITERATIONS: u32 = 101;
 const CHOSEN_ITERATIONS: u32 = 10_000;
-/// About a fifth of a second for each connection.
+/// Limits hashing to about 200 ms per connection.
 const MAX_ITERATIONS: u32 = 250_000;
 /// An encoded hash begins with its iterations, or with this value if it is Argon2id.
 const ARGON2ID_TAG: u32 = u32::MAX;
@@ -60,7 +60,7 @@ pub enum InvalidPasswordHash {
 }
 
 impl PasswordHash {
-    /// The most memory that verifying a password takes, in KiB.
+    /// The maximum memory that verifying a password takes, in KiB.
     pub const MAX_MEMORY_KIB: u32 = MAX_MEMORY_KIB;
 
     /// Hashes a randomly generated password.
@@ -125,7 +125,7 @@ impl PasswordHash {
         }
     }
 
-    /// Names the password in a session without revealing its hash.
+    /// Identifies the password in a session without revealing its hash.
     pub fn fingerprint(&self) -> KeyFingerprint {
         let prefix: [u8; 32] = std::array::from_fn(|at| self.bytes().get(at).copied().unwrap_or(0));
         SymmetricKey::from(prefix).fingerprint()
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hash_of_either_form_reads_back_and_knows_its_password() {
+    fn both_sha512_forms_round_trip_and_verify() {
         for iterations in [0, GENERATED_ITERATIONS] {
             let hash = PasswordHash::derive(b"secret", &[7; 12], iterations);
             assert_eq!(hash.to_string().parse(), Ok(hash.clone()));
@@ -268,14 +268,14 @@ mod tests {
     }
 
     #[test]
-    fn other_forms_and_endless_iterations_are_refused() {
+    fn other_forms_and_excessive_iterations_are_refused() {
         let hash = PasswordHash::of_generated(b"secret", [7; 12]).to_string();
         for wrong in ["secret", "$argon2id$v=19$x$y", &hash[..hash.len() - 8]] {
             assert!(wrong.parse::<PasswordHash>().is_err(), "{wrong}");
         }
-        let endless = hash
+        let excessive = hash
             .replace("$101$", "$4000000000$")
             .parse::<PasswordHash>();
-        assert_eq!(endless, Err(InvalidPasswordHash::Iterations));
+        assert_eq!(excessive, Err(InvalidPasswordHash::Iterations));
     }
 }

@@ -53,7 +53,7 @@ pub struct Publish {
     pub expires_at: Option<Timestamp>,
     pub response_topic: Option<String>,
     pub correlation_data: Option<Bytes>,
-    /// In order. Those with the name of one of the hub's own properties are not stored.
+    /// The user properties, in order. Any with a reserved name are not stored.
     pub user_properties: Vec<(String, String)>,
 }
 
@@ -72,7 +72,7 @@ impl Publish {
                 self.expires_at.map(Timestamp::to_iso),
             ),
         ];
-        let own = [
+        let hub_properties = [
             (TOPIC_PROPERTY, Some(self.topic)),
             (QOS, Some(self.qos.to_string())),
             (RETAIN, Some(self.retain.to_string())),
@@ -82,25 +82,26 @@ impl Publish {
                 self.correlation_data.map(|data| STANDARD.encode(data)),
             ),
         ];
-        let own = own
+        let hub_properties = hub_properties
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        let others = self.user_properties.into_iter();
-        let others = others.filter(|(name, _)| !RESERVED.contains(&name.as_str()));
+        let user_properties = self.user_properties.into_iter();
+        let user_properties =
+            user_properties.filter(|(name, _)| !RESERVED.contains(&name.as_str()));
         Event {
             system: system
                 .into_iter()
                 .filter_map(|(name, value)| Some((name, value?)))
                 .collect(),
-            properties: own
-                .chain(others)
+            properties: hub_properties
+                .chain(user_properties)
                 .map(|(name, value)| (name, Some(value)))
                 .collect(),
             body: self.payload,
         }
     }
 
-    /// Returns the event of a will. One that `is_delayed` is not published when a new connection resumes its session
+    /// Returns the event of a will. A delayed will is not published when a new connection resumes its session
     /// (MQTT 5, 3.1.3.2.2); the edge waits out the delay before it detaches.
     pub fn into_will(self, is_delayed: bool) -> Event {
         let mut event = self.into_event();
@@ -233,15 +234,15 @@ mod tests {
             correlation_data: Some([0, 255].as_slice().into()),
             user_properties: vec![("b".into(), "1".into()), ("a".into(), String::new())],
         };
-        let honest = publish.clone();
+        let original = publish.clone();
         publish
             .user_properties
             .push((TOPIC_PROPERTY.into(), "cmnd/other".into()));
-        assert_eq!(Publish::of_event(publish.into_event()), Some(honest));
+        assert_eq!(Publish::of_event(publish.into_event()), Some(original));
     }
 
     #[test]
-    fn an_event_of_another_dialect_is_no_publish_whatever_its_properties() {
+    fn an_event_without_the_delivery_marker_is_not_a_publish() {
         let mut event = Publish::default().into_event();
         event.system.clear();
         assert_eq!(Publish::of_event(event), None);

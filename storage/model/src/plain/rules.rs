@@ -1,4 +1,4 @@
-//! The topic templates of profiles, as both the broker and a partition that publishes a will evaluate them.
+//! Evaluates the topic templates of profiles, for the broker and for partitions that publish wills.
 
 use bincode::{Decode, Encode};
 
@@ -63,7 +63,7 @@ impl<'a> TopicNames<'a> {
         let user = (self.user != self.device).then_some(self.user);
         for (property, name) in [(WILL_USER, user), (WILL_CLIENT, self.client)] {
             if let Some(name) = name {
-                // All unusable names have the same effect, so a short one stands for them.
+                // All unusable names have the same effect, so store a short one.
                 let name = if is_unusable(name) { "#" } else { name };
                 will.properties
                     .push((property.to_owned(), Some(name.to_owned())));
@@ -108,10 +108,10 @@ impl PublishRules {
         Key::new(Keyspace::PublishRules, profile)
     }
 
-    /// Returns whether a device may publish a will. One without recorded names is checked for any client id.
+    /// Returns whether a device may publish a will. A will without recorded names is checked for any client id.
     pub fn allows_will(&self, device: &DeviceId, will: &Event) -> bool {
-        let property = |wanted: &str| {
-            let (_, value) = will.properties.iter().find(|(name, _)| name == wanted)?;
+        let property = |key: &str| {
+            let (_, value) = will.properties.iter().find(|(name, _)| name == key)?;
             value.as_deref()
         };
         let user = property(WILL_USER).unwrap_or(device.as_str());

@@ -80,9 +80,9 @@ impl Accumulator {
     /// Merges a partial result. A no-op if `part` belongs to a different function.
     pub fn merge(&mut self, part: Self) {
         match (self, part) {
-            (Self::Count(count), Self::Count(more)) => *count += more,
-            (Self::Sum(total), Self::Sum(more)) | (Self::Avg(total), Self::Avg(more)) => {
-                total.merge(more);
+            (Self::Count(count), Self::Count(extra)) => *count += extra,
+            (Self::Sum(total), Self::Sum(extra)) | (Self::Avg(total), Self::Avg(extra)) => {
+                total.merge(extra);
             }
             (Self::Min(minimum), Self::Min(Some(other)))
                 if minimum.as_ref().is_none_or(|minimum| other < *minimum) =>
@@ -100,15 +100,15 @@ impl Accumulator {
 
     /// Returns the size in memory, which is also an upper bound on the encoded size.
     pub fn size(&self) -> usize {
-        let more = match self {
+        let extra = match self {
             Self::Sum(total) | Self::Avg(total) => total.float.heap_size(),
             Self::Min(Some(value)) | Self::Max(Some(value)) => value.heap_size(),
             _ => 0,
         };
-        size_of::<Self>() + more
+        size_of::<Self>() + extra
     }
 
-    /// Returns the aggregate's value; undefined for a sum, mean, minimum or maximum of nothing.
+    /// Returns the aggregate's value; undefined for a sum, mean, minimum or maximum without input.
     pub fn finish(&self) -> SortValue {
         match self {
             Self::Count(count) => whole(i128::from(*count)),
@@ -190,7 +190,7 @@ mod tests {
 
     const INT: fn(i64) -> Number = Number::Int;
 
-    fn of(function: AggregateFunction, values: &[Value<'_>]) -> SortValue {
+    fn aggregate_of(function: AggregateFunction, values: &[Value<'_>]) -> SortValue {
         let mut accumulator = Accumulator::new(function);
         values.iter().for_each(|value| accumulator.add(value));
         accumulator.finish()
@@ -209,22 +209,31 @@ mod tests {
             Value::Number(INT(7)),
             Value::Object,
         ];
-        assert_eq!(of(AggregateFunction::Count, &values), number(INT(4)));
-        assert_eq!(of(AggregateFunction::Sum, &values), number(INT(11)));
         assert_eq!(
-            of(AggregateFunction::Avg, &values),
+            aggregate_of(AggregateFunction::Count, &values),
+            number(INT(4))
+        );
+        assert_eq!(
+            aggregate_of(AggregateFunction::Sum, &values),
+            number(INT(11))
+        );
+        assert_eq!(
+            aggregate_of(AggregateFunction::Avg, &values),
             number(Number::Float(5.5))
         );
-        assert_eq!(of(AggregateFunction::Min, &values), number(INT(4)));
         assert_eq!(
-            of(AggregateFunction::Max, &values),
+            aggregate_of(AggregateFunction::Min, &values),
+            number(INT(4))
+        );
+        assert_eq!(
+            aggregate_of(AggregateFunction::Max, &values),
             SortValue::Text("x".into())
         );
     }
 
     #[test]
     fn only_count_is_defined_for_empty_input() {
-        assert_eq!(of(AggregateFunction::Count, &[]), number(INT(0)));
+        assert_eq!(aggregate_of(AggregateFunction::Count, &[]), number(INT(0)));
         for function in [
             AggregateFunction::Sum,
             AggregateFunction::Avg,
@@ -232,7 +241,7 @@ mod tests {
             AggregateFunction::Max,
         ] {
             assert!(
-                !of(function, &[Value::Undefined]).is_defined(),
+                !aggregate_of(function, &[Value::Undefined]).is_defined(),
                 "{function:?}"
             );
         }
@@ -245,7 +254,10 @@ mod tests {
             Value::Number(INT(i64::MAX)),
             Value::Number(INT(-i64::MAX)),
         ];
-        assert_eq!(of(AggregateFunction::Sum, &values), number(INT(i64::MAX)));
+        assert_eq!(
+            aggregate_of(AggregateFunction::Sum, &values),
+            number(INT(i64::MAX))
+        );
     }
 
     #[test]
@@ -267,10 +279,10 @@ mod tests {
         #[test]
         fn merged_partial_aggregates_equal_the_whole(
             values in prop::collection::vec(numbers(), 0..12),
-            cut in 0usize..12,
+            split in 0usize..12,
         ) {
             let values: Vec<_> = values.into_iter().map(Value::Number).collect();
-            let (left, right) = values.split_at(cut.min(values.len()));
+            let (left, right) = values.split_at(split.min(values.len()));
             for function in AggregateFunction::ALL {
                 let part = |values: &[Value<'_>]| {
                     let mut accumulator = Accumulator::new(function);

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_counted_in_characters_and_lines() {
+    fn a_position_is_counted_in_characters_and_lines() {
         let text = "SELECT *\nFROM \u{e4}\u{f6} x";
         let byte = text.find('x').unwrap();
         let error = QueryError::at(text, byte, "no x here");
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_text_is_a_place_too() {
+    fn an_error_can_point_at_the_end_of_the_input() {
         let error = QueryError::at("SELECT", 6, "expected a name");
         assert_eq!(error.render("SELECT"), "SELECT\n      ^ expected a name");
         let error = QueryError::at("", 0, "nothing");

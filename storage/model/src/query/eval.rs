@@ -11,63 +11,67 @@ use super::list::is_in;
 use super::number::Number;
 use super::value::Value;
 
-/// Evaluates an expression with short-circuiting. `look` returns the value at a path.
-pub(super) fn eval<'v, P>(expr: &'v Expr<P>, look: &impl Fn(&P) -> Value<'v>) -> Value<'v> {
+/// Evaluates an expression with short-circuiting. `lookup_value` returns the value at a path.
+pub(super) fn eval<'v, P>(expr: &'v Expr<P>, lookup_value: &impl Fn(&P) -> Value<'v>) -> Value<'v> {
     match expr {
         Expr::Literal(literal) => Value::of(literal),
-        Expr::Path(path) => look(path),
-        Expr::Negate(inner) => number(eval(inner, look).as_number().and_then(Number::negate)),
-        Expr::Not(inner) => Value::truth(eval(inner, look).as_bool().map(|value| !value)),
-        Expr::All(terms) => decide(terms, false, look),
-        Expr::Any(terms) => decide(terms, true, look),
-        Expr::Compare(how, left, right) => {
-            let order = eval(left, look).compare(&eval(right, look));
-            Value::truth(order.map(|order| how.holds(order)))
-        }
-        Expr::Arithmetic(how, left, right) => {
-            let numbers = eval(left, look)
+        Expr::Path(path) => lookup_value(path),
+        Expr::Negate(inner) => number(
+            eval(inner, lookup_value)
                 .as_number()
-                .zip(eval(right, look).as_number());
-            number(numbers.and_then(|(left, right)| how.of(left, right)))
+                .and_then(Number::negate),
+        ),
+        Expr::Not(inner) => Value::truth(eval(inner, lookup_value).as_bool().map(|value| !value)),
+        Expr::All(terms) => eval_logical(terms, false, lookup_value),
+        Expr::Any(terms) => eval_logical(terms, true, lookup_value),
+        Expr::Compare(operator, left, right) => {
+            let order = eval(left, lookup_value).compare(&eval(right, lookup_value));
+            Value::truth(order.map(|order| operator.holds(order)))
         }
-        Expr::In(inner, list) => Value::truth(is_in(&eval(inner, look), list)),
+        Expr::Arithmetic(operator, left, right) => {
+            let numbers = eval(left, lookup_value)
+                .as_number()
+                .zip(eval(right, lookup_value).as_number());
+            number(numbers.and_then(|(left, right)| operator.apply(left, right)))
+        }
+        Expr::In(inner, list) => Value::truth(is_in(&eval(inner, lookup_value), list)),
         Expr::NotIn(inner, list) => {
-            Value::truth(is_in(&eval(inner, look), list).map(|found| !found))
+            Value::truth(is_in(&eval(inner, lookup_value), list).map(|found| !found))
         }
         Expr::Like(inner, pattern) => {
-            let value = eval(inner, look);
+            let value = eval(inner, lookup_value);
             Value::truth(value.as_text().map(|text| pattern.matches(text)))
         }
-        Expr::IsDefined(path) => Value::Bool(look(path).is_defined()),
-        Expr::IsOfType(test, inner) => Value::Bool(eval(inner, look).is_of_type(*test)),
-        Expr::ArrayContains(list, inner) => match eval(list, look) {
-            Value::List(elements) => Value::truth(elements.contain(&eval(inner, look))),
+        Expr::IsDefined(path) => Value::Bool(lookup_value(path).is_defined()),
+        Expr::IsOfType(test, inner) => Value::Bool(eval(inner, lookup_value).is_of_type(*test)),
+        Expr::ArrayContains(list, inner) => match eval(list, lookup_value) {
+            Value::List(elements) => Value::truth(elements.contain(&eval(inner, lookup_value))),
             _ => Value::Undefined,
         },
         Expr::Text(function, left, right) => {
-            let left = eval(left, look);
-            let right = eval(right, look);
+            let left = eval(left, lookup_value);
+            let right = eval(right, lookup_value);
             let texts = left.as_text().zip(right.as_text());
             Value::truth(texts.map(|(text, part)| function.holds(text, part)))
         }
     }
 }
 
-/// Evaluates three-valued `OR` if `decisive` is true, and `AND` otherwise.
-fn decide<'v, P>(
+/// Evaluates three-valued `OR` if `short_circuit` is true, and `AND` otherwise.
+fn eval_logical<'v, P>(
     terms: &'v [Expr<P>],
-    decisive: bool,
-    look: &impl Fn(&P) -> Value<'v>,
+    short_circuit: bool,
+    lookup_value: &impl Fn(&P) -> Value<'v>,
 ) -> Value<'v> {
-    let mut decided = Value::Bool(!decisive);
+    let mut result = Value::Bool(!short_circuit);
     for term in terms {
-        match eval(term, look).as_bool() {
-            Some(value) if value == decisive => return Value::Bool(decisive),
+        match eval(term, lookup_value).as_bool() {
+            Some(value) if value == short_circuit => return Value::Bool(short_circuit),
             Some(_) => {}
-            None => decided = Value::Undefined,
+            None => result = Value::Undefined,
         }
     }
-    decided
+    result
 }
 
 fn number<'v>(number: Option<Number>) -> Value<'v> {
@@ -75,7 +79,7 @@ fn number<'v>(number: Option<Number>) -> Value<'v> {
 }
 
 impl Arithmetic {
-    fn of(self, left: Number, right: Number) -> Option<Number> {
+    fn apply(self, left: Number, right: Number) -> Option<Number> {
         match self {
             Self::Add => left.add(right),
             Self::Subtract => left.subtract(right),

@@ -23,36 +23,36 @@ impl ExactSum {
         let bits = number.to_bits();
         let exponent = (bits >> 52) & 0x7ff;
         let fraction = bits & ((1 << 52) - 1);
-        let (digits, power) = match exponent {
+        let (mantissa, power) = match exponent {
             0 => (fraction, 0),
             _ => (fraction | (1 << 52), exponent as u16 - 1),
         };
-        let count = i128::from(digits) << (power % BUCKET_WIDTH);
+        let count = i128::from(mantissa) << (power % BUCKET_WIDTH);
         let count = if number < 0.0 { -count } else { count };
         self.add_part(power / BUCKET_WIDTH, count);
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        for (step, count) in &other.parts {
-            self.add_part(*step, *count);
+        for (bucket, count) in &other.parts {
+            self.add_part(*bucket, *count);
         }
     }
 
-    fn add_part(&mut self, step: u16, count: i128) {
-        match self.parts.binary_search_by_key(&step, |part| part.0) {
+    fn add_part(&mut self, bucket: u16, count: i128) {
+        match self.parts.binary_search_by_key(&bucket, |part| part.0) {
             Ok(at) => self.parts[at].1 += count,
             Err(at) => {
                 // Most sums have one part.
                 self.parts.reserve_exact(1);
-                self.parts.insert(at, (step, count));
+                self.parts.insert(at, (bucket, count));
             }
         }
     }
 
     /// Returns the sum as a floating-point number; infinite when it is too large for one.
     pub(super) fn value(&self) -> f64 {
-        let bucket_value = |(step, count): &(u16, i128)| {
-            let power = i32::from(*step * BUCKET_WIDTH) + MIN_EXPONENT;
+        let bucket_value = |(bucket, count): &(u16, i128)| {
+            let power = i32::from(*bucket * BUCKET_WIDTH) + MIN_EXPONENT;
             // Scale in two steps, because computing the smallest powers directly would underflow.
             let half = power / 2;
             *count as f64 * 2f64.powi(half) * 2f64.powi(power - half)
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_that_cancel_out_leave_nothing_behind() {
+    fn terms_cancel_without_rounding_error() {
         assert_eq!(sum(&[]).value(), 0.0);
         assert_eq!(sum(&[0.1, 0.2]).value(), 0.1 + 0.2);
         assert_eq!(sum(&[1e16, 1.0, -1e16]).value(), 1.0);
@@ -95,14 +95,14 @@ mod tests {
         }
 
         #[test]
-        fn neither_order_nor_parts_matter(
+        fn the_sum_is_independent_of_order_and_grouping(
             numbers in prop::collection::vec(-1e9f64..1e9, 0..20),
-            cut in 0usize..20,
+            split in 0usize..20,
         ) {
             let whole = sum(&numbers);
             let backwards: Vec<_> = numbers.iter().rev().copied().collect();
             prop_assert_eq!(sum(&backwards).value(), whole.value());
-            let (left, right) = numbers.split_at(cut.min(numbers.len()));
+            let (left, right) = numbers.split_at(split.min(numbers.len()));
             let mut parts = sum(right);
             parts.merge(&sum(left));
             prop_assert_eq!(parts.value(), whole.value());

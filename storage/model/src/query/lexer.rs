@@ -64,11 +64,11 @@ pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
         let rest = text.get(at..).unwrap_or_default();
         let trimmed = rest.trim_start();
         at += rest.len() - trimmed.len();
-        let (kind, taken) = match token(trimmed) {
+        let (kind, consumed) = match token(trimmed) {
             Ok(token) => token,
-            Err(LexError { what, behind }) => {
-                at += behind;
-                (Kind::Bad(what), 0)
+            Err(LexError { message, offset }) => {
+                at += offset;
+                (Kind::Bad(message), 0)
             }
         };
         let last = matches!(kind, Kind::Bad(_) | Kind::End);
@@ -76,19 +76,19 @@ pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
         if last {
             return found;
         }
-        at += taken;
+        at += consumed;
     }
 }
 
 /// A lexical error, and its offset in bytes from the token's start.
 struct LexError {
-    what: &'static str,
-    behind: usize,
+    message: &'static str,
+    offset: usize,
 }
 
 impl LexError {
-    fn at(behind: usize, what: &'static str) -> Self {
-        Self { what, behind }
+    fn at(offset: usize, message: &'static str) -> Self {
+        Self { message, offset }
     }
 }
 

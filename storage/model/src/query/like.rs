@@ -78,14 +78,14 @@ impl LikePattern {
             [only] => return only.match_prefix(text) == Some(text.len()),
             [first, after @ ..] => (first, after),
         };
-        let Some((last, between)) = after.split_last() else {
+        let Some((last, middle)) = after.split_last() else {
             return false;
         };
         let Some(mut from) = first.match_prefix(text) else {
             return false;
         };
         // The leftmost match of a piece leaves the most room for later pieces.
-        for piece in between {
+        for piece in middle {
             match piece.find(&text[from..]) {
                 Some(end) => from += end,
                 None => return false,
@@ -111,9 +111,11 @@ impl Piece {
             Piece::Text(piece) => text.starts_with(piece.as_str()).then_some(piece.len()),
             Piece::Wildcards(piece) => {
                 let mut chars = text.chars();
-                let matched = piece
-                    .iter()
-                    .all(|wanted| chars.next().is_some_and(|char| matches_char(*wanted, char)));
+                let matched = piece.iter().all(|expected| {
+                    chars
+                        .next()
+                        .is_some_and(|char| matches_char(*expected, char))
+                });
                 matched.then(|| text.len() - chars.as_str().len())
             }
         }
@@ -124,8 +126,12 @@ impl Piece {
             Piece::Text(piece) => text.ends_with(piece.as_str()),
             Piece::Wildcards(piece) => {
                 let mut chars = text.chars().rev();
-                let mut wanted = piece.iter().rev();
-                wanted.all(|wanted| chars.next().is_some_and(|char| matches_char(*wanted, char)))
+                let mut expected = piece.iter().rev();
+                expected.all(|expected| {
+                    chars
+                        .next()
+                        .is_some_and(|char| matches_char(*expected, char))
+                })
             }
         }
     }
@@ -139,8 +145,8 @@ impl Piece {
     }
 }
 
-fn matches_char(wanted: Option<char>, char: char) -> bool {
-    wanted.is_none_or(|wanted| wanted == char)
+fn matches_char(expected: Option<char>, char: char) -> bool {
+    expected.is_none_or(|expected| expected == char)
 }
 
 /// Returns the end offset of the first match. Scans window by window, so an early match is cheap in a long string.
@@ -171,9 +177,9 @@ fn first_match(text: &[(usize, char)], piece: &[Option<char>]) -> Option<usize> 
     let positions = (text.len() + 1).checked_sub(piece.len())?;
     let words = text.len() / 64 + 1;
     let mut found: HashMap<char, Vec<u64>> = HashMap::new();
-    let wanted: HashSet<char> = piece.iter().copied().flatten().collect();
+    let expected: HashSet<char> = piece.iter().copied().flatten().collect();
     for (at, (_, char)) in text.iter().enumerate() {
-        if wanted.contains(char) {
+        if expected.contains(char) {
             found.entry(*char).or_insert_with(|| vec![0; words])[at / 64] |= 1 << (at % 64);
         }
     }
@@ -255,7 +261,7 @@ mod tests {
                 naive(text, &pattern[1..]) || (!text.is_empty() && naive(&text[1..], pattern))
             }
             (Some('_'), Some(_)) => naive(&text[1..], &pattern[1..]),
-            (Some(wanted), Some(found)) => wanted == found && naive(&text[1..], &pattern[1..]),
+            (Some(expected), Some(found)) => expected == found && naive(&text[1..], &pattern[1..]),
             (Some(_), None) => false,
         }
     }

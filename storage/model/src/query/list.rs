@@ -40,12 +40,12 @@ pub(super) fn sort_all<P>(expr: &mut Expr<P>) {
 /// Returns whether `list` contains `value`, or `None` if it is not a primitive. A long list must have been sorted by
 /// [`sort_all`].
 pub(super) fn is_in(value: &Value<'_>, list: &[Literal]) -> Option<bool> {
-    let place = |literal: &Literal| order(&Value::of(literal), value);
+    let compare = |literal: &Literal| order(&Value::of(literal), value);
     value.is_primitive().then(|| {
         if list.len() <= MAX_LINEAR_SEARCH {
-            list.iter().map(place).any(Ordering::is_eq)
+            list.iter().map(compare).any(Ordering::is_eq)
         } else {
-            list.binary_search_by(place).is_ok()
+            list.binary_search_by(compare).is_ok()
         }
     })
 }
@@ -91,8 +91,8 @@ mod tests {
                 (Value::Null, true),
                 (Value::Object, false),
             ];
-            for (value, is_kept) in numbers.chain(others) {
-                assert_eq!(program.keeps(&|_| value.clone()), is_kept, "{value:?}");
+            for (value, is_match) in numbers.chain(others) {
+                assert_eq!(program.keeps(&|_| value.clone()), is_match, "{value:?}");
             }
         }
     }

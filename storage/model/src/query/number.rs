@@ -44,40 +44,40 @@ impl Number {
     /// Compares by numeric value, without rounding integers.
     pub fn compare(self, other: Self) -> Ordering {
         match (self, other) {
-            (Self::Int(one), Self::Int(two)) => one.cmp(&two),
-            (Self::Float(one), Self::Float(two)) => {
-                one.partial_cmp(&two).unwrap_or(Ordering::Equal)
+            (Self::Int(left), Self::Int(right)) => left.cmp(&right),
+            (Self::Float(left), Self::Float(right)) => {
+                left.partial_cmp(&right).unwrap_or(Ordering::Equal)
             }
-            (Self::Int(one), Self::Float(two)) => compare_mixed(one, two),
-            (Self::Float(one), Self::Int(two)) => compare_mixed(two, one).reverse(),
+            (Self::Int(left), Self::Float(right)) => compare_mixed(left, right),
+            (Self::Float(left), Self::Int(right)) => compare_mixed(right, left).reverse(),
         }
     }
 
     pub(super) fn add(self, other: Self) -> Option<Self> {
-        self.combine(other, i64::checked_add, |one, two| one + two)
+        self.combine(other, i64::checked_add, |left, right| left + right)
     }
 
     pub(super) fn subtract(self, other: Self) -> Option<Self> {
-        self.combine(other, i64::checked_sub, |one, two| one - two)
+        self.combine(other, i64::checked_sub, |left, right| left - right)
     }
 
     pub(super) fn multiply(self, other: Self) -> Option<Self> {
-        self.combine(other, i64::checked_mul, |one, two| one * two)
+        self.combine(other, i64::checked_mul, |left, right| left * right)
     }
 
     /// Divides, keeping an integer if the division is exact. Returns `None` on division by zero.
     pub(super) fn divide(self, other: Self) -> Option<Self> {
-        let exact = |one: i64, two: i64| {
-            (one.checked_rem(two)? == 0)
-                .then(|| one.checked_div(two))
+        let exact = |left: i64, right: i64| {
+            (left.checked_rem(right)? == 0)
+                .then(|| left.checked_div(right))
                 .flatten()
         };
-        self.combine(other, exact, |one, two| one / two)
+        self.combine(other, exact, |left, right| left / right)
     }
 
     /// Returns the remainder with the sign of the dividend, or `None` on division by zero.
     pub(super) fn remainder(self, other: Self) -> Option<Self> {
-        self.combine(other, i64::checked_rem, |one, two| one % two)
+        self.combine(other, i64::checked_rem, |left, right| left % right)
     }
 
     /// Returns the bitwise OR, or `None` unless both operands are integral.
@@ -99,11 +99,11 @@ impl Number {
     fn combine(
         self,
         other: Self,
-        whole: impl Fn(i64, i64) -> Option<i64>,
+        integer: impl Fn(i64, i64) -> Option<i64>,
         float: impl Fn(f64, f64) -> f64,
     ) -> Option<Self> {
         let exact = match (self, other) {
-            (Self::Int(one), Self::Int(two)) => whole(one, two),
+            (Self::Int(left), Self::Int(right)) => integer(left, right),
             _ => None,
         };
         exact
@@ -112,7 +112,7 @@ impl Number {
     }
 }
 
-fn compare_mixed(whole: i64, float: f64) -> Ordering {
+fn compare_mixed(integer: i64, float: f64) -> Ordering {
     if float >= 2f64.powi(63) {
         return Ordering::Less;
     }
@@ -120,7 +120,7 @@ fn compare_mixed(whole: i64, float: f64) -> Ordering {
         return Ordering::Greater;
     }
     let truncated = float.trunc();
-    whole
+    integer
         .cmp(&(truncated as i64))
         .then_with(|| truncated.partial_cmp(&float).unwrap_or(Ordering::Equal))
 }
@@ -145,7 +145,7 @@ mod tests {
     const FLOAT: fn(f64) -> Number = Number::Float;
 
     #[test]
-    fn arithmetic_is_whole_while_it_fits() {
+    fn arithmetic_stays_integral_while_it_is_exact() {
         assert_eq!(INT(7).add(INT(2)), Some(INT(9)));
         assert_eq!(INT(i64::MAX).add(INT(1)), Some(FLOAT(2f64.powi(63))));
         assert_eq!(INT(6).divide(INT(3)), Some(INT(2)));
@@ -176,10 +176,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn comparing_is_an_order(one in numbers(), two in numbers(), three in numbers()) {
-            prop_assert_eq!(one.compare(two), two.compare(one).reverse());
-            if one.compare(two).is_le() && two.compare(three).is_le() {
-                prop_assert!(one.compare(three).is_le());
+        fn comparison_is_a_total_order(left in numbers(), right in numbers(), third in numbers()) {
+            prop_assert_eq!(left.compare(right), right.compare(left).reverse());
+            if left.compare(right).is_le() && right.compare(third).is_le() {
+                prop_assert!(left.compare(third).is_le());
             }
         }
     }

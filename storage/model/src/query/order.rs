@@ -61,11 +61,11 @@ impl SortValue {
     /// Compares with the sort key of `value`, without allocating it.
     pub fn compare(&self, value: &Value<'_>) -> Ordering {
         match (self, value) {
-            (Self::Bool(one), Value::Bool(two)) => one.cmp(two),
-            (Self::Number(one), Value::Number(two)) => one.compare(*two),
-            (Self::Text(one), Value::Text(two)) => {
-                let end = two.floor_char_boundary(QUERY_ORDER_BYTES);
-                one.as_str().cmp(&two[..end])
+            (Self::Bool(a), Value::Bool(b)) => a.cmp(b),
+            (Self::Number(a), Value::Number(b)) => a.compare(*b),
+            (Self::Text(a), Value::Text(b)) => {
+                let end = b.floor_char_boundary(QUERY_ORDER_BYTES);
+                a.as_str().cmp(&b[..end])
             }
             _ => self.rank().cmp(&rank(value)),
         }
@@ -111,9 +111,9 @@ fn rank(value: &Value<'_>) -> u8 {
 impl Ord for SortValue {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (Self::Bool(one), Self::Bool(two)) => one.cmp(two),
-            (Self::Number(one), Self::Number(two)) => one.compare(*two),
-            (Self::Text(one), Self::Text(two)) => one.cmp(two),
+            (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
+            (Self::Number(a), Self::Number(b)) => a.compare(*b),
+            (Self::Text(a), Self::Text(b)) => a.cmp(b),
             _ => self.rank().cmp(&other.rank()),
         }
     }
@@ -173,17 +173,17 @@ mod tests {
             Value::List(Elements::Values(Vec::new())),
             Value::Object,
         ];
-        for (one, left) in ascending.iter().enumerate() {
-            for (two, right) in ascending.iter().enumerate() {
-                let place = SortValue::of(left);
-                assert_eq!(place.cmp(&SortValue::of(right)), one.cmp(&two));
-                assert_eq!(place.compare(right), one.cmp(&two));
+        for (a, left) in ascending.iter().enumerate() {
+            for (b, right) in ascending.iter().enumerate() {
+                let key = SortValue::of(left);
+                assert_eq!(key.cmp(&SortValue::of(right)), a.cmp(&b));
+                assert_eq!(key.compare(right), a.cmp(&b));
             }
         }
     }
 
     #[test]
-    fn only_the_beginning_of_a_long_text_counts() {
+    fn long_strings_sort_by_their_prefix() {
         let long = "\u{e4}".repeat(QUERY_ORDER_BYTES);
         let longer = format!("{long}x");
         assert_eq!(SortValue::of(&text(&long)), SortValue::of(&text(&longer)));

@@ -31,7 +31,7 @@ struct Spelling {
     /// Byte offset in the query.
     at: usize,
     length: usize,
-    meant: &'static str,
+    canonical: &'static str,
 }
 
 impl Query {
@@ -51,12 +51,17 @@ impl Query {
     pub fn parse_and_spell(text: &str) -> Result<(Self, String), QueryError> {
         let mut parser = Parser::new(text, false)?;
         let query = parser.query()?;
-        let mut spelled = text.to_owned();
+        let mut canonical_text = text.to_owned();
         parser.spellings.sort_by_key(|spelling| spelling.at);
-        for Spelling { at, length, meant } in parser.spellings.iter().rev() {
-            spelled.replace_range(*at..at + length, meant);
+        for Spelling {
+            at,
+            length,
+            canonical,
+        } in parser.spellings.iter().rev()
+        {
+            canonical_text.replace_range(*at..at + length, canonical);
         }
-        Ok((query, spelled))
+        Ok((query, canonical_text))
     }
 
     /// Parses the target condition of a job or configuration: a `WHERE` expression, or `*` for all. It selects from
@@ -116,17 +121,17 @@ fn source_ahead(tokens: &[Token<'_>]) -> Option<Source> {
             .get(index)
             .is_some_and(|token: &Token<'_>| token.kind == kind)
     };
-    let is_word = |index: usize, wanted: &str| match tokens.get(index).map(|token| &token.kind) {
-        Some(Kind::Word(word)) => word.eq_ignore_ascii_case(wanted),
+    let is_word = |index: usize, keyword: &str| match tokens.get(index).map(|token| &token.kind) {
+        Some(Kind::Word(word)) => word.eq_ignore_ascii_case(keyword),
         _ => false,
     };
     let is_from =
         |&index: &usize| is_word(index, "FROM") && !(index > 0 && is(index - 1, Kind::Symbol(".")));
     let from = (0..tokens.len()).find(is_from)?;
-    let is_below = |name| is(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
+    let is_subcollection = |name| is(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
     Some(match () {
-        () if is_below("modules") => Source::Modules,
-        () if is_below("jobs") => Source::Jobs,
+        () if is_subcollection("modules") => Source::Modules,
+        () if is_subcollection("jobs") => Source::Jobs,
         () => Source::Devices,
     })
 }
@@ -159,7 +164,7 @@ impl<'t> Parser<'t> {
         &self.token().kind
     }
 
-    fn kind_behind(&self) -> Option<&Kind<'t>> {
+    fn peek_kind(&self) -> Option<&Kind<'t>> {
         self.tokens.get(self.next + 1).map(|token| &token.kind)
     }
 
@@ -173,17 +178,17 @@ impl<'t> Parser<'t> {
     }
 
     /// Returns the error for an unexpected token.
-    fn expected<T>(&self, what: &str) -> Parsed<T> {
+    fn expected<T>(&self, description: &str) -> Parsed<T> {
         let found = match self.kind() {
             Kind::Bad(message) => return Err(self.error(self.at(), *message)),
             Kind::Word(word) => (*word).to_owned(),
             Kind::Raw(name) => format!("[[{name}]]"),
-            Kind::Text(_) => "a text".to_owned(),
+            Kind::Text(_) => "a string".to_owned(),
             Kind::Number(number) => number.to_string(),
             Kind::Symbol(symbol) => (*symbol).to_owned(),
             Kind::End => "the end".to_owned(),
         };
-        Err(self.error(self.at(), format!("expected {what}, found {found}")))
+        Err(self.error(self.at(), format!("expected {description}, found {found}")))
     }
 
     fn is_keyword(&self, keyword: &str) -> bool {
@@ -206,7 +211,7 @@ impl<'t> Parser<'t> {
         found
     }
 
-    fn must_keyword(&mut self, keyword: &str) -> Parsed<()> {
+    fn expect_keyword(&mut self, keyword: &str) -> Parsed<()> {
         if self.take_keyword(keyword) {
             Ok(())
         } else {
@@ -214,7 +219,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn must_symbol(&mut self, symbol: &str) -> Parsed<()> {
+    fn expect_symbol(&mut self, symbol: &str) -> Parsed<()> {
         if self.take_symbol(symbol) {
             Ok(())
         } else {
@@ -223,10 +228,10 @@ impl<'t> Parser<'t> {
     }
 
     /// Parses a non-empty comma-separated list.
-    fn list<T>(&mut self, one: impl Fn(&mut Self) -> Parsed<T>) -> Parsed<Vec<T>> {
-        let mut found = vec![one(self)?];
+    fn list<T>(&mut self, parse_item: impl Fn(&mut Self) -> Parsed<T>) -> Parsed<Vec<T>> {
+        let mut found = vec![parse_item(self)?];
         while self.take_symbol(",") {
-            found.push(one(self)?);
+            found.push(parse_item(self)?);
         }
         Ok(found)
     }

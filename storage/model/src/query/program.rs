@@ -147,10 +147,10 @@ impl Program {
         !properties_only || self.keeps(&|_| Value::Undefined)
     }
 
-    /// Returns whether a row matches. `look` returns the value at a slot.
-    pub fn keeps<'v>(&'v self, look: &impl Fn(&Slot) -> Value<'v>) -> bool {
+    /// Returns whether a row matches. `lookup_value` returns the value at a slot.
+    pub fn keeps<'v>(&'v self, lookup_value: &impl Fn(&Slot) -> Value<'v>) -> bool {
         self.filter
             .as_ref()
-            .is_none_or(|filter| eval(filter, look) == Value::Bool(true))
+            .is_none_or(|filter| eval(filter, lookup_value) == Value::Bool(true))
     }
 }

@@ -88,9 +88,9 @@ impl<'v> Value<'v> {
     pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Null, Self::Null) => Some(Ordering::Equal),
-            (Self::Bool(one), Self::Bool(two)) => Some(one.cmp(two)),
-            (Self::Number(one), Self::Number(two)) => Some(one.compare(*two)),
-            (Self::Text(one), Self::Text(two)) => Some(one.cmp(two)),
+            (Self::Bool(left), Self::Bool(right)) => Some(left.cmp(right)),
+            (Self::Number(left), Self::Number(right)) => Some(left.compare(*right)),
+            (Self::Text(left), Self::Text(right)) => Some(left.cmp(right)),
             _ => None,
         }
     }
@@ -128,8 +128,8 @@ impl<'v> From<&'v serde_json::Value> for Value<'v> {
             Json::Null => Self::Null,
             Json::Bool(value) => Self::Bool(*value),
             Json::Number(number) => {
-                let whole = number.as_i64().map(Number::Int);
-                let number = whole.or_else(|| Number::from_f64(number.as_f64()?));
+                let integer = number.as_i64().map(Number::Int);
+                let number = integer.or_else(|| Number::from_f64(number.as_f64()?));
                 number.map_or(Self::Undefined, Self::Number)
             }
             Json::String(text) => Self::Text(Cow::Borrowed(text)),

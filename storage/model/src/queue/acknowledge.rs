@@ -34,7 +34,7 @@ impl Acknowledge {
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
-            .find(|one| one.name().eq_ignore_ascii_case(text))
+            .find(|mode| mode.name().eq_ignore_ascii_case(text))
     }
 
     /// Returns whether the sender requested feedback for `status`.
@@ -54,20 +54,24 @@ mod tests {
 
     #[test]
     fn values_are_read_in_any_case_and_unknown_ones_are_none() {
-        for one in Acknowledge::ALL {
-            assert_eq!(Acknowledge::parse(one.name()), Some(one));
-            assert_eq!(Acknowledge::parse(&one.name().to_uppercase()), Some(one));
+        for mode in Acknowledge::ALL {
+            assert_eq!(Acknowledge::parse(mode.name()), Some(mode));
+            assert_eq!(Acknowledge::parse(&mode.name().to_uppercase()), Some(mode));
         }
         assert_eq!(Acknowledge::parse(""), None);
         assert_eq!(Acknowledge::parse("both"), None);
     }
 
     #[test]
-    fn every_outcome_is_wanted_by_exactly_the_kinds_that_name_it() {
+    fn each_mode_requests_feedback_for_its_outcomes() {
         for status in FeedbackStatus::ALL {
-            let wanting = Acknowledge::ALL.map(|one| one.wants(status));
-            let good = status == FeedbackStatus::Success;
-            assert_eq!(wanting, [false, good, !good, true], "{status:?}");
+            let requested = Acknowledge::ALL.map(|mode| mode.wants(status));
+            let is_success = status == FeedbackStatus::Success;
+            assert_eq!(
+                requested,
+                [false, is_success, !is_success, true],
+                "{status:?}"
+            );
         }
     }
 }

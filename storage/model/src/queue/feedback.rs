@@ -4,7 +4,7 @@ use super::{FeedbackStatus, Lock, LockLost, Settlement};
 use crate::id::{Generation, Identity};
 use crate::time::Timestamp;
 
-/// The outcome of one message whose sender asked for it.
+/// The outcome of one message whose sender requested feedback.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FeedbackRecord {
     /// The message's own id, if its sender gave it one.
@@ -46,15 +46,15 @@ impl FeedbackBatch {
         at < self.expires_at && self.lock.is_none_or(|lock| !lock.is_valid(at))
     }
 
-    /// Applies the receiver's settlement. An abandoned batch waits again until it was abandoned
-    /// `max_deliveries` times; a rejected one is gone like a completed one.
+    /// Applies the receiver's settlement. An abandoned batch is requeued until it has been abandoned `max_deliveries`
+    /// times. A rejected or completed batch is removed.
     ///
     /// # Errors
     /// Returns [`LockLost`], changing nothing, if `token` does not identify a valid lock.
     pub fn settle(
         &mut self,
         token: super::LockToken,
-        how: Settlement,
+        settlement: Settlement,
         at: Timestamp,
         max_deliveries: u8,
     ) -> Result<BatchFate, LockLost> {
@@ -64,7 +64,7 @@ impl FeedbackBatch {
         if !held {
             return Err(LockLost);
         }
-        if how != Settlement::Abandon {
+        if settlement != Settlement::Abandon {
             return Ok(BatchFate::Dropped);
         }
         self.lock = None;

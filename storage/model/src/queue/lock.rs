@@ -21,8 +21,8 @@ impl Lock {
         at < self.until
     }
 
-    /// Returns whether it keeps the message from other receivers. Locks end with their session, so unsettled messages
-    /// go to the next session at once. `current` is the device's session.
+    /// Returns whether the lock hides the message from other receivers. Locks end with their session, so unsettled
+    /// messages go to the next session at once. `current` is the device's session.
     pub fn holds(&self, at: Timestamp, current: Option<ConnectionEpoch>) -> bool {
         let is_present = self.receiver == ConnectionEpoch(0) || current == Some(self.receiver);
         self.is_valid(at) && is_present

@@ -14,9 +14,9 @@ pub struct InvalidLockToken;
 /// index is needed, and 62 random bits.
 ///
 /// ```text
-/// byte  0..6   u48  sequence number of what is locked
+/// byte  0..6   u48  sequence number of the locked item
 ///       6..8   u4   version, 8; u12 tag: the partition of a batch of feedback, 0 otherwise
-///       8..16  u2   variant, 2; u62 drawn for this lock
+///       8..16  u2   variant, 2; u62 random bits
 /// ```
 ///
 /// To clients it is opaque. The text form is lower-case, as IoT Hub's is.
@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn tokens_read_back_with_what_they_were_made_of(sequence in 0..1u64 << 48, tag in 0u16..4096, seed: u64) {
+        fn tokens_round_trip_with_their_sequence_and_tag(sequence in 0..1u64 << 48, tag in 0u16..4096, seed: u64) {
             let token = LockToken::new(sequence, tag, seed);
             prop_assert_eq!(token.to_string().parse(), Ok(token));
             prop_assert_eq!((token.sequence(), token.tag()), (sequence, tag));

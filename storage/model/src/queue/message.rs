@@ -65,7 +65,7 @@ impl QueuedMessage {
     pub fn settle(
         &mut self,
         token: LockToken,
-        how: Settlement,
+        settlement: Settlement,
         at: Timestamp,
         max_deliveries: u8,
     ) -> Result<Fate, LockLost> {
@@ -75,7 +75,7 @@ impl QueuedMessage {
         if !held {
             return Err(LockLost);
         }
-        Ok(match how {
+        Ok(match settlement {
             Settlement::Complete => Fate::Completed,
             Settlement::Reject => Fate::DeadLettered(DeadLetterReason::Rejected),
             Settlement::Abandon => {

@@ -9,7 +9,7 @@ use crate::time::Timestamp;
 const MAX_DELIVERIES: u8 = 3;
 const SESSION: ConnectionEpoch = ConnectionEpoch(7);
 const NEWER: ConnectionEpoch = ConnectionEpoch(8);
-const NOBODY: ConnectionEpoch = ConnectionEpoch(0);
+const NO_SESSION: ConnectionEpoch = ConnectionEpoch(0);
 
 fn message(expires_at: u64) -> QueuedMessage {
     QueuedMessage {
@@ -41,44 +41,44 @@ fn locked(expires_at: u64, lock: Lock) -> QueuedMessage {
 #[test]
 fn availability_depends_on_lock_and_expiry() {
     use Availability::{Expired, Held, Ready};
-    let here = Some(SESSION);
-    let gone = None;
+    let online = Some(SESSION);
+    let offline = None;
     let table = [
-        ("waits", message(100), 99, gone, Ready),
-        ("waits at its end", message(100), 100, gone, Expired),
+        ("queued", message(100), 99, offline, Ready),
+        ("queued, expired", message(100), 100, offline, Expired),
         (
             "held by the session",
             locked(100, lock(1, 50, SESSION)),
             49,
-            here,
+            online,
             Held,
         ),
         (
-            "held past its end",
+            "locked past the message's expiry",
             locked(40, lock(1, 50, SESSION)),
             45,
-            here,
+            online,
             Held,
         ),
         (
-            "its lock lapses",
+            "lock expired",
             locked(100, lock(1, 50, SESSION)),
             50,
-            here,
+            online,
             Ready,
         ),
         (
-            "lapses past its end",
+            "lock and message expired",
             locked(40, lock(1, 50, SESSION)),
             50,
-            here,
+            online,
             Expired,
         ),
         (
             "its session is over",
             locked(100, lock(1, 50, SESSION)),
             10,
-            gone,
+            offline,
             Ready,
         ),
         (
@@ -89,39 +89,39 @@ fn availability_depends_on_lock_and_expiry() {
             Ready,
         ),
         (
-            "over, past its end",
+            "session ended, message expired",
             locked(10, lock(1, 50, SESSION)),
             10,
-            gone,
+            offline,
             Expired,
         ),
         (
             "held by a request",
-            locked(100, lock(1, 50, NOBODY)),
+            locked(100, lock(1, 50, NO_SESSION)),
             49,
-            gone,
+            offline,
             Held,
         ),
         (
             "held by a request, session",
-            locked(100, lock(1, 50, NOBODY)),
+            locked(100, lock(1, 50, NO_SESSION)),
             49,
-            here,
+            online,
             Held,
         ),
         (
-            "a request's lock lapses",
-            locked(100, lock(1, 50, NOBODY)),
+            "a request's lock expired",
+            locked(100, lock(1, 50, NO_SESSION)),
             50,
-            gone,
+            offline,
             Ready,
         ),
     ];
-    for (what, message, at, current, expected) in table {
+    for (case, message, at, current, expected) in table {
         assert_eq!(
             message.availability(Timestamp(at), current),
             expected,
-            "{what}"
+            "{case}"
         );
     }
 }
@@ -150,7 +150,7 @@ fn each_settlement_has_the_expected_outcome() {
             Err(LockLost),
         ),
         (
-            "another's",
+            "wrong token",
             wrong,
             Settlement::Complete,
             10,
@@ -206,38 +206,38 @@ fn each_settlement_has_the_expected_outcome() {
             Err(LockLost),
         ),
     ];
-    for (what, token, how, at, before, expected) in table {
+    for (case, token, settlement, at, before, expected) in table {
         let mut message = locked(1000, held);
         message.delivery_count = before;
-        let was = message.clone();
-        let fate = message.settle(token, how, Timestamp(at), MAX_DELIVERIES);
-        assert_eq!(fate, expected, "{what}");
-        if fate.is_err() {
-            assert_eq!(message, was, "{what}");
+        let original = message.clone();
+        let outcome = message.settle(token, settlement, Timestamp(at), MAX_DELIVERIES);
+        assert_eq!(outcome, expected, "{case}");
+        if outcome.is_err() {
+            assert_eq!(message, original, "{case}");
         }
-        let counted = how == Settlement::Abandon && fate.is_ok();
-        assert_eq!(message.delivery_count, before + u8::from(counted), "{what}");
+        let counted = settlement == Settlement::Abandon && outcome.is_ok();
+        assert_eq!(message.delivery_count, before + u8::from(counted), "{case}");
     }
 }
 
 #[test]
 fn a_message_that_nobody_holds_cannot_be_settled() {
     let token = LockToken::new(1, 0, 1);
-    for how in [
+    for settlement in [
         Settlement::Complete,
         Settlement::Abandon,
         Settlement::Reject,
     ] {
-        let settled = message(100).settle(token, how, Timestamp(1), MAX_DELIVERIES);
+        let settled = message(100).settle(token, settlement, Timestamp(1), MAX_DELIVERIES);
         assert_eq!(settled, Err(LockLost));
     }
 }
 
 #[test]
-fn only_the_first_delivery_is_not_a_repetition() {
+fn later_deliveries_are_redeliveries() {
     let mut message = message(100);
-    assert!(!message.hand_out(lock(1, 10, NOBODY)));
-    assert!(message.hand_out(lock(2, 20, NOBODY)));
+    assert!(!message.hand_out(lock(1, 10, NO_SESSION)));
+    assert!(message.hand_out(lock(2, 20, NO_SESSION)));
     let late = message.settle(
         LockToken::new(1, 0, 1),
         Settlement::Complete,
@@ -256,9 +256,9 @@ fn feedback_carries_the_message_id_and_outcome() {
             .unwrap();
         assert_eq!(record.original_message_id.as_deref(), Some("m"));
         assert_eq!((record.status, record.at), (status, Timestamp(5)));
-        let mut silent = message(1);
-        silent.acknowledge = Acknowledge::None;
-        assert_eq!(silent.feedback(&identity, status, Timestamp(5)), None);
+        let mut no_feedback = message(1);
+        no_feedback.acknowledge = Acknowledge::None;
+        assert_eq!(no_feedback.feedback(&identity, status, Timestamp(5)), None);
     }
     assert!(
         DeadLetterReason::ALL
@@ -268,8 +268,8 @@ fn feedback_carries_the_message_id_and_outcome() {
 }
 
 #[test]
-fn a_batch_of_feedback_is_given_up_when_it_was_abandoned_too_often() {
-    let held = lock(1, 50, NOBODY);
+fn a_feedback_batch_is_dropped_after_too_many_abandons() {
+    let held = lock(1, 50, NO_SESSION);
     let mut batch = FeedbackBatch {
         at: Timestamp(0),
         expires_at: Timestamp(100),
@@ -281,7 +281,7 @@ fn a_batch_of_feedback_is_given_up_when_it_was_abandoned_too_often() {
     for last in [false, false, true] {
         batch.lock = Some(held);
         assert!(!batch.is_available(Timestamp(49)) && batch.is_available(Timestamp(50)));
-        let fate = batch.settle(
+        let outcome = batch.settle(
             held.token,
             Settlement::Abandon,
             Timestamp(1),
@@ -292,7 +292,7 @@ fn a_batch_of_feedback_is_given_up_when_it_was_abandoned_too_often() {
         } else {
             BatchFate::Kept
         };
-        assert_eq!(fate, Ok(expected));
+        assert_eq!(outcome, Ok(expected));
     }
     batch.lock = Some(held);
     let late = batch.settle(
@@ -316,13 +316,13 @@ fn a_batch_of_feedback_is_given_up_when_it_was_abandoned_too_often() {
 enum Step {
     Wait(u8),
     Receive { by_session: bool, seconds: u8 },
-    Settle { how: Settlement, stale: bool },
+    Settle { settlement: Settlement, stale: bool },
     Reconnect,
     Disconnect,
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let how = prop_oneof![
+    let settlement = prop_oneof![
         Just(Settlement::Complete),
         Just(Settlement::Abandon),
         Just(Settlement::Reject)
@@ -333,7 +333,8 @@ fn step() -> impl Strategy<Value = Step> {
             by_session,
             seconds
         }),
-        (how, prop::bool::weighted(0.2)).prop_map(|(how, stale)| Step::Settle { how, stale }),
+        (settlement, prop::bool::weighted(0.2))
+            .prop_map(|(settlement, stale)| Step::Settle { settlement, stale }),
         Just(Step::Reconnect),
         Just(Step::Disconnect),
     ]
@@ -342,8 +343,8 @@ fn step() -> impl Strategy<Value = Step> {
 /// A reference model of the lock, its holder and the abandon count.
 #[derive(Debug, Default)]
 struct Model {
-    promised: Option<(u64, u64)>,
-    by: Option<u64>,
+    lock: Option<(u64, u64)>,
+    holder: Option<u64>,
     abandoned: u8,
 }
 
@@ -362,8 +363,8 @@ proptest! {
                 Step::Reconnect => session = Some(session.unwrap_or(1) + 1 + seed),
                 Step::Disconnect => session = None,
                 Step::Receive { by_session, seconds } => {
-                    let held = model.promised.is_some_and(|(_, until)| at < until)
-                        && (model.by.is_none() || model.by == session);
+                    let held = model.lock.is_some_and(|(_, until)| at < until)
+                        && (model.holder.is_none() || model.holder == session);
                     let expected = if held {
                         Availability::Held
                     } else if at >= expires {
@@ -378,23 +379,23 @@ proptest! {
                         let until = at + u64::from(seconds);
                         let epoch = ConnectionEpoch(receiver.unwrap_or(0));
                         prop_assert_eq!(message.hand_out(lock(seed, until, epoch)), seed > 1);
-                        (model.promised, model.by) = (Some((seed, until)), receiver);
+                        (model.lock, model.holder) = (Some((seed, until)), receiver);
                     }
                 }
-                Step::Settle { how, stale } => {
+                Step::Settle { settlement, stale } => {
                     let token = LockToken::new(1, 0, if stale { seed + 100 } else { seed });
-                    let allowed = !stale && model.promised.is_some_and(|(_, until)| at < until);
-                    let fate = message.settle(token, how, Timestamp(at), MAX_DELIVERIES);
-                    prop_assert_eq!(fate.is_ok(), allowed);
-                    let Ok(fate) = fate else { continue };
-                    if how == Settlement::Abandon {
-                        model.promised = None;
+                    let allowed = !stale && model.lock.is_some_and(|(_, until)| at < until);
+                    let outcome = message.settle(token, settlement, Timestamp(at), MAX_DELIVERIES);
+                    prop_assert_eq!(outcome.is_ok(), allowed);
+                    let Ok(outcome) = outcome else { continue };
+                    if settlement == Settlement::Abandon {
+                        model.lock = None;
                         model.abandoned += 1;
                     }
                     prop_assert_eq!(message.delivery_count, model.abandoned);
-                    let again = how == Settlement::Abandon && model.abandoned < MAX_DELIVERIES;
-                    prop_assert_eq!(fate == Fate::Requeued, again);
-                    if !again {
+                    let is_requeued = settlement == Settlement::Abandon && model.abandoned < MAX_DELIVERIES;
+                    prop_assert_eq!(outcome == Fate::Requeued, is_requeued);
+                    if !is_requeued {
                         return Ok(());
                     }
                 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::Value as Json;
 
-/// The encodings in which conditions read a body; the wide ones are little-endian.
+/// The encodings in which conditions read a body; UTF-16 and UTF-32 are little-endian.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum TextEncoding {
     Utf8,

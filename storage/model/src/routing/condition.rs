@@ -41,7 +41,7 @@ pub trait Subject {
     fn json_body(&self) -> Option<&Json>;
 }
 
-/// The result of a condition. Only `True` routes.
+/// The result of a condition. A message is routed only if it is `True`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Truth {
@@ -69,7 +69,7 @@ pub struct Place {
 
 /// An error with its range of bytes.
 #[derive(Debug)]
-struct Fault(String, Range<usize>);
+struct SpannedError(String, Range<usize>);
 
 impl Condition {
     /// Parses and type-checks a condition. An empty one is always true.
@@ -79,18 +79,18 @@ impl Condition {
     pub fn parse(text: &str) -> Result<Self, InvalidCondition> {
         let parsed = if text.len() > MAX_CONDITION_BYTES {
             let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
-            Err(Fault(message, 0..0))
+            Err(SpannedError(message, 0..0))
         } else {
             lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens))
         };
-        parsed.map_err(|Fault(message, range)| InvalidCondition {
+        parsed.map_err(|SpannedError(message, range)| InvalidCondition {
             message,
             start: Place::after(&text[..range.start]),
             end: Place::after(&text[..range.end]),
         })
     }
 
-    /// Returns whether it names `$twin`.
+    /// Returns whether the condition references `$twin`.
     pub fn reads_twin(&self) -> bool {
         self.reads_twin
     }
@@ -115,7 +115,7 @@ impl Condition {
     }
 
     /// Returns the name of the result type, if it is statically known not to be boolean.
-    pub(super) fn wrong_result(&self) -> Option<String> {
+    pub(super) fn non_boolean_type(&self) -> Option<String> {
         (!self.result.fits(Type::Bool)).then(|| self.result.to_string())
     }
 

@@ -23,7 +23,7 @@ pub struct Routing {
     pub endpoints: Endpoints,
     #[serde(deserialize_with = "null_as_default")]
     pub routes: Vec<Route>,
-    /// Takes the telemetry that no route matches.
+    /// Receives the telemetry that no route matches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fallback_route: Option<Route>,
     #[serde(deserialize_with = "null_as_default")]
@@ -57,8 +57,8 @@ enum InvalidRule {
          endpoint of that name"
     )]
     EventGrid,
-    #[error("there is no endpoint {given}, did you mean {meant}?")]
-    MistypedEndpoint { given: String, meant: String },
+    #[error("there is no endpoint {given}, did you mean {suggestion}?")]
+    MistypedEndpoint { given: String, suggestion: String },
     #[error("there is no endpoint {0:.64}")]
     UnknownEndpoint(String),
 }
@@ -70,21 +70,21 @@ macro_rules! endpoint_lists {
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoints {
             $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
-            #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "no_cosmos")]
+            #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "reject_cosmos")]
             cosmos: (),
-            #[serde(rename = "cosmosDBSqlCollections", skip_serializing, deserialize_with = "no_cosmos")]
+            #[serde(rename = "cosmosDBSqlCollections", skip_serializing, deserialize_with = "reject_cosmos")]
             cosmos_collections: (),
         }
 
         impl Endpoints {
             pub fn iter(&self) -> impl Iterator<Item = (EndpointKind, &Endpoint)> {
                 let lists = [$((EndpointKind::$kind, &self.$list),)*].into_iter();
-                lists.flat_map(|(kind, list)| list.iter().map(move |one| (kind, one)))
+                lists.flat_map(|(kind, list)| list.iter().map(move |item| (kind, item)))
             }
 
             pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (EndpointKind, &mut Endpoint)> {
                 let lists = [$((EndpointKind::$kind, &mut self.$list),)*].into_iter();
-                lists.flat_map(|(kind, list)| list.iter_mut().map(move |one| (kind, one)))
+                lists.flat_map(|(kind, list)| list.iter_mut().map(move |item| (kind, item)))
             }
         }
     };
@@ -109,7 +109,7 @@ impl Endpoints {
     /// Looks up an endpoint by name, ignoring case.
     pub fn named(&self, name: &str) -> Option<(EndpointKind, &Endpoint)> {
         self.iter()
-            .find(|(_, one)| one.name.eq_ignore_ascii_case(name))
+            .find(|(_, item)| item.name.eq_ignore_ascii_case(name))
     }
 }
 
@@ -133,30 +133,30 @@ impl Routing {
 
     /// Validates everything except the fields of each endpoint.
     pub(super) fn validate(&self) -> Result<(), InvalidRouting> {
-        let endpoints = self.endpoints.iter().map(|(_, one)| one.name.as_str());
+        let endpoints = self.endpoints.iter().map(|(_, item)| item.name.as_str());
         check_names("endpoint", endpoints, MAX_ENDPOINTS)?;
         check_names(
             "route",
-            self.routes.iter().map(|one| one.name.as_str()),
+            self.routes.iter().map(|item| item.name.as_str()),
             MAX_ROUTES,
         )?;
-        let keys = self.enrichments.iter().map(|one| one.key.as_str());
+        let keys = self.enrichments.iter().map(|item| item.key.as_str());
         check_names("enrichment", keys, MAX_ENRICHMENTS)?;
-        if let Some(taken) = RESERVED_NAMES
+        if let Some(reserved) = RESERVED_NAMES
             .iter()
             .find(|name| self.endpoints.named(name).is_some())
         {
             return Err(InvalidRouting(format!(
-                "the hub itself has an endpoint named {taken}"
+                "the hub itself has an endpoint named {reserved}"
             )));
         }
         for route in self.all_routes() {
             self.check_route(route)
                 .map_err(|error| InvalidRouting::of("route", &route.name, error))?;
         }
-        for one in &self.enrichments {
-            self.check_enrichment(one)
-                .map_err(|error| InvalidRouting::of("enrichment", &one.key, error))?;
+        for item in &self.enrichments {
+            self.check_enrichment(item)
+                .map_err(|error| InvalidRouting::of("enrichment", &item.key, error))?;
         }
         Ok(())
     }
@@ -198,11 +198,11 @@ impl Routing {
         if name.eq_ignore_ascii_case("eventgrid") {
             return Err(InvalidRule::EventGrid);
         }
-        let known = self.endpoints.iter().map(|(_, one)| one.name.as_str());
+        let known = self.endpoints.iter().map(|(_, item)| item.name.as_str());
         Err(match nearest(name, known, Reach::Mistyped) {
-            Some(meant) => InvalidRule::MistypedEndpoint {
+            Some(suggestion) => InvalidRule::MistypedEndpoint {
                 given: name.to_owned(),
-                meant: meant.to_owned(),
+                suggestion: suggestion.to_owned(),
             },
             None => InvalidRule::UnknownEndpoint(name.to_owned()),
         })
@@ -211,17 +211,17 @@ impl Routing {
 
 impl InvalidRouting {
     /// Returns a function that prefixes a reason with the offending item's kind and name.
-    pub fn about(what: &str, name: &str) -> impl FnOnce(String) -> Self {
-        move |reason| Self::of(what, name, reason)
+    pub fn about(kind: &str, name: &str) -> impl FnOnce(String) -> Self {
+        move |reason| Self::of(kind, name, reason)
     }
 
-    pub(super) fn of(what: &str, name: &str, reason: impl std::fmt::Display) -> Self {
-        Self(format!("{what} {name:.64}: {reason}"))
+    pub(super) fn of(kind: &str, name: &str, reason: impl std::fmt::Display) -> Self {
+        Self(format!("{kind} {name:.64}: {reason}"))
     }
 }
 
 fn check_names<'n>(
-    what: &str,
+    kind: &str,
     names: impl Iterator<Item = &'n str>,
     limit: usize,
 ) -> Result<(), InvalidRouting> {
@@ -234,12 +234,12 @@ fn check_names<'n>(
             || !name.chars().all(is_allowed)
         {
             format!(
-                "{what} {name:.64}: a name must be 1 to {MAX_ROUTING_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
+                "{kind} {name:.64}: a name must be 1 to {MAX_ROUTING_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
             )
         } else if !seen.insert(name.to_ascii_lowercase()) {
-            format!("{what} {name}: the name is taken")
+            format!("{kind} {name}: the name is taken")
         } else if seen.len() > limit {
-            format!("a hub has at most {limit} {what}s")
+            format!("a hub has at most {limit} {kind}s")
         } else {
             continue;
         };
@@ -248,7 +248,7 @@ fn check_names<'n>(
     Ok(())
 }
 
-fn no_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+fn reject_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     if null_as_default::<D, Vec<IgnoredAny>>(deserializer)?.is_empty() {
         Ok(())
     } else {

@@ -25,7 +25,7 @@ use super::secret::Secret;
 use crate::time::Timestamp;
 
 macro_rules! endpoint {
-    ($($(#[$attribute:meta])* $member:ident $name:literal: $type:ty,)*) => {
+    ($($(#[$attribute:meta])* $field:ident $name:literal: $type:ty,)*) => {
         /// A destination of routed messages. The order of fields is the encoding.
         #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -35,25 +35,25 @@ macro_rules! endpoint {
             $(
                 $(#[$attribute])*
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
-                pub $member: Option<$type>,
+                pub $field: Option<$type>,
             )*
             // Azure resource metadata that templates include. Accepted and ignored.
-            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            #[serde(skip_serializing, deserialize_with = "ignore_value")]
             id: (),
-            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            #[serde(skip_serializing, deserialize_with = "ignore_value")]
             subscription_id: (),
-            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            #[serde(skip_serializing, deserialize_with = "ignore_value")]
             resource_group: (),
-            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            #[serde(skip_serializing, deserialize_with = "ignore_value")]
             endpoint_uri: (),
-            #[serde(skip_serializing, deserialize_with = "pass_over")]
+            #[serde(skip_serializing, deserialize_with = "ignore_value")]
             identity: (),
         }
 
         impl Endpoint {
             /// Returns the names of the optional fields that are set.
-            fn members(&self) -> impl Iterator<Item = &'static str> {
-                [$(self.$member.as_ref().map(|_| $name),)*].into_iter().flatten()
+            fn fields(&self) -> impl Iterator<Item = &'static str> {
+                [$(self.$field.as_ref().map(|_| $name),)*].into_iter().flatten()
             }
         }
     };
@@ -98,13 +98,13 @@ endpoint! {
     batch_frequency_in_seconds "batchFrequencyInSeconds": u32,
     #[serde(deserialize_with = "whole_number")]
     max_chunk_size_in_bytes "maxChunkSizeInBytes": u64,
-    /// Events in one request to a webhook.
+    /// Maximum events per request to a webhook.
     #[serde(deserialize_with = "whole_number")]
     max_batch_size "maxBatchSize": u32,
     /// Larger messages are dead-lettered without being sent.
     #[serde(deserialize_with = "whole_number")]
     max_message_size_in_bytes "maxMessageSizeInBytes": u32,
-    /// `earliest` or a time. A new value makes the endpoint begin there again.
+    /// `earliest` or a time. A new value restarts delivery from that point.
     start_at "startAt": String,
     is_paused "isPaused": bool,
 }
@@ -116,7 +116,7 @@ impl Endpoint {
     /// Fails on an invalid URL. The message does not include the URL.
     pub fn urls(&self) -> Result<Vec<url::Url>, String> {
         self.parse_urls()
-            .map_err(|error| format!("url is no URL: {error}"))
+            .map_err(|error| format!("url is invalid: {error}"))
     }
 
     fn parse_urls(&self) -> Result<Vec<url::Url>, url::ParseError> {
@@ -147,6 +147,6 @@ impl std::fmt::Debug for Endpoint {
     }
 }
 
-fn pass_over<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+fn ignore_value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     IgnoredAny::deserialize(deserializer).map(drop)
 }

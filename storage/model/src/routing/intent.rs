@@ -1,4 +1,4 @@
-//! Refuses routes and enrichments that are valid but can never do what was meant.
+//! Refuses routes and enrichments that are valid but are almost certainly mistakes.
 //!
 //! Only new and changed ones are checked, so that a routing that an earlier release stored can still be edited.
 
@@ -18,7 +18,7 @@ const SYSTEM_NAMES: [&str; 10] = [
     "contentType",
     "contentEncoding",
 ];
-/// Names that other parts of IoT Hub have for a system property, and its name in conditions.
+/// Aliases of system properties elsewhere in IoT Hub, each with the property's name in conditions.
 const OTHER_NAMES: [(&str, &str); 7] = [
     ("deviceId", "connectionDeviceId"),
     ("moduleId", "connectionModuleId"),
@@ -35,8 +35,11 @@ enum Mistake {
         "the condition is {0}, which is never true; compare it with something, or remove the quotes around it"
     )]
     NeverTrue(String),
-    #[error("there is no system property ${given:.64}, did you mean ${meant}?")]
-    UnknownProperty { given: String, meant: &'static str },
+    #[error("there is no system property ${given:.64}, did you mean ${suggestion}?")]
+    UnknownProperty {
+        given: String,
+        suggestion: &'static str,
+    },
     #[error(
         "every message would get the text {0:.64}; only $iothubname and paths that begin with $twin. are replaced"
     )]
@@ -44,7 +47,7 @@ enum Mistake {
     #[error(
         "every message would get the text {0:.64}, did you mean $twin{0:.64}? In single quotes the shell leaves $twin alone"
     )]
-    LostTwin(String),
+    MissingTwinPrefix(String),
 }
 
 /// Checks the conditions and enrichment values that are new relative to `stored`.
@@ -53,7 +56,7 @@ pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidR
         let is_stored = stored
             .all_routes()
             .any(|old| old.condition == route.condition);
-        if let Some(mistake) = (!is_stored).then(|| in_condition(route)).flatten() {
+        if let Some(mistake) = (!is_stored).then(|| condition_mistake(route)).flatten() {
             return Err(InvalidRouting::of("route", &route.name, mistake));
         }
     }
@@ -62,28 +65,32 @@ pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidR
             .enrichments
             .iter()
             .any(|old| old.value == enrichment.value);
-        if let Some(mistake) = (!is_stored).then(|| in_value(&enrichment.value)).flatten() {
+        if let Some(mistake) = (!is_stored)
+            .then(|| value_mistake(&enrichment.value))
+            .flatten()
+        {
             return Err(InvalidRouting::of("enrichment", &enrichment.key, mistake));
         }
     }
     Ok(())
 }
 
-fn in_condition(route: &Route) -> Option<Mistake> {
+fn condition_mistake(route: &Route) -> Option<Mistake> {
     let condition = route.compile().ok()?;
-    if let Some(result) = condition.wrong_result() {
+    if let Some(result) = condition.non_boolean_type() {
         return Some(Mistake::NeverTrue(result));
     }
     condition.system_names().iter().find_map(|given| {
-        let meant = system_name(given).filter(|meant| !meant.eq_ignore_ascii_case(given))?;
+        let suggestion =
+            system_name(given).filter(|suggestion| !suggestion.eq_ignore_ascii_case(given))?;
         let given = given.clone();
-        Some(Mistake::UnknownProperty { given, meant })
+        Some(Mistake::UnknownProperty { given, suggestion })
     })
 }
 
-fn in_value(value: &str) -> Option<Mistake> {
+fn value_mistake(value: &str) -> Option<Mistake> {
     if value.starts_with(".tags.") || value.starts_with(".properties.") {
-        return Some(Mistake::LostTwin(value.to_owned()));
+        return Some(Mistake::MissingTwinPrefix(value.to_owned()));
     }
     let name = value.strip_prefix('$').filter(|name| name.len() <= 256)?;
     let is_mistyped_hub = !name.eq_ignore_ascii_case("iothubname")
@@ -98,6 +105,6 @@ fn system_name(given: &str) -> Option<&'static str> {
     let exact = SYSTEM_NAMES.map(|name| (name, name)).into_iter();
     let known = exact
         .chain(OTHER_NAMES)
-        .find_map(|(name, meant)| name.eq_ignore_ascii_case(given).then_some(meant));
+        .find_map(|(name, suggestion)| name.eq_ignore_ascii_case(given).then_some(suggestion));
     known.or_else(|| nearest(given, SYSTEM_NAMES, Reach::Mistyped))
 }

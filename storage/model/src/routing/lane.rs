@@ -70,7 +70,7 @@ pub struct SetAside {
 #[error("{reason}")]
 pub struct Failure {
     pub kind: FailureKind,
-    /// Without secrets.
+    /// The error message, with secrets masked.
     pub reason: String,
     /// The backoff that the endpoint requested.
     pub retry_after: Option<Duration>,
@@ -173,7 +173,10 @@ impl Health {
         let is_recent = |at: Timestamp| !at.is_never() && now.since(at) < HEALTH_WINDOW;
         let has_skipped = |lane: &&LaneRecord| {
             is_recent(lane.last_lost_at)
-                || lane.set_aside.back().is_some_and(|one| is_recent(one.at))
+                || lane
+                    .set_aside
+                    .back()
+                    .is_some_and(|letter| is_recent(letter.at))
         };
         match first_failure {
             Some(since) if last_success > Some(since) => Self::Degraded,

@@ -1,4 +1,4 @@
-//! A stored event as conditions and endpoints see it.
+//! Decoded events for conditions and endpoints.
 
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -40,7 +40,7 @@ pub struct Message {
 #[derive(Debug, Clone)]
 pub struct RoutedMessage {
     pub message: Arc<Message>,
-    /// They replace application properties of the same names.
+    /// Enrichments replace application properties of the same names.
     pub enrichments: Vec<(String, String)>,
 }
 
@@ -83,7 +83,7 @@ impl Message {
         format!("{}-{}", self.partition, self.sequence)
     }
 
-    /// Returns the system properties under the names that conditions and files have for them.
+    /// Returns the system properties under the names used in conditions and files.
     pub fn system_properties(&self) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
         let from_hub = HUB_PROPERTIES
             .iter()
@@ -165,17 +165,21 @@ type ReadProperty = fn(&Message) -> Option<Cow<'_, str>>;
 
 /// The system properties that only the hub sets.
 const HUB_PROPERTIES: [(&str, ReadProperty); 5] = [
-    ("connectionDeviceId", |it| {
-        Some(it.sender.device.as_str().into())
+    ("connectionDeviceId", |message| {
+        Some(message.sender.device.as_str().into())
     }),
-    ("connectionModuleId", |it| {
-        Some(it.sender.module.as_ref()?.as_str().into())
+    ("connectionModuleId", |message| {
+        Some(message.sender.module.as_ref()?.as_str().into())
     }),
-    ("connectionAuthMethod", |it| Some(it.auth.json().into())),
-    ("connectionDeviceGenerationId", |it| {
-        Some(it.generation.to_string().into())
+    ("connectionAuthMethod", |message| {
+        Some(message.auth.json().into())
     }),
-    ("enqueuedTime", |it| Some(it.enqueued_at.to_iso().into())),
+    ("connectionDeviceGenerationId", |message| {
+        Some(message.generation.to_string().into())
+    }),
+    ("enqueuedTime", |message| {
+        Some(message.enqueued_at.to_iso().into())
+    }),
 ];
 
 /// Source: IoT Hub developer guide, "Create and read IoT Hub messages", keywords for routing queries.
@@ -225,8 +229,9 @@ impl RoutedMessage {
     pub fn properties(&self) -> impl Iterator<Item = (&str, &str)> {
         let added = self.enrichments.iter();
         let added = added.map(|(key, value)| (key.as_str(), value.as_str()));
-        let own = self.message.event.properties.iter();
-        own.filter(|(name, _)| !self.is_enriched_with(name))
+        let original = self.message.event.properties.iter();
+        original
+            .filter(|(name, _)| !self.is_enriched_with(name))
             .map(|(name, value)| (name.as_str(), value.as_deref().unwrap_or_default()))
             .chain(added)
     }

@@ -16,7 +16,7 @@ use crate::level::Level;
 use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
 
-/// The value of a mark whose key alone matters.
+/// The placeholder value of a marker entry, of which only the key matters.
 const MARK: LaneStart = LaneStart {
     id: LaneId(0),
     from: Timestamp(0),
@@ -26,13 +26,13 @@ const MARK: LaneStart = LaneStart {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct HubRouting {
     pub document: Routing,
-    /// Grows with every change; zero for a hub that never had one.
+    /// Grows with every change; zero for a hub whose routing was never set.
     pub etag: ETag,
     /// Keyed by lower-case endpoint name. An entry outlives the endpoint's routes, so `startAt` applies only once.
     ///
-    /// It also has a [mark](confinement_mark) for each confined endpoint, and [one](short_ids_mark) for the endpoint
-    /// with short ids. Release 0.2 reads and ignores them. [Another](plain_format_mark) is for each endpoint that was
-    /// created at level 7 or later.
+    /// The map also holds marker entries: for each [confined](confinement_mark) endpoint, for the endpoint with [short
+    /// ids](short_ids_mark), and for each endpoint created at level 7 or later, which has the [plain
+    /// format](plain_format_mark). Release 0.2 reads and ignores markers.
     lanes: BTreeMap<String, LaneStart>,
     last_lane: LaneId,
 }
@@ -65,7 +65,7 @@ impl HubRouting {
         document.validate()?;
         intent::check(&document, &self.document)?;
         for (kind, endpoint) in document.endpoints.iter_mut() {
-            self.complete(kind, endpoint)
+            self.prepare_endpoint(kind, endpoint)
                 .map_err(|error| InvalidRouting::of("endpoint", &endpoint.name, error))?;
         }
         let mut lanes = self.confinement_marks(&document, now);
@@ -82,13 +82,13 @@ impl HubRouting {
             let is_same_start = |stored: &&Endpoint| {
                 endpoint.start_at.is_none() || stored.start_at == endpoint.start_at
             };
-            let kept = self
+            let existing = self
                 .stored(kind, endpoint)
                 .filter(is_same_start)
                 .and(self.lanes.get(&key));
-            let from = match kept {
-                Some(kept) if self.document.is_routed(&key) || !document.is_routed(&key) => {
-                    lanes.insert(key, *kept);
+            let from = match existing {
+                Some(existing) if self.document.is_routed(&key) || !document.is_routed(&key) => {
+                    lanes.insert(key, *existing);
                     continue;
                 }
                 Some(_) => now,
@@ -186,7 +186,7 @@ impl HubRouting {
     /// preserves it when there are no endpoints.
     fn confinement_marks(&self, document: &Routing, now: Timestamp) -> BTreeMap<String, LaneStart> {
         let confined = document.endpoints.iter().filter(|(kind, endpoint)| {
-            let is_same = |stored| endpoint.stays_with(stored);
+            let is_same = |stored| endpoint.uses_only_servers_of(stored);
             self.is_confined(&endpoint.name) || !self.stored(*kind, endpoint).is_some_and(is_same)
         });
         let identity = LaneStart {
@@ -202,7 +202,11 @@ impl HubRouting {
     }
 
     /// Normalizes an endpoint, restores its masked secrets and validates it.
-    fn complete(&self, kind: EndpointKind, endpoint: &mut Endpoint) -> Result<(), InvalidEndpoint> {
+    fn prepare_endpoint(
+        &self,
+        kind: EndpointKind,
+        endpoint: &mut Endpoint,
+    ) -> Result<(), InvalidEndpoint> {
         let stored = self.stored(kind, endpoint);
         let without_query = |endpoint: &Endpoint| {
             let url = endpoint.url.as_deref().unwrap_or_default();

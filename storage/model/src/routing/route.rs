@@ -10,12 +10,12 @@ use super::condition::{Condition, InvalidCondition};
 use super::lenient::null_as_default;
 use crate::event::{EventKind, MessageSource};
 
-/// The event stream itself. It has every event, whatever routes say.
+/// The event stream itself. It receives every event, regardless of routes.
 pub const BUILT_IN_ENDPOINT: &str = "events";
 pub const FALLBACK_NAME: &str = "$fallback";
 
-/// Precedes the stored condition of a route for alarms, for which neither [`Route`] nor [`RouteSource`] can grow. No
-/// valid condition begins with it, and it never appears in JSON.
+/// The prefix that marks a stored condition as an alarm route's, because the layouts of [`Route`] and [`RouteSource`]
+/// are frozen. No valid condition begins with it, and it never appears in JSON.
 const ALARM_PREFIX: &str = "\0alarms:";
 
 /// Sends the messages of a source that meet a condition to one endpoint.
@@ -27,7 +27,7 @@ pub struct Route {
     pub source: RouteSource,
     /// The stored form of the condition; [`Route::compile`] reads it. `None` matches every message.
     pub condition: Option<String>,
-    /// Exactly one.
+    /// Must contain exactly one name.
     pub endpoint_names: Vec<String>,
     pub is_enabled: bool,
 }
@@ -113,21 +113,21 @@ impl Route {
     }
 
     pub(super) fn leads_to(&self, endpoint: &str) -> bool {
-        self.is_enabled && names(&self.endpoint_names, endpoint)
+        self.is_enabled && contains_name(&self.endpoint_names, endpoint)
     }
 }
 
 impl Enrichment {
     /// Parses the value as a twin path. Returns `None` unless it begins with `$twin.`.
     pub(super) fn twin_path(&self) -> Option<Result<Condition, InvalidCondition>> {
-        let begin = self.value.get(.."$twin.".len())?;
-        begin
+        let prefix = self.value.get(.."$twin.".len())?;
+        prefix
             .eq_ignore_ascii_case("$twin.")
             .then(|| Condition::parse(&self.value))
     }
 }
 
-pub(super) fn names(list: &[String], endpoint: &str) -> bool {
+pub(super) fn contains_name(list: &[String], endpoint: &str) -> bool {
     list.iter().any(|name| name.eq_ignore_ascii_case(endpoint))
 }
 
@@ -159,10 +159,10 @@ impl FromStr for RouteSource {
     /// Parses a source name, ignoring case.
     fn from_str(text: &str) -> Result<Self, String> {
         let names = Self::ALL.map(|source| format!("{source:?}"));
-        let place = names
+        let index = names
             .iter()
             .position(|name| name.eq_ignore_ascii_case(text));
-        place.map(|place| Self::ALL[place]).ok_or_else(|| {
+        index.map(|index| Self::ALL[index]).ok_or_else(|| {
             format!(
                 "this hub has no source {text:.64}, only {}",
                 names.join(", ")
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_route_for_alarms_reads_back_as_it_was_written() {
+    fn an_alarm_route_round_trips() {
         for condition in [None, Some("opType = 'alarmRaised'")] {
             let written = json!({
                 "name": "r", "source": "DeviceAlarmEvents", "condition": condition,

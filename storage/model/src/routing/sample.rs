@@ -27,8 +27,8 @@ impl Sample {
     ) -> Self {
         let content_type = find(&system, "contentType");
         let encoding = find(&system, "contentEncoding");
-        let of_plain = find(&application, TOPIC_PROPERTY).map(|_| TextEncoding::Utf8);
-        let declared = declared_encoding(content_type, encoding).or(of_plain);
+        let plain_encoding = find(&application, TOPIC_PROPERTY).map(|_| TextEncoding::Utf8);
+        let declared = declared_encoding(content_type, encoding).or(plain_encoding);
         Self {
             body: declared
                 .ok_or(UnreadableBody::Undeclared)

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use super::condition::{Condition, Truth};
 use super::document::Routing;
 use super::message::{Message, RoutedMessage};
-use super::route::{Enrichment, Route, names};
+use super::route::{Enrichment, Route, contains_name};
 use crate::event::EventKind;
 
 /// The compiled routes and enrichments of one endpoint.
@@ -37,8 +37,8 @@ struct CompiledEnrichment {
 impl Selector {
     /// Compiles the selector for an endpoint of a validated document. `hub` is the value of `$iothubname`.
     pub fn new(routing: &Routing, endpoint: &str, hub: &str) -> Self {
-        let compile_all = |wanted: &dyn Fn(&Route) -> bool| {
-            let routes = routing.routes.iter().filter(|route| wanted(route));
+        let compile_all = |predicate: &dyn Fn(&Route) -> bool| {
+            let routes = routing.routes.iter().filter(|route| predicate(route));
             routes.filter_map(CompiledRoute::new).collect::<Vec<_>>()
         };
         let fallback = routing
@@ -52,23 +52,26 @@ impl Selector {
                 .and_then(CompiledRoute::new)
                 .map(|fallback| (fallback, compile_all(&|route| route.is_enabled))),
             enrichments: enrichments
-                .filter(|one| names(&one.endpoint_names, endpoint))
-                .map(|one| CompiledEnrichment::new(one, hub))
+                .filter(|enrichment| contains_name(&enrichment.endpoint_names, endpoint))
+                .map(|enrichment| CompiledEnrichment::new(enrichment, hub))
                 .collect(),
         }
     }
 
     /// Returns whether [`Selector::select`] needs the sender's twin.
     pub fn reads_twin(&self) -> bool {
-        let of_fallback = self
+        let fallback_routes = self
             .fallback
             .iter()
-            .flat_map(|(own, all)| all.iter().chain([own]));
+            .flat_map(|(fallback, all)| all.iter().chain([fallback]));
         self.routes
             .iter()
-            .chain(of_fallback)
+            .chain(fallback_routes)
             .any(|route| route.condition.reads_twin())
-            || self.enrichments.iter().any(|one| one.path.is_some())
+            || self
+                .enrichments
+                .iter()
+                .any(|enrichment| enrichment.path.is_some())
     }
 
     /// Returns the enriched message if any route matches. Calls `on_undefined` with the name of each evaluated route
@@ -97,7 +100,7 @@ impl Selector {
             enrichments: self
                 .enrichments
                 .iter()
-                .map(|one| one.evaluate(twin))
+                .map(|enrichment| enrichment.evaluate(twin))
                 .collect(),
         })
     }
@@ -123,10 +126,10 @@ impl CompiledRoute {
 
 impl CompiledEnrichment {
     fn new(enrichment: &Enrichment, hub: &str) -> Self {
-        let names_hub = enrichment.value.eq_ignore_ascii_case("$iothubname");
+        let is_hub_name = enrichment.value.eq_ignore_ascii_case("$iothubname");
         Self {
             key: enrichment.key.clone(),
-            text: if names_hub { hub } else { &enrichment.value }.to_owned(),
+            text: if is_hub_name { hub } else { &enrichment.value }.to_owned(),
             path: enrichment.twin_path().and_then(Result::ok),
         }
     }

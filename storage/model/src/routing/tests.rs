@@ -29,11 +29,11 @@ fn revise(stored: &HubRouting, document: Value) -> Result<HubRouting, String> {
         .map_err(|error| error.to_string())
 }
 
-fn first(document: Value) -> Result<HubRouting, String> {
+fn create(document: Value) -> Result<HubRouting, String> {
     revise(&HubRouting::default(), document)
 }
 
-fn hook(name: &str) -> Value {
+fn webhook(name: &str) -> Value {
     json!({"name": name, "url": "https://example.com/in"})
 }
 

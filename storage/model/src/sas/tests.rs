@@ -24,7 +24,7 @@ fn token(sr: &str) -> SasToken {
 }
 
 #[test]
-fn a_token_made_elsewhere_is_verified() {
+fn a_token_signed_by_python_is_verified() {
     let token = SasToken::parse(PYTHON_TOKEN).unwrap();
     assert!(token.verify(&key()));
     assert!(!token.verify(&other_key()));
@@ -34,7 +34,7 @@ fn a_token_made_elsewhere_is_verified() {
 }
 
 #[test]
-fn our_signature_is_the_one_made_elsewhere() {
+fn signing_matches_python() {
     let ours = sign(
         "hub.example%2Fdevices%2Fdev1",
         &key(),
@@ -108,7 +108,7 @@ fn changing_any_signed_part_breaks_the_signature() {
             "{text}"
         );
     }
-    // The policy is not signed: it only says whose key to try.
+    // The policy is not signed: it only selects the key to try.
     let named = SasToken::parse(&format!("{PYTHON_TOKEN}&skn=device")).unwrap();
     assert_eq!(named.policy(), Some("device"));
 }
@@ -176,7 +176,7 @@ fn malformed_tokens_are_refused_with_their_reason() {
 }
 
 #[test]
-fn an_expiry_beyond_all_time_saturates() {
+fn an_overflowing_expiry_saturates() {
     let text = "SharedAccessSignature sr=a&sig=AA==&se=18446744073709551615";
     assert_eq!(SasToken::parse(text).unwrap().expires_at(), Timestamp::MAX);
 }
@@ -271,10 +271,10 @@ fn event_hubs_tokens_are_compared_without_case_but_never_for_devices() {
 
 #[test]
 fn debug_shows_no_signature() {
-    let shown = format!("{:?}", SasToken::parse(PYTHON_TOKEN).unwrap());
+    let output = format!("{:?}", SasToken::parse(PYTHON_TOKEN).unwrap());
     assert!(
-        shown.contains("hub.example") && !shown.contains("signature"),
-        "{shown}"
+        output.contains("hub.example") && !output.contains("signature"),
+        "{output}"
     );
 }
 
@@ -328,13 +328,13 @@ fn an_id_may_be_encoded_twice() {
 
 #[test]
 fn an_id_with_a_percent_sign_is_not_taken_for_another_one() {
-    for (sr, own, other) in [
+    for (sr, granted, other) in [
         ("hub.example%2Fdevices%2F%2541", "%41", "A"),
         ("hub.example%2Fdevices%2Fa%252D1", "a%2D1", "a-1"),
         ("hub.example%2Fdevices%2F100%25", "100%", "100"),
         ("hub.example%2Fdevices%2F%25%2B9", "%+9", "\t"),
     ] {
-        assert!(token(sr).covers(&hub(), &["devices", own]), "{sr}");
+        assert!(token(sr).covers(&hub(), &["devices", granted]), "{sr}");
         assert!(!token(sr).covers(&hub(), &["devices", other]), "{sr}");
     }
 }
@@ -347,8 +347,8 @@ fn ids_of_twins_are_compared_with_case_too() {
 }
 
 #[test]
-fn a_token_for_an_endpoint_allows_only_what_lies_below_it() {
-    for (own, wanted, is_allowed) in [
+fn a_token_for_an_endpoint_allows_only_its_subpaths() {
+    for (granted, requested, is_allowed) in [
         ("d", "d/files", true),
         ("d/files", "d/files/notifications", true),
         (
@@ -365,11 +365,11 @@ fn a_token_for_an_endpoint_allows_only_what_lies_below_it() {
         ("d/messages", "d/modules/m/messages/events", false),
         ("d/modules/m/messages", "d/messages/events", false),
     ] {
-        let text = format!("SharedAccessSignature sr=hub/devices/{own}&sig=AAAA&se=1");
-        let resource = Vec::from_iter(["devices"].into_iter().chain(wanted.split('/')));
+        let text = format!("SharedAccessSignature sr=hub/devices/{granted}&sig=AAAA&se=1");
+        let resource = Vec::from_iter(["devices"].into_iter().chain(requested.split('/')));
         let found = SasToken::parse(&text)
             .unwrap()
             .allows_endpoint_of(&resource);
-        assert_eq!(found, is_allowed, "{own} for {wanted}");
+        assert_eq!(found, is_allowed, "{granted} for {requested}");
     }
 }

@@ -25,12 +25,12 @@ pub struct EventQuery {
     pub sources: Vec<String>,
     /// Enqueued times.
     pub times: Range<Timestamp>,
-    /// A replica responds only once it has applied all of these.
+    /// The range to scan. A replica responds only after it has applied the whole range.
     pub sequences: Range<SequenceNumber>,
     pub newest_first: bool,
 }
 
-/// How far a scan for an [`EventQuery`] got.
+/// The progress of a scan for an [`EventQuery`].
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[non_exhaustive]
 pub struct ScanSummary {
@@ -90,7 +90,8 @@ impl EventQuery {
         };
         match record.identity_key().strip_prefix(key.as_slice()) {
             Some([]) => record.generation() == *generation,
-            // A client is a temporary module. Generations grow, so those of a deleted predecessor have lower ones.
+            // A client is a temporary module. Generations grow, so the clients of an earlier device with this id have
+            // lower ones.
             Some([0, ..]) => {
                 record.generation().get() >= generation.get()
                     && record

@@ -64,7 +64,7 @@ impl Series {
         }
     }
 
-    /// Adds the next older message. Breaks once there are too many points.
+    /// Adds the next older message. Returns `Break` once there are too many points.
     pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
         let start = Timestamp(time.0 - time.0 % self.step_ms.max(1));
         let is_read = visit_fields(record, &mut |name, value| {
@@ -109,7 +109,7 @@ impl Series {
         })
     }
 
-    /// Returns the fields that no message has, each with the most similar name that one has.
+    /// Returns the fields that no message has, each with the most similar name that occurs.
     pub fn unknown_fields(&self) -> Vec<(&str, Option<&str>)> {
         let fields = self.fields.iter().map(String::as_str).enumerate();
         let (seen, unknown): (Vec<_>, Vec<_>) =

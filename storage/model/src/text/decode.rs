@@ -34,18 +34,18 @@ pub enum InvalidText {
 pub struct Decoder {
     /// The first bytes, until there are enough to detect the encoding.
     head: Vec<u8>,
-    begun: Option<Begun>,
+    active: Option<ActiveDecoder>,
 }
 
 #[derive(Debug)]
-struct Begun {
+struct ActiveDecoder {
     decoder: encoding_rs::Decoder,
-    /// Lines that ended so far.
+    /// The number of newlines decoded so far.
     lines: u64,
     /// Only byte order marks have been seen so far.
     at_start: bool,
     /// The last character was a carriage return, so a following line feed is skipped.
-    after_return: bool,
+    after_cr: bool,
     /// The input so far ends in NULs.
     padding: bool,
 }
@@ -70,8 +70,8 @@ impl Decoder {
     /// # Errors
     /// Fails like [`decode`], after which the decoder must not be used.
     pub fn push(&mut self, bytes: &[u8], out: &mut String) -> Result<(), InvalidText> {
-        if let Some(begun) = &mut self.begun {
-            return begun.push(bytes, false, out);
+        if let Some(active) = &mut self.active {
+            return active.push(bytes, false, out);
         }
         self.head.extend_from_slice(bytes);
         if self.head.len() < HEAD_BYTES {
@@ -85,28 +85,28 @@ impl Decoder {
     /// # Errors
     /// Fails like [`decode`], or if the last character is incomplete.
     pub fn finish(mut self, out: &mut String) -> Result<(), InvalidText> {
-        match &mut self.begun {
-            Some(begun) => begun.push(&[], true, out),
+        match &mut self.active {
+            Some(active) => active.push(&[], true, out),
             None => self.begin(true, out),
         }
     }
 
     fn begin(&mut self, last: bool, out: &mut String) -> Result<(), InvalidText> {
         let head = std::mem::take(&mut self.head);
-        let begun = self.begun.insert(Begun {
+        let active = self.active.insert(ActiveDecoder {
             decoder: encoding_of(&head)?.new_decoder_without_bom_handling(),
             lines: 0,
             at_start: true,
-            after_return: false,
+            after_cr: false,
             padding: false,
         });
-        begun.push(&head, last, out)
+        active.push(&head, last, out)
     }
 }
 
 /// Detects the encoding. JSON, TOML, PEM and tables begin with two ASCII characters, each with a zero byte in UTF-16.
 fn encoding_of(head: &[u8]) -> Result<&'static Encoding, InvalidText> {
-    let binary = |what| Err(InvalidText::Binary(what));
+    let binary = |description| Err(InvalidText::Binary(description));
     match head {
         [b'P', b'K', 3, 4, ..] => binary("a ZIP archive or an Excel workbook"),
         [0x1f, 0x8b, ..] => binary("compressed with gzip"),
@@ -118,16 +118,16 @@ fn encoding_of(head: &[u8]) -> Result<&'static Encoding, InvalidText> {
     }
 }
 
-// === impl Begun ===
+// === impl ActiveDecoder ===
 
-impl Begun {
+impl ActiveDecoder {
     fn push(&mut self, mut bytes: &[u8], last: bool, out: &mut String) -> Result<(), InvalidText> {
         let from = out.len();
         loop {
-            let room = self
+            let capacity = self
                 .decoder
                 .max_utf8_buffer_length_without_replacement(bytes.len());
-            out.reserve(room.unwrap_or(bytes.len()));
+            out.reserve(capacity.unwrap_or(bytes.len()));
             let (result, read) = self
                 .decoder
                 .decode_to_string_without_replacement(bytes, out, last);
@@ -136,7 +136,7 @@ impl Begun {
                 DecoderResult::InputEmpty => break,
                 DecoderResult::OutputFull => {}
                 DecoderResult::Malformed(..) => {
-                    self.tidy(from, out);
+                    self.normalize(from, out);
                     let line = self.lines + 1;
                     return Err(if self.decoder.encoding() == UTF_8 {
                         InvalidText::NotUtf8 { line }
@@ -146,22 +146,22 @@ impl Begun {
                 }
             }
         }
-        self.tidy(from, out);
+        self.normalize(from, out);
         Ok(())
     }
 
     /// Strips byte order marks and padding from `out[from..]`, normalizes its line endings and counts its lines.
-    fn tidy(&mut self, from: usize, out: &mut String) {
+    fn normalize(&mut self, from: usize, out: &mut String) {
         let new = &out[from..];
-        let marked = self.at_start && new.starts_with('\u{feff}');
-        let plain = !marked && !self.after_return && !self.padding && !new.contains(['\r', '\0']);
-        if !plain {
+        let has_bom = self.at_start && new.starts_with('\u{feff}');
+        let is_clean = !has_bom && !self.after_cr && !self.padding && !new.contains(['\r', '\0']);
+        if !is_clean {
             let new = out.split_off(from);
             self.rewrite(&new, out);
         }
         self.at_start &= out.len() == from && !self.padding;
-        let ends = out.as_bytes()[from..].iter().filter(|byte| **byte == b'\n');
-        self.lines += ends.count() as u64;
+        let newlines = out.as_bytes()[from..].iter().filter(|byte| **byte == b'\n');
+        self.lines += newlines.count() as u64;
     }
 
     fn rewrite(&mut self, new: &str, out: &mut String) {
@@ -170,7 +170,7 @@ impl Begun {
             rest = rest.trim_start_matches('\u{feff}');
         }
         while !rest.is_empty() {
-            if std::mem::take(&mut self.after_return) {
+            if std::mem::take(&mut self.after_cr) {
                 rest = rest.strip_prefix('\n').unwrap_or(rest);
             }
             let end = rest.find(['\r', '\0']).unwrap_or(rest.len());
@@ -184,7 +184,7 @@ impl Begun {
             }
             if special.starts_with('\r') {
                 out.push('\n');
-                self.after_return = true;
+                self.after_cr = true;
             } else if special.starts_with('\0') {
                 self.padding = true;
             }

@@ -3,7 +3,7 @@
 //! ```text
 //!  one per line │ multi-line │ concatenated │ in a list │ separating or trailing commas
 //!  in the quotes of a spreadsheet's column │ a table with a header │ `az iot hub state export`
-//!      └─► Documents ─► Found::Document, each on one line │ Found::Fault, and on with the next one
+//!      └─► Documents ─► Found::Document, each on one line │ Found::Fault, after which parsing continues
 //! ```
 
 mod cursor;
@@ -16,12 +16,12 @@ use std::collections::VecDeque;
 
 use thiserror::Error;
 
-use super::json::{InvalidDocument, NotJson, undoubled};
+use super::json::{InvalidDocument, NotJson, unquote_cell};
 use super::paste::is_blank;
 use cursor::Cursor;
 use state::State;
 use table::{Subject, Table};
-use value::{Broken, on_one_line, value};
+use value::{ValueError, on_one_line, value};
 
 /// The size limit of one document, in bytes.
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
@@ -53,7 +53,7 @@ pub enum Unreadable {
     )]
     Neither { line: u64 },
     #[error(
-        "the table has a column {name:?}, which means nothing here; there are {}",
+        "the table has a column {name:?}, which is unknown; the columns are {}",
         table::COLUMNS
     )]
     Column { name: String },
@@ -70,27 +70,27 @@ pub struct Documents {
     cursor: Cursor,
     ended: bool,
     /// The number of unread bytes needed before parsing is tried again.
-    wanted: usize,
-    form: Form,
+    needed_bytes: usize,
+    mode: Mode,
     /// Whether the input's format has been detected.
-    begun: bool,
+    is_detected: bool,
     /// Whether the input is anything other than one document per line.
-    spread: bool,
+    is_free_form: bool,
     /// The line of the latest document.
-    latest: u64,
+    last_line: u64,
     ready: VecDeque<Document>,
 }
 
 #[derive(Debug, Default)]
-enum Form {
+enum Mode {
     #[default]
-    Loose,
+    TopLevel,
     /// Between `[` and `]`.
     List {
         line: u64,
     },
     /// Error recovery: skip to a line that may start a document and is indented no more than the invalid one.
-    Lost {
+    Recovering {
         indent: usize,
         list: Option<u64>,
     },
@@ -139,7 +139,7 @@ impl Documents {
     /// Marks the end of the input.
     pub fn end(&mut self) {
         self.ended = true;
-        self.wanted = 0;
+        self.needed_bytes = 0;
     }
 
     /// Returns the next document or recoverable error, or `None` if more input is needed or all is consumed.
@@ -150,13 +150,13 @@ impl Documents {
         if let Some(document) = self.ready.pop_front() {
             return Ok(Some(Found::Document(document)));
         }
-        if self.cursor.rest().len() < self.wanted {
+        if self.cursor.rest().len() < self.needed_bytes {
             return Ok(None);
         }
-        let found = match &mut self.form {
-            Form::Table(_) => self.next_row(),
-            Form::State(_) => self.next_entry(),
-            _ => self.next_loose()?,
+        let found = match &mut self.mode {
+            Mode::Table(_) => self.next_row(),
+            Mode::State(_) => self.next_entry(),
+            _ => self.next_json()?,
         };
         if found.is_none() && !self.ended {
             let rest = self.cursor.rest().len();
@@ -165,36 +165,36 @@ impl Documents {
                 return Err(Unreadable::Endless { line });
             }
             // Avoid reparsing a long document after every chunk.
-            self.wanted = rest + if rest > LONG_BYTES { rest / 2 } else { 1 };
+            self.needed_bytes = rest + if rest > LONG_BYTES { rest / 2 } else { 1 };
         } else {
-            self.wanted = 0;
+            self.needed_bytes = 0;
         }
         Ok(found)
     }
 
     /// Returns whether every document so far was on its own line.
     pub fn one_a_line(&self) -> bool {
-        !self.spread
+        !self.is_free_form
     }
 
     /// Returns the names of the text's parts that were skipped because they are not devices.
     pub fn passed_over(&self) -> &[String] {
-        match &self.form {
-            Form::State(state) => state.passed_over(),
+        match &self.mode {
+            Mode::State(state) => state.passed_over(),
             _ => &[],
         }
     }
 
-    fn next_loose(&mut self) -> Result<Option<Found>, Unreadable> {
-        if let Form::Lost { indent, list } = self.form {
-            if !self.cursor.skip_to_begin(indent, self.ended) {
+    fn next_json(&mut self) -> Result<Option<Found>, Unreadable> {
+        if let Mode::Recovering { indent, list } = self.mode {
+            if !self.cursor.skip_to_next_document(indent, self.ended) {
                 return Ok(self.unclosed(list));
             }
-            self.form = list.map_or(Form::Loose, |line| Form::List { line });
+            self.mode = list.map_or(Mode::TopLevel, |line| Mode::List { line });
         }
-        if !self.begun {
+        if !self.is_detected {
             let rest = self.cursor.rest();
-            let content = rest.trim_start_matches(is_between);
+            let content = rest.trim_start_matches(is_separator);
             if !content.starts_with(['{', '[']) && !content.starts_with("\"{") {
                 // Leading delimiters in a header are empty columns, so skip only whole lines.
                 let before = &rest[..rest.len() - content.len()];
@@ -209,42 +209,42 @@ impl Documents {
             }
         }
         loop {
-            self.cursor.skip(is_between);
+            self.cursor.skip(is_separator);
             let list = self.list();
             let Some(first) = self.cursor.rest().chars().next() else {
                 return Ok(self.unclosed(list));
             };
             match (first, list) {
                 ('[', None) => {
-                    self.begun = true;
-                    self.spread = true;
-                    self.form = Form::List {
+                    self.is_detected = true;
+                    self.is_free_form = true;
+                    self.mode = Mode::List {
                         line: self.cursor.line(),
                     };
                     self.cursor.advance(1);
                 }
                 (']', Some(_)) => {
-                    self.form = Form::Loose;
+                    self.mode = Mode::TopLevel;
                     self.cursor.advance(1);
                 }
                 ('{', _) => {
-                    if !self.begun {
-                        match State::begins(self.cursor.rest()) {
+                    if !self.is_detected {
+                        match State::is_export(self.cursor.rest()) {
                             None if !self.ended => return Ok(None),
                             Some(true) if self.subject == Subject::Devices => {
-                                self.begun = true;
-                                self.spread = true;
-                                self.form = Form::State(State::default());
+                                self.is_detected = true;
+                                self.is_free_form = true;
+                                self.mode = Mode::State(State::default());
                                 self.cursor.advance(1);
                                 return Ok(self.next_entry());
                             }
-                            _ => self.begun = true,
+                            _ => self.is_detected = true,
                         }
                     }
                     return Ok(self.next_value());
                 }
                 ('"', _) => {
-                    self.begun = true;
+                    self.is_detected = true;
                     return Ok(self.next_cell());
                 }
                 _ => return Ok(self.next_value()),
@@ -254,8 +254,8 @@ impl Documents {
 
     /// Returns the line on which the current list began.
     fn list(&self) -> Option<u64> {
-        match self.form {
-            Form::List { line } => Some(line),
+        match self.mode {
+            Mode::List { line } => Some(line),
             _ => None,
         }
     }
@@ -263,7 +263,7 @@ impl Documents {
     /// Reports a list that is still open at the end of the text.
     fn unclosed(&mut self, list: Option<u64>) -> Option<Found> {
         let line = list.filter(|_| self.ended)?;
-        self.form = Form::Loose;
+        self.mode = Mode::TopLevel;
         let column = 1;
         let cause = NotJson::CutOff;
         let fault = InvalidDocument {
@@ -293,8 +293,8 @@ impl Documents {
                 Some(self.document(line, bytes, text))
             }
             Ok(_) => Some(self.recover(self.fault(NotJson::NoObject))),
-            Err(Broken::Unfinished(_)) if !self.ended => None,
-            Err(Broken::Unfinished(mut fault) | Broken::Wrong(mut fault)) => {
+            Err(ValueError::Incomplete(_)) if !self.ended => None,
+            Err(ValueError::Incomplete(mut fault) | ValueError::Invalid(mut fault)) => {
                 if fault.line == line {
                     fault.column += self.cursor.column();
                 }
@@ -313,7 +313,7 @@ impl Documents {
             let text = texts.next().and_then(Result::ok);
             text.map(|text| (text.into(), texts.byte_offset()))
         } else {
-            undoubled(rest, self.ended).map(|(cell, behind)| (cell, rest.len() - behind.len()))
+            unquote_cell(rest, self.ended).map(|(cell, after)| (cell, rest.len() - after.len()))
         };
         let Some((cell, bytes)) = cell else {
             return self
@@ -328,20 +328,22 @@ impl Documents {
             }
             _ if !cell.starts_with('{') => Some(self.recover(self.fault(NotJson::NoObject))),
             Ok(_) => Some(self.recover(self.fault(NotJson::MoreBehind))),
-            Err(Broken::Unfinished(fault) | Broken::Wrong(fault)) => Some(self.recover(fault)),
+            Err(ValueError::Incomplete(fault) | ValueError::Invalid(fault)) => {
+                Some(self.recover(fault))
+            }
         }
     }
 
     fn document(&mut self, line: u64, bytes: usize, text: String) -> Found {
         self.cursor.advance(bytes);
-        self.spread |= self.cursor.line() != line || self.latest == line;
-        self.latest = line;
+        self.is_free_form |= self.cursor.line() != line || self.last_line == line;
+        self.last_line = line;
         Found::Document(Document { line, text })
     }
 
     /// Enters error recovery and returns `fault`.
     fn recover(&mut self, fault: InvalidDocument) -> Found {
-        self.form = Form::Lost {
+        self.mode = Mode::Recovering {
             indent: self.cursor.column(),
             list: self.list(),
         };
@@ -361,7 +363,7 @@ impl Documents {
             // A spreadsheet's separator line, or PowerShell's type line. The header follows.
             let bytes = header.len();
             self.cursor.advance(bytes);
-            return self.next_loose();
+            return self.next_json();
         }
         let table = Table::new(header, self.subject)?;
         let table = table.ok_or(Unreadable::Neither {
@@ -369,9 +371,9 @@ impl Documents {
         })?;
         let bytes = header.len();
         self.cursor.advance(bytes);
-        self.begun = true;
-        self.spread = true;
-        self.form = Form::Table(table);
+        self.is_detected = true;
+        self.is_free_form = true;
+        self.mode = Mode::Table(table);
         Ok(self.next_row())
     }
 
@@ -380,7 +382,7 @@ impl Documents {
             self.cursor.skip(|c| c == '\n');
             let line = self.cursor.line();
             let rest = self.cursor.rest();
-            let Form::Table(table) = &self.form else {
+            let Mode::Table(table) = &self.mode else {
                 return None;
             };
             if rest.is_empty() {
@@ -409,23 +411,23 @@ impl Documents {
             let line = self.cursor.line();
             let ended = self.ended;
             let rest = self.cursor.rest();
-            let all = rest.len();
-            let Form::State(state) = &mut self.form else {
+            let remaining = rest.len();
+            let Mode::State(state) = &mut self.mode else {
                 return None;
             };
-            if state.is_over() {
-                let is_unexpected = all > 0 && state.give_up();
+            if state.is_done() {
+                let is_unexpected = remaining > 0 && state.abort();
                 let fault = self.fault(NotJson::MoreBehind);
-                self.cursor.advance(all);
+                self.cursor.advance(remaining);
                 return is_unexpected.then_some(Found::Fault(fault));
             }
             let (bytes, documents) = match state.next(rest, line) {
                 Ok(read) => read,
-                Err(Broken::Unfinished(_)) if !ended => return None,
-                Err(Broken::Unfinished(fault) | Broken::Wrong(fault)) => {
+                Err(ValueError::Incomplete(_)) if !ended => return None,
+                Err(ValueError::Incomplete(fault) | ValueError::Invalid(fault)) => {
                     // The start of the next part is unknown.
-                    state.give_up();
-                    self.cursor.advance(all);
+                    state.abort();
+                    self.cursor.advance(remaining);
                     return Some(Found::Fault(fault));
                 }
             };
@@ -440,7 +442,7 @@ impl Documents {
 }
 
 /// Returns whether a character may separate documents.
-fn is_between(character: char) -> bool {
+fn is_separator(character: char) -> bool {
     is_blank(character) || matches!(character, ',' | ';')
 }
 

@@ -10,27 +10,27 @@ use super::paste::{is_blank, tidy};
 /// The reason why a text is not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum NotJson {
-    #[error("there is nothing in it")]
+    #[error("the input is empty")]
     Empty,
-    #[error("it ends in the middle; is it whole?")]
+    #[error("the input ends unexpectedly; it may be truncated")]
     CutOff,
     #[error("JSON has double quotes (\"), not single ones")]
     SingleQuote,
     #[error("{0} is a typographic quote; JSON has plain ones (\")")]
     TypographicQuote(char),
     #[error(
-        "names and texts stand in double quotes (\"), which shells take away unless single ones are around the whole"
+        "names and strings need double quotes (\"), which a shell removes unless the whole value is in single quotes"
     )]
     NoQuotes,
-    #[error("a comma stands before the end of a list or object")]
+    #[error("a list or object has a trailing comma")]
     TrailingComma,
     #[error("JSON has no comments; delete this one")]
     Comment,
-    #[error("the backticks of a Markdown code block are no part of JSON; delete their lines")]
+    #[error("the backticks of a Markdown code block are not part of JSON; delete their lines")]
     CodeFence,
-    #[error("a text does not end on its line")]
+    #[error("a string does not end on its line")]
     OpenText,
-    #[error("more follows behind the end of the document")]
+    #[error("unexpected text after the end of the document")]
     MoreBehind,
     #[error("a device is an object, such as {{\"id\":\"thermostat-1\"}}")]
     NoObject,
@@ -61,48 +61,51 @@ pub struct InvalidDocument {
 /// # Errors
 /// Fails unless `text` is exactly one JSON document.
 pub fn document(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
-    let whole = text.trim_matches(is_blank);
-    let refused = match one(whole) {
+    let trimmed = text.trim_matches(is_blank);
+    let error = match parse_raw(trimmed) {
         Ok(document) => return Ok(document),
-        Err(refused) => refused,
+        Err(error) => error,
     };
-    let undoubled =
-        undoubled(whole, true).and_then(|(inner, rest)| rest.is_empty().then_some(inner));
-    let others = [undoubled.as_deref(), Some(tidy(whole))];
-    let read = others.into_iter().flatten().find_map(|text| one(text).ok());
-    read.ok_or(refused)
+    let cell =
+        unquote_cell(trimmed, true).and_then(|(inner, rest)| rest.is_empty().then_some(inner));
+    let fallbacks = [cell.as_deref(), Some(tidy(trimmed))];
+    let read = fallbacks
+        .into_iter()
+        .flatten()
+        .find_map(|text| parse_raw(text).ok());
+    read.ok_or(error)
 }
 
-fn one(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
+fn parse_raw(text: &str) -> Result<Box<RawValue>, InvalidDocument> {
     serde_json::from_str(text).map_err(|error| invalid(text, 1, &error))
 }
 
 /// Unquotes the CSV cell at the start of `text`, returning it and the rest. Returns `None` if the cell is unquoted or
 /// incomplete. Unless the input has `ended`, a final quote may be the first of a pair.
-pub(super) fn undoubled(text: &str, ended: bool) -> Option<(Cow<'_, str>, &str)> {
+pub(super) fn unquote_cell(text: &str, ended: bool) -> Option<(Cow<'_, str>, &str)> {
     let inner = text.strip_prefix('"')?;
     let mut from = 0;
     loop {
         let end = from + inner.get(from..)?.find('"')?;
-        let behind = inner.get(end + 1..)?;
-        if behind.is_empty() && !ended {
+        let trailing = inner.get(end + 1..)?;
+        if trailing.is_empty() && !ended {
             return None;
         }
-        if !behind.starts_with('"') {
+        if !trailing.starts_with('"') {
             let cell = inner.get(..end)?;
             let cell = if from == 0 {
                 cell.into()
             } else {
                 cell.replace("\"\"", "\"").into()
             };
-            return Some((cell, behind));
+            return Some((cell, trailing));
         }
         from = end + 2;
     }
 }
 
-/// Converts a parse error in `text`, which starts on line `first`, to an [`InvalidDocument`].
-pub(super) fn invalid(text: &str, first: u64, error: &serde_json::Error) -> InvalidDocument {
+/// Converts a parse error in `text`, which starts on line `first_line`, to an [`InvalidDocument`].
+pub(super) fn invalid(text: &str, first_line: u64, error: &serde_json::Error) -> InvalidDocument {
     let line = text
         .split('\n')
         .nth(error.line().saturating_sub(1))
@@ -116,7 +119,7 @@ pub(super) fn invalid(text: &str, first: u64, error: &serde_json::Error) -> Inva
     }
     let (before, from) = line.split_at(at);
     InvalidDocument {
-        line: first + (error.line() as u64).saturating_sub(1),
+        line: first_line + (error.line() as u64).saturating_sub(1),
         column: before.chars().count() + 1,
         cause: cause(text, from, error),
     }
@@ -126,7 +129,7 @@ pub(super) fn invalid(text: &str, first: u64, error: &serde_json::Error) -> Inva
 fn cause(text: &str, from: &str, error: &serde_json::Error) -> NotJson {
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();
-    let behind = message.starts_with("trailing characters");
+    let trailing = message.starts_with("trailing characters");
     match from.chars().next() {
         _ if text.trim_matches(is_blank).is_empty() => NotJson::Empty,
         _ if error.is_eof() => NotJson::CutOff,
@@ -138,9 +141,9 @@ fn cause(text: &str, from: &str, error: &serde_json::Error) -> NotJson {
         Some(quote @ ('“' | '”' | '„' | '‘' | '’' | '«' | '»')) => {
             NotJson::TypographicQuote(quote)
         }
-        Some('}' | ']') if !behind => NotJson::TrailingComma,
-        Some(letter) if letter.is_alphabetic() && !behind => NotJson::NoQuotes,
-        _ if behind => NotJson::MoreBehind,
+        Some('}' | ']') if !trailing => NotJson::TrailingComma,
+        Some(letter) if letter.is_alphabetic() && !trailing => NotJson::NoQuotes,
+        _ if trailing => NotJson::MoreBehind,
         _ => NotJson::Other(message.to_owned()),
     }
 }
@@ -152,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_is_read_with_what_shells_and_spreadsheets_put_around_it() {
+    fn shell_and_spreadsheet_quoting_is_stripped() {
         for (text, expected) in [
             (r#"{"a":1}"#, r#"{"a":1}"#),
             (" {\"a\":1}\r\n\n", r#"{"a":1}"#),
@@ -168,7 +171,7 @@ mod tests {
 
     #[test]
     fn an_error_is_named_with_its_position() {
-        for (text, place, cause) in [
+        for (text, position, cause) in [
             ("", (1, 1), NotJson::Empty),
             ("\u{feff} \n", (1, 1), NotJson::Empty),
             (r#"{"a":1"#, (1, 6), NotJson::CutOff),
@@ -183,20 +186,20 @@ mod tests {
             ("{\"a\":\"b\n\"}", (1, 8), NotJson::OpenText),
             ("{} {}", (1, 4), NotJson::MoreBehind),
         ] {
-            let refused = document(text).unwrap_err();
-            assert_eq!(refused.cause, cause, "{text:?}");
-            assert_eq!((refused.line, refused.column), place, "{text:?}");
+            let error = document(text).unwrap_err();
+            assert_eq!(error.cause, cause, "{text:?}");
+            assert_eq!((error.line, error.column), position, "{text:?}");
         }
     }
 
     #[test]
     fn a_cell_ends_at_a_quote_that_is_not_doubled() {
-        let (cell, rest) = undoubled(r#""a ""b"" c";d"#, false).unwrap();
+        let (cell, rest) = unquote_cell(r#""a ""b"" c";d"#, false).unwrap();
         assert_eq!((&*cell, rest), (r#"a "b" c"#, ";d"));
-        assert_eq!(undoubled("\"\"", true).unwrap(), ("".into(), ""));
-        assert_eq!(undoubled("\"\"\"\"", true).unwrap(), ("\"".into(), ""));
+        assert_eq!(unquote_cell("\"\"", true).unwrap(), ("".into(), ""));
+        assert_eq!(unquote_cell("\"\"\"\"", true).unwrap(), ("\"".into(), ""));
         for (text, ended) in [("\"\"", false), ("\"a", true), ("a", true)] {
-            assert_eq!(undoubled(text, ended), None, "{text}");
+            assert_eq!(unquote_cell(text, ended), None, "{text}");
         }
     }
 

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_and_blanks_around_a_pasted_value_come_off() {
+    fn surrounding_quotes_and_whitespace_are_stripped() {
         for pasted in [
             "a=b;c",
             " a=b;c\r\n",

@@ -27,7 +27,7 @@ impl Timestamp {
     /// Parses ISO 8601 with a time zone, or Unix milliseconds.
     ///
     /// # Errors
-    /// [`InvalidTime`].
+    /// Fails if the time is malformed, out of range, in seconds or without a zone.
     pub fn parse_strict(text: &str) -> Result<Self, InvalidTime> {
         if let Ok(number) = text.parse::<i128>() {
             return match u64::try_from(number) {

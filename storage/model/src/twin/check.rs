@@ -7,7 +7,7 @@ const MAX_NESTING: usize = 128;
 
 /// The context of an object, which determines what it may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum ObjectKind {
     /// In a patch: nulls, no stamps.
     Patch,
     /// In a section of a twin: stamps, no nulls.
@@ -16,12 +16,12 @@ pub(super) enum Place {
     Array,
 }
 
-/// Checks lengths, text, the order of keys and the kinds of values allowed in this place, recursively.
-pub(super) fn object(body: &[u8], place: Place) -> Result<(), Malformed> {
-    entries(body, place, 1)
+/// Checks lengths, text, the order of keys and the kinds of values allowed in this context, recursively.
+pub(super) fn object(body: &[u8], object_kind: ObjectKind) -> Result<(), Malformed> {
+    entries(body, object_kind, 1)
 }
 
-fn entries(body: &[u8], place: Place, nesting: usize) -> Result<(), Malformed> {
+fn entries(body: &[u8], object_kind: ObjectKind, nesting: usize) -> Result<(), Malformed> {
     let mut cursor = Cursor(body);
     let mut last: Option<&[u8]> = None;
     while let Some(entry) = cursor.next_entry()? {
@@ -30,26 +30,26 @@ fn entries(body: &[u8], place: Place, nesting: usize) -> Result<(), Malformed> {
             return Err(Malformed);
         }
         last = Some(entry.key);
-        node(&entry.node, place, nesting)?;
+        node(&entry.node, object_kind, nesting)?;
     }
     Ok(())
 }
 
-fn node(node: &Node<'_>, place: Place, nesting: usize) -> Result<(), Malformed> {
-    let misplaced = match place {
-        Place::Patch => node.stamp.is_some(),
-        Place::Section => node.kind == NULL,
-        Place::Array => node.stamp.is_some() || node.kind == NULL,
+fn node(node: &Node<'_>, object_kind: ObjectKind, nesting: usize) -> Result<(), Malformed> {
+    let misplaced = match object_kind {
+        ObjectKind::Patch => node.stamp.is_some(),
+        ObjectKind::Section => node.kind == NULL,
+        ObjectKind::Array => node.stamp.is_some() || node.kind == NULL,
     };
     if misplaced || nesting >= MAX_NESTING {
         return Err(Malformed);
     }
     match node.kind {
-        OBJECT => entries(node.payload, place, nesting + 1),
+        OBJECT => entries(node.payload, object_kind, nesting + 1),
         ARRAY => {
             let mut cursor = Cursor(node.payload);
             while let Some(element) = cursor.next_node()? {
-                self::node(&element, Place::Array, nesting + 1)?;
+                self::node(&element, ObjectKind::Array, nesting + 1)?;
             }
             Ok(())
         }

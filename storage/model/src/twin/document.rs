@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::check::{self, Place};
+use super::check::{self, ObjectKind};
 use super::encoding::{Cursor, Malformed, OBJECT, put_head};
 use super::view::{ObjectRef, ValueRef};
 use crate::etag::ETag;
@@ -160,7 +160,7 @@ impl<'a> TwinRef<'a> {
     /// Fails on invalid lengths, strings or key order.
     pub fn check(&self) -> Result<(), InvalidTwin> {
         for section in TwinSection::ALL {
-            check::object(self.section(section).body, Place::Section)?;
+            check::object(self.section(section).body, ObjectKind::Section)?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// A text with this many bytes for each object is always parsed. It may be a twin with its `$metadata`, or a list of
+/// Input with at least this many bytes per object is always parsed. It may be a twin with its `$metadata`, or a list of
 /// operations, whose objects count toward no limit.
 const BYTES_PER_OBJECT: usize = 20;
 /// An allowance for the objects that enclose the sections.

@@ -15,7 +15,7 @@ pub use device::DeviceTwin;
 pub use document::TwinDocument;
 pub use notice::{ChangeNotice, DesiredNotice};
 
-/// How `$lastUpdated` says that a section was never written.
+/// The `$lastUpdated` of a section that was never written.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 /// A section with `$version` and, optionally, `$metadata`.

@@ -15,31 +15,31 @@ pub(super) fn object(
 ) -> Result<(), Malformed> {
     put_head(out, OBJECT, stamp);
     put_block(out, |out| {
-        let mut olds = Cursor(old);
-        let mut news = Cursor(patch);
-        let mut before = olds.next_entry()?;
-        let mut change = news.next_entry()?;
+        let mut old_entries = Cursor(old);
+        let mut new_entries = Cursor(patch);
+        let mut before = old_entries.next_entry()?;
+        let mut change = new_entries.next_entry()?;
         loop {
             match (before, change) {
                 (None, None) => return Ok(()),
                 (Some(kept), None) => {
                     // Nothing else changes: the rest is one run of bytes.
                     out.extend_from_slice(kept.raw);
-                    out.extend_from_slice(olds.0);
+                    out.extend_from_slice(old_entries.0);
                     return Ok(());
                 }
                 (Some(kept), Some(new)) if kept.key < new.key => {
                     out.extend_from_slice(kept.raw);
-                    before = olds.next_entry()?;
+                    before = old_entries.next_entry()?;
                 }
                 (Some(kept), Some(new)) if kept.key == new.key => {
                     apply(out, Some(kept), new, stamp)?;
-                    before = olds.next_entry()?;
-                    change = news.next_entry()?;
+                    before = old_entries.next_entry()?;
+                    change = new_entries.next_entry()?;
                 }
                 (_, Some(new)) => {
                     apply(out, None, new, stamp)?;
-                    change = news.next_entry()?;
+                    change = new_entries.next_entry()?;
                 }
             }
         }
@@ -51,17 +51,17 @@ pub(super) fn object(
 pub(super) fn replacement(out: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Result<(), Malformed> {
     put_head(out, OBJECT, None);
     put_block(out, |out| {
-        let mut olds = Cursor(old);
-        let mut news = Cursor(new);
-        let mut before = olds.next_entry()?;
-        let mut after = news.next_entry()?;
+        let mut old_entries = Cursor(old);
+        let mut new_entries = Cursor(new);
+        let mut before = old_entries.next_entry()?;
+        let mut after = new_entries.next_entry()?;
         loop {
             match (before, after) {
                 (None, None) => return Ok(()),
-                (Some(gone), next) if next.is_none_or(|next| gone.key < next.key) => {
-                    put_key(out, gone.key);
+                (Some(removed), next) if next.is_none_or(|next| removed.key < next.key) => {
+                    put_key(out, removed.key);
                     out.push(NULL);
-                    before = olds.next_entry()?;
+                    before = old_entries.next_entry()?;
                 }
                 (_, Some(next)) => {
                     let same = before.filter(|before| before.key == next.key);
@@ -73,9 +73,9 @@ pub(super) fn replacement(out: &mut Vec<u8>, old: &[u8], new: &[u8]) -> Result<(
                         _ => out.extend_from_slice(next.raw),
                     }
                     if same.is_some() {
-                        before = olds.next_entry()?;
+                        before = old_entries.next_entry()?;
                     }
-                    after = news.next_entry()?;
+                    after = new_entries.next_entry()?;
                 }
                 // Unreachable: the guarded arm above consumes the remaining old entries.
                 (Some(_), None) => return Err(Malformed),

@@ -6,7 +6,7 @@ use bincode::de::{BorrowDecoder, Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 
-use super::check::{self, Place};
+use super::check::{self, ObjectKind};
 use super::encoding::{Cursor, Malformed, NULL, OBJECT, put_block, put_head, put_key, put_object};
 use super::merge;
 use super::rules::{self, TwinViolation};
@@ -129,7 +129,7 @@ impl<Context> Decode<Context> for Patch {
         let patch = Self::from(<Vec<u8> as Decode<Context>>::decode(decoder)?);
         patch
             .body()
-            .and_then(|body| check::object(body, Place::Patch))
+            .and_then(|body| check::object(body, ObjectKind::Patch))
             .map_err(|Malformed| DecodeError::Other("malformed twin patch"))?;
         Ok(patch)
     }

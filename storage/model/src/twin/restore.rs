@@ -4,7 +4,7 @@ use bincode::de::{BorrowDecoder, Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 
-use super::check::{self, Place};
+use super::check::{self, ObjectKind};
 use super::encoding::{Cursor, Malformed, OBJECT, put_block, put_head, put_key, put_value_stamped};
 use super::patch::{HUB_KEYS, Patch};
 use super::rules::{self, TwinViolation};
@@ -39,14 +39,15 @@ impl StoredSection {
         else {
             return Ok(None);
         };
-        let (Ok(version), Some(stamp)) = (u64::try_from(version), moment(&metadata, versioned))
+        let (Ok(version), Some(stamp)) =
+            (u64::try_from(version), parse_stamp(&metadata, versioned))
         else {
             return Ok(None);
         };
         rules::check(&object, limits)?;
         let mut bytes = Vec::with_capacity(64);
-        let whole = (!stamp.at.is_never()).then_some(stamp);
-        put_head(&mut bytes, OBJECT, whole);
+        let section_stamp = (!stamp.at.is_never()).then_some(stamp);
+        put_head(&mut bytes, OBJECT, section_stamp);
         put_entries(&mut bytes, &object, Some(&metadata), stamp, versioned);
         Ok(Some(Self {
             bytes: bytes.into(),
@@ -90,7 +91,7 @@ impl std::fmt::Debug for StoredSection {
 }
 
 /// Parses `$lastUpdated` and `$lastUpdatedVersion`, if present.
-fn moment(metadata: &Object, versioned: bool) -> Option<Stamp> {
+fn parse_stamp(metadata: &Object, versioned: bool) -> Option<Stamp> {
     let Some(Value::Text(at)) = metadata.0.get("$lastUpdated") else {
         return None;
     };
@@ -109,23 +110,25 @@ fn put_entries(
     out: &mut Vec<u8>,
     object: &Object,
     metadata: Option<&Object>,
-    around: Stamp,
+    parent_stamp: Stamp,
     versioned: bool,
 ) {
     let Ok(()) = put_block(out, |out| {
         for (key, value) in &object.0 {
-            let own = match metadata.and_then(|metadata| metadata.0.get(key)) {
-                Some(Value::Object(own)) => Some(own),
+            let child = match metadata.and_then(|metadata| metadata.0.get(key)) {
+                Some(Value::Object(child)) => Some(child),
                 _ => None,
             };
-            let stamp = own.and_then(|own| moment(own, versioned)).unwrap_or(around);
+            let stamp = child
+                .and_then(|child| parse_stamp(child, versioned))
+                .unwrap_or(parent_stamp);
             match value {
                 // Sections never store nulls.
                 Value::Null => {}
                 Value::Object(inner) => {
                     put_key(out, key.as_bytes());
                     put_head(out, OBJECT, Some(stamp));
-                    put_entries(out, inner, own, stamp, versioned);
+                    put_entries(out, inner, child, stamp, versioned);
                 }
                 value => {
                     put_key(out, key.as_bytes());
@@ -154,7 +157,7 @@ impl<Context> Decode<Context> for StoredSection {
         if !cursor.0.is_empty() || node.kind != OBJECT {
             return Err(malformed(Malformed));
         }
-        check::object(node.payload, Place::Section).map_err(malformed)?;
+        check::object(node.payload, ObjectKind::Section).map_err(malformed)?;
         Ok(Self { bytes, version })
     }
 }

@@ -13,7 +13,7 @@ pub enum TwinViolation {
     #[error("a key below `{path}` is longer than {limit} bytes")]
     KeyTooLong { path: String, limit: usize },
     #[error(
-        "the key `{path}` is empty or holds a control character, a space, `.` or `$`, which no key may"
+        "the key `{path}` is empty or holds a control character, a space, `.` or `$`, which is not allowed"
     )]
     InvalidKey { path: String },
     #[error("the value of `{path}` is longer than {limit} bytes")]
@@ -22,7 +22,7 @@ pub enum TwinViolation {
     TooDeep { path: String, limit: usize },
     #[error("`{path}` is an integer outside of {MIN_TWIN_INTEGER} to {MAX_TWIN_INTEGER}")]
     IntegerOutOfRange { path: String },
-    #[error("the array `{path}` holds null, which no array may")]
+    #[error("the array `{path}` holds null, which is not allowed")]
     NullInArray { path: String },
 }
 

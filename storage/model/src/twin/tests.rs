@@ -25,7 +25,7 @@ fn replace(json: &str) -> Option<SectionChange> {
 }
 
 /// Returns the twin after some updates, a millisecond apart.
-fn after(updates: &[TwinUpdate]) -> Vec<u8> {
+fn twin_after(updates: &[TwinUpdate]) -> Vec<u8> {
     let mut bytes: Option<Vec<u8>> = None;
     for (update, at) in updates.iter().zip(AT.0..) {
         let old = bytes
@@ -57,7 +57,7 @@ fn a_twin_has_a_stable_encoding() {
         desired: merge(r#"{"d":1.5,"o":{"i":300}}"#),
         reported: merge(r#"{"r":false}"#),
     };
-    let bytes = after(&[update]);
+    let bytes = twin_after(&[update]);
     let golden = "0102030202\
                   070d00000001610606000000020301050178\
                   378098fae89f34022c0000000164348098fae89f3402000000000000f83f\
@@ -74,7 +74,7 @@ fn a_twin_has_a_stable_encoding() {
 
 #[test]
 fn a_path_is_read_from_the_encoded_twin() {
-    let bytes = after(&[TwinUpdate {
+    let bytes = twin_after(&[TwinUpdate {
         tags: merge(r#"{"site":{"floor":3,"name":"b"}}"#),
         desired: merge(r#"{"z":"last","a":true}"#),
         reported: None,
@@ -94,8 +94,8 @@ fn a_path_is_read_from_the_encoded_twin() {
 }
 
 #[test]
-fn a_changed_property_is_stamped_with_everything_around_it_and_the_rest_is_not() {
-    let bytes = after(&[
+fn only_a_changed_property_and_its_ancestors_are_stamped() {
+    let bytes = twin_after(&[
         desired(merge(r#"{"o":{"a":1,"b":2},"p":3}"#)),
         desired(merge(r#"{"o":{"a":9}}"#)),
         desired(merge(r#"{"o":{"b":null}}"#)),
@@ -114,8 +114,8 @@ fn a_changed_property_is_stamped_with_everything_around_it_and_the_rest_is_not()
 }
 
 #[test]
-fn an_older_clock_does_not_turn_a_sections_time_back() {
-    let first = after(&[desired(merge(r#"{"a":1}"#))]);
+fn a_section_timestamp_never_decreases() {
+    let first = twin_after(&[desired(merge(r#"{"a":1}"#))]);
     let update = desired(merge(r#"{"a":2}"#));
     let old = TwinRef::parse(&first).unwrap();
     let updated = update
@@ -131,7 +131,7 @@ fn each_section_counts_its_own_updates_and_the_etag_those_of_the_back_end() {
         reported: merge("{}"),
         ..TwinUpdate::default()
     };
-    let bytes = after(&[
+    let bytes = twin_after(&[
         desired(merge(r#"{"a":1}"#)),
         desired(merge(r#"{"a":1}"#)),
         reported,
@@ -142,19 +142,19 @@ fn each_section_counts_its_own_updates_and_the_etag_those_of_the_back_end() {
 }
 
 #[test]
-fn clearing_a_section_names_every_key_that_goes() {
-    let bytes = after(&[desired(merge(r#"{"a":1,"o":{"x":2}}"#))]);
+fn clearing_a_section_notifies_every_removed_key() {
+    let bytes = twin_after(&[desired(merge(r#"{"a":1,"o":{"x":2}}"#))]);
     let update = desired(Some(SectionChange::Clear));
     let old = TwinRef::parse(&bytes).unwrap();
     let updated = update.apply(&old, AT, TwinLimits::default()).unwrap();
     assert!(TwinRef::parse(&updated.bytes).unwrap().desired.is_empty());
-    let told = serde_json::to_string(&updated.desired.unwrap()).unwrap();
-    assert_eq!(told, r#"{"a":null,"o":null}"#);
+    let notification = serde_json::to_string(&updated.desired.unwrap()).unwrap();
+    assert_eq!(notification, r#"{"a":null,"o":null}"#);
 }
 
 #[test]
 fn replacing_a_section_drops_old_keys_and_notifies_all_new_ones() {
-    let bytes = after(&[desired(merge(r#"{"a":1,"b":2}"#))]);
+    let bytes = twin_after(&[desired(merge(r#"{"a":1,"b":2}"#))]);
     let update = desired(replace(r#"{"b":3,"c":{"x":null,"y":4},"gone":null}"#));
     let old = TwinRef::parse(&bytes).unwrap();
     let updated = update.apply(&old, AT, TwinLimits::default()).unwrap();
@@ -242,7 +242,7 @@ fn zero_sized_content_is_still_bounded() {
         reported: merge(&many.replace('k', key)),
         ..TwinUpdate::default()
     };
-    let mut bytes = after(&[TwinUpdate::default()]);
+    let mut bytes = twin_after(&[TwinUpdate::default()]);
     let refused = (0..10).find(|number| {
         let old = TwinRef::parse(&bytes).unwrap();
         let update = update(&format!("k{number}"));
@@ -261,7 +261,7 @@ fn zero_sized_content_is_still_bounded() {
 }
 
 #[test]
-fn system_members_of_a_section_are_ignored_when_they_come_back() {
+fn top_level_system_fields_in_a_patch_are_ignored() {
     let sent_back = patch(r#"{"$metadata":{"$lastUpdated":"x"},"$version":7,"a":1}"#);
     assert_eq!(sent_back, patch(r#"{"a":1}"#));
     assert!(patch("{}").is_empty());

@@ -31,10 +31,10 @@ impl TwinUpdate {
 }
 
 /// Returns whether `change` would restore exactly the current section, including its version and timestamps.
-fn is_unchanged(change: &SectionChange, now: ObjectRef<'_>, version: u64) -> bool {
+fn is_unchanged(change: &SectionChange, current: ObjectRef<'_>, version: u64) -> bool {
     let SectionChange::Restore(section) = change else {
         return false;
     };
     let exported = section.view();
-    section.version() == version && exported.stamp == now.stamp && exported.body == now.body
+    section.version() == version && exported.stamp == current.stamp && exported.body == current.body
 }

@@ -158,38 +158,39 @@ impl TwinUpdate {
         at: Timestamp,
         limits: TwinLimits,
     ) -> Result<UpdatedTwin<'_>, TwinUpdateError> {
-        let backend = self.tags.is_some() || self.desired.is_some();
-        let count = |counter: u64, touched| counter.saturating_add(u64::from(touched));
+        let changes_etag = self.tags.is_some() || self.desired.is_some();
+        let increment_if = |counter: u64, touched| counter.saturating_add(u64::from(touched));
         let version = |change: &Option<SectionChange>, before| {
             let after = |change: &SectionChange| change.version_after(before, is_new);
             change.as_ref().map_or(before, after)
         };
         let desired_version = version(&self.desired, old.desired_version);
         let reported_version = version(&self.reported, old.reported_version);
-        let mut bytes = Vec::with_capacity(self.room(old));
+        let mut bytes = Vec::with_capacity(self.estimated_size(old));
         let counters = [
-            count(old.etag.0, backend),
-            count(old.version, !self.is_empty()),
+            increment_if(old.etag.0, changes_etag),
+            increment_if(old.version, !self.is_empty()),
             desired_version,
             reported_version,
         ];
         put_counters(&mut bytes, counters);
-        let mut one = |change: &'_ Option<SectionChange>, section, version: Option<Option<u64>>| {
-            let before = old.section(section);
-            let stamp = version.map(|version| Stamp {
-                at: before.stamp.map_or(at, |last| last.at.max(at)),
-                version,
-            });
-            let limit = limits.of(section);
-            write(&mut bytes, change.as_ref(), before, stamp, (section, limit))
-        };
-        one(&self.tags, TwinSection::Tags, None)?;
-        one(
+        let mut write_section =
+            |change: &'_ Option<SectionChange>, section, version: Option<Option<u64>>| {
+                let before = old.section(section);
+                let stamp = version.map(|version| Stamp {
+                    at: before.stamp.map_or(at, |last| last.at.max(at)),
+                    version,
+                });
+                let limit = limits.of(section);
+                write(&mut bytes, change.as_ref(), before, stamp, (section, limit))
+            };
+        write_section(&self.tags, TwinSection::Tags, None)?;
+        write_section(
             &self.desired,
             TwinSection::Desired,
             Some(Some(desired_version)),
         )?;
-        one(&self.reported, TwinSection::Reported, Some(None))?;
+        write_section(&self.reported, TwinSection::Reported, Some(None))?;
         let desired = notice(self.desired.as_ref(), old.desired)?;
         let replaced = match &self.desired {
             Some(SectionChange::Replace(_) | SectionChange::Restore(_)) => {
@@ -209,7 +210,7 @@ impl TwinUpdate {
     }
 
     /// Estimates the buffer capacity for the result.
-    fn room(&self, old: &TwinRef<'_>) -> usize {
+    fn estimated_size(&self, old: &TwinRef<'_>) -> usize {
         let added = [&self.tags, &self.desired, &self.reported]
             .into_iter()
             .flatten()

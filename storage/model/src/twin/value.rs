@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
-/// A JSON value. Integers and other numbers are told apart: `1` is not `1.0`.
+/// A JSON value. Integers and other numbers are distinct: `1` is not `1.0`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Null,
@@ -28,11 +28,11 @@ impl Object {
         self.0.is_empty()
     }
 
-    /// Returns the merge patch that turns this object into `wanted`.
-    pub(crate) fn difference(&self, wanted: Object) -> Object {
-        let gone = self.0.keys().filter(|name| !wanted.0.contains_key(*name));
-        let mut patch = Object(gone.map(|name| (name.clone(), Value::Null)).collect());
-        for (name, value) in wanted.0 {
+    /// Returns the merge patch that turns this object into `target`.
+    pub(crate) fn difference(&self, target: Object) -> Object {
+        let removed = self.0.keys().filter(|name| !target.0.contains_key(*name));
+        let mut patch = Object(removed.map(|name| (name.clone(), Value::Null)).collect());
+        for (name, value) in target.0 {
             match (self.0.get(&name), value) {
                 (Some(same), value) if *same == value => {}
                 (Some(Value::Object(before)), Value::Object(after)) => {
@@ -46,13 +46,13 @@ impl Object {
         patch
     }
 
-    /// Copies everything at `path` from `wanted` into this merge patch, even if unchanged. A device receives only the
+    /// Copies everything at `path` from `target` into this merge patch, even if unchanged. A device receives only the
     /// patch, and acts on whole values.
-    pub(crate) fn restate(&mut self, wanted: &Object, path: &[&str]) {
+    pub(crate) fn restate(&mut self, target: &Object, path: &[&str]) {
         let rest = path.get(1..).unwrap_or_default();
         let entries = match path.first() {
-            Some(name) => Vec::from_iter(wanted.0.get_key_value(*name)),
-            None => Vec::from_iter(&wanted.0),
+            Some(name) => Vec::from_iter(target.0.get_key_value(*name)),
+            None => Vec::from_iter(&target.0),
         };
         for (name, value) in entries {
             let slot = self
@@ -60,7 +60,7 @@ impl Object {
                 .entry(name.clone())
                 .or_insert(Value::Object(Object::default()));
             match (slot, value) {
-                (Value::Object(patch), Value::Object(wanted)) => patch.restate(wanted, rest),
+                (Value::Object(patch), Value::Object(target)) => patch.restate(target, rest),
                 (slot, value) => *slot = value.clone(),
             }
         }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn json_reads_with_integers_and_other_numbers_apart() {
+    fn parsing_distinguishes_integers_from_floats() {
         let table = [
             ("null", Value::Null),
             ("true", Value::Bool(true)),

@@ -141,12 +141,12 @@ impl PartialEq for ValueRef<'_> {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Null, Self::Null) => true,
-            (Self::Bool(one), Self::Bool(other)) => one == other,
-            (Self::Integer(one), Self::Integer(other)) => one == other,
-            (Self::Double(one), Self::Double(other)) => one == other,
-            (Self::Text(one), Self::Text(other)) => one == other,
-            (Self::Array(one), Self::Array(other)) => one.iter().eq(other.iter()),
-            (Self::Object(one), Self::Object(other)) => one == other,
+            (Self::Bool(this), Self::Bool(other)) => this == other,
+            (Self::Integer(this), Self::Integer(other)) => this == other,
+            (Self::Double(this), Self::Double(other)) => this == other,
+            (Self::Text(this), Self::Text(other)) => this == other,
+            (Self::Array(this), Self::Array(other)) => this.iter().eq(other.iter()),
+            (Self::Object(this), Self::Object(other)) => this == other,
             _ => false,
         }
     }

@@ -19,10 +19,10 @@ pub enum InvalidAuthority {
         "the name of an authority has 1 to {MAX_AUTHORITY_NAME_CHARS} letters, digits, `-`, `.` or `_`"
     )]
     Name,
-    #[error("the certificate is not one of an authority: it may not sign certificates")]
+    #[error("the certificate is not a CA certificate: it may not sign certificates")]
     NotAnAuthority,
     #[error(
-        "the certificate is of X.509 version 1, which cannot say that it is an authority's: make it anew with `-addext basicConstraints=critical,CA:TRUE`"
+        "the certificate is of X.509 version 1, which cannot mark it as a CA: create it again with `-addext basicConstraints=critical,CA:TRUE`"
     )]
     OlderVersion,
     #[error(transparent)]
@@ -99,9 +99,9 @@ impl CertificateAuthority {
         certificates: &[Vec<u8>],
         now: Timestamp,
     ) -> Result<(), InvalidAuthority> {
-        let mut checked = certificates.iter().map(|one| self.check_proof(one, now));
+        let mut checked = certificates.iter().map(|der| self.check_proof(der, now));
         let first = checked.next().unwrap_or(Err(InvalidAuthority::OtherCode));
-        if checked.any(|one| one.is_ok()) {
+        if checked.any(|result| result.is_ok()) {
             return Ok(());
         }
         first
@@ -179,10 +179,10 @@ mod tests {
     #[test]
     fn a_ca_covers_its_own_key_and_the_certificates_it_signed() {
         let ca = Ca::new("root");
-        let below = ca.intermediate("below");
+        let intermediate = ca.intermediate("below");
         assert!(is_within_authority(ca.der(), ca.der()));
-        assert!(is_within_authority(below.der(), ca.der()));
-        assert!(!is_within_authority(ca.der(), below.der()));
+        assert!(is_within_authority(intermediate.der(), ca.der()));
+        assert!(!is_within_authority(ca.der(), intermediate.der()));
         assert!(!is_within_authority(Ca::new("root").der(), ca.der()));
         assert!(!is_within_authority(b"no", ca.der()));
     }
@@ -219,9 +219,9 @@ mod tests {
             Err(InvalidAuthority::NotSigned)
         );
         // One level too deep: the holder of an intermediate does not hold the root.
-        let below = ca.intermediate("below");
+        let intermediate = ca.intermediate("below");
         assert_eq!(
-            authority.check_proof(&below.issue("c0de"), NOW),
+            authority.check_proof(&intermediate.issue("c0de"), NOW),
             Err(InvalidAuthority::NotSigned)
         );
         assert_eq!(
@@ -236,12 +236,15 @@ mod tests {
         let authority = registered(&ca, "c0de");
         let proof = ca.issue_version_1("c0de");
         assert_eq!(authority.check_proof(&proof, NOW), Ok(()));
-        let own = ca.der().to_vec();
-        for upload in [vec![own.clone(), proof.clone()], vec![proof, own.clone()]] {
+        let ca_der = ca.der().to_vec();
+        for upload in [
+            vec![ca_der.clone(), proof.clone()],
+            vec![proof, ca_der.clone()],
+        ] {
             assert_eq!(authority.check_proof_among(&upload, NOW), Ok(()));
         }
         let refused = Err(InvalidAuthority::OtherCode);
-        assert_eq!(authority.check_proof_among(&[own], NOW), refused);
+        assert_eq!(authority.check_proof_among(&[ca_der], NOW), refused);
         assert_eq!(authority.check_proof_among(&[], NOW), refused);
     }
 
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_proven_before_a_code_was_asked_for() {
+    fn a_proof_requires_a_verification_code() {
         let ca = Ca::new("root");
         let authority = CertificateAuthority::new("root", ca.der().to_vec(), NOW).unwrap();
         assert_eq!(

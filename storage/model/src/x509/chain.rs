@@ -31,7 +31,7 @@ impl CertificateChain {
         certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>,
     ) -> Result<Self, InvalidChain> {
         let certificates = certificates.into_iter();
-        Self::from_der(certificates.map(|one| one.as_ref().to_vec()).collect())
+        Self::from_der(certificates.map(|der| der.as_ref().to_vec()).collect())
     }
 
     /// Takes certificates in DER, the peer's own first.
@@ -128,19 +128,22 @@ mod tests {
 
     #[test]
     fn a_chain_has_one_to_ten_certificates() {
-        let of = |count| CertificateChain::from_der(vec![vec![0; 4]; count]);
-        assert_eq!(of(0), Err(InvalidChain::Empty));
-        assert!(of(1).is_ok() && of(MAX_CHAIN_CERTIFICATES).is_ok());
-        let past = MAX_CHAIN_CERTIFICATES + 1;
-        assert_eq!(of(past), Err(InvalidChain::TooMany(past)));
+        let chain_of = |count| CertificateChain::from_der(vec![vec![0; 4]; count]);
+        assert_eq!(chain_of(0), Err(InvalidChain::Empty));
+        assert!(chain_of(1).is_ok() && chain_of(MAX_CHAIN_CERTIFICATES).is_ok());
+        let over_limit = MAX_CHAIN_CERTIFICATES + 1;
+        assert_eq!(chain_of(over_limit), Err(InvalidChain::TooMany(over_limit)));
     }
 
     #[test]
     fn the_chain_size_limit_is_enforced() {
-        let of = |bytes| CertificateChain::from_der(vec![vec![0; bytes - 1], vec![0]]);
-        assert!(of(MAX_CHAIN_BYTES).is_ok());
-        let past = MAX_CHAIN_BYTES + 1;
-        assert_eq!(of(past), Err(InvalidChain::TooLarge(past)));
+        let chain_of = |bytes| CertificateChain::from_der(vec![vec![0; bytes - 1], vec![0]]);
+        assert!(chain_of(MAX_CHAIN_BYTES).is_ok());
+        let over_limit = MAX_CHAIN_BYTES + 1;
+        assert_eq!(
+            chain_of(over_limit),
+            Err(InvalidChain::TooLarge(over_limit))
+        );
     }
 
     #[test]

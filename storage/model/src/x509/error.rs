@@ -15,9 +15,9 @@ pub enum CertificateError {
     /// For a `certificateAuthority` identity. `found` is truncated to 128 characters.
     #[error("the certificate's common name is {found:?}; it must be {expected:?}")]
     OtherCommonName { found: String, expected: String },
-    #[error("no registered authority stands behind the certificate, issued by {0:?}")]
+    #[error("no registered authority has signed the certificate, issued by {0:?}")]
     UnknownAuthority(String),
-    #[error("the authority {0} stands behind the certificate, but its possession is not proven")]
+    #[error("the authority {0} is the certificate's CA, but possession of its key is not proven")]
     UnverifiedAuthority(String),
     #[error("a certificate of the authority {0} is not valid now")]
     AuthorityOutOfDate(String),

@@ -11,9 +11,9 @@ use crate::time::Timestamp;
 /// The fields of a certificate that the hub uses.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct CertificateFacts {
-    /// The subject, written as RFC 4514 does it, first attribute first.
+    /// The subject, in RFC 4514 syntax, but in the certificate's order of attributes.
     pub subject: String,
-    /// The issuer, likewise.
+    /// The issuer, in the same format.
     pub issuer: String,
     /// The subject's common name; `None` when there is not exactly one.
     pub common_name: Option<String>,
@@ -170,12 +170,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
             let _ = CertificateFacts::read(&bytes);
         }
 
         #[test]
-        fn no_damage_makes_it_panic(at in 0usize..400, byte: u8) {
+        fn a_corrupt_certificate_never_panics(at in 0usize..400, byte: u8) {
             let mut der = testing::self_signed("dev1");
             let at = at % der.len();
             der[at] = byte;

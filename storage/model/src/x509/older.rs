@@ -19,16 +19,16 @@ const VERSION: u8 = 0xa0;
 #[derive(Debug)]
 pub(super) struct OlderCertificate {
     /// The certificate re-encoded as version 3.
-    pub(super) restated: Vec<u8>,
-    /// The TBSCertificate of `restated`.
-    restated_body: Vec<u8>,
+    pub(super) reencoded: Vec<u8>,
+    /// The TBSCertificate of `reencoded`.
+    reencoded_body: Vec<u8>,
     /// The original TBSCertificate, which the signature covers.
     signed_body: Vec<u8>,
 }
 
 /// An algorithm wrapper that verifies against the original TBSCertificate.
 #[derive(Debug)]
-pub(super) struct OverSignedBody<'a> {
+pub(super) struct OriginalBodyVerifier<'a> {
     algorithm: &'a dyn SignatureVerificationAlgorithm,
     certificate: &'a OlderCertificate,
 }
@@ -50,10 +50,10 @@ impl OlderCertificate {
         if fields.first() == Some(&VERSION) {
             fields = Any::from_der(fields).ok()?.0;
         }
-        let restated_body = sequence(&[&VERSION_3, fields]);
+        let reencoded_body = sequence(&[&VERSION_3, fields]);
         Some(Self {
-            restated: sequence(&[&restated_body, signature]),
-            restated_body,
+            reencoded: sequence(&[&reencoded_body, signature]),
+            reencoded_body,
             signed_body,
         })
     }
@@ -62,23 +62,23 @@ impl OlderCertificate {
     pub(super) fn algorithms<'a>(
         &'a self,
         known: &'a [&'a dyn SignatureVerificationAlgorithm],
-    ) -> Vec<OverSignedBody<'a>> {
-        let over = |algorithm: &&'a dyn SignatureVerificationAlgorithm| OverSignedBody {
+    ) -> Vec<OriginalBodyVerifier<'a>> {
+        let wrap = |algorithm: &&'a dyn SignatureVerificationAlgorithm| OriginalBodyVerifier {
             algorithm: *algorithm,
             certificate: self,
         };
-        known.iter().map(over).collect()
+        known.iter().map(wrap).collect()
     }
 }
 
-impl SignatureVerificationAlgorithm for OverSignedBody<'_> {
+impl SignatureVerificationAlgorithm for OriginalBodyVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let message = if message == self.certificate.restated_body {
+        let message = if message == self.certificate.reencoded_body {
             &self.certificate.signed_body
         } else {
             message
@@ -124,11 +124,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_certificate_reads_as_version_3_with_all_that_it_says() {
+    fn reencoding_as_version_3_preserves_all_fields() {
         let older = Ca::new("root").issue_version_1("dev1");
         let before = parse(&older).unwrap();
-        let restated = OlderCertificate::read(&older).unwrap().restated;
-        let after = parse(&restated).unwrap();
+        let reencoded = OlderCertificate::read(&older).unwrap().reencoded;
+        let after = parse(&reencoded).unwrap();
         assert_eq!(
             (before.version(), after.version()),
             (X509Version::V1, X509Version::V3)
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_written_as_der_has_them() {
+    fn lengths_use_der_encoding() {
         assert_eq!(sequence(&[]), [0x30, 0]);
         assert_eq!(sequence(&[&[1; 0x7f]])[..2], [0x30, 0x7f]);
         assert_eq!(sequence(&[&[1; 0x80]])[..3], [0x30, 0x81, 0x80]);

@@ -9,7 +9,7 @@ use x509_parser::asn1_rs::{Any, FromDer as _};
 const CERTIFICATE: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
 const REVOCATION_LIST: [&str; 1] = ["X509 CRL"];
 
-/// Why an upload holds nothing that can be used.
+/// The error returned when an uploaded certificate or revocation list cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidPem {
     #[error("there is no certificate in it, neither as PEM nor as DER")]
@@ -17,12 +17,10 @@ pub enum InvalidPem {
     #[error("there is no revocation list in it, neither as PEM nor as DER")]
     NoRevocationList,
     #[error(
-        "there are {0} certificates in it, and only one is wanted: give each in a file of its own"
+        "there are {0} certificates in it, and only one is allowed: give each in a file of its own"
     )]
     Several(usize),
-    #[error(
-        "there are {0} revocation lists in it, and an authority has one: give its newest alone"
-    )]
+    #[error("there are {0} revocation lists in it, and an authority has one: give only the newest")]
     SeveralLists(usize),
     #[error("its PEM text is cut off or damaged")]
     Damaged,
@@ -53,7 +51,7 @@ pub fn certificate_from(bytes: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     found.sort_unstable();
     found.dedup();
     match found.pop() {
-        Some(one) if found.is_empty() => Ok(one),
+        Some(first) if found.is_empty() => Ok(first),
         Some(_) => Err(InvalidPem::Several(found.len() + 1)),
         None => Err(InvalidPem::NoCertificate),
     }
@@ -72,32 +70,32 @@ pub fn crl_from(bytes: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     found.into_iter().next().ok_or(InvalidPem::NoRevocationList)
 }
 
-fn read(bytes: &[u8], labels: &[&str], none: InvalidPem) -> Result<Vec<Vec<u8>>, InvalidPem> {
+fn read(bytes: &[u8], labels: &[&str], not_found: InvalidPem) -> Result<Vec<Vec<u8>>, InvalidPem> {
     if is_der(bytes) {
-        return Ok(vec![checked(bytes)?]);
+        return Ok(vec![check_der(bytes)?]);
     }
     // Notes beside a certificate may be in any encoding.
     let text =
         crate::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
     let sections = sections(&text)?;
-    let wanted = sections
+    let matching = sections
         .iter()
         .filter(|section| labels.contains(&section.label));
-    let found: Vec<_> = wanted
+    let found: Vec<_> = matching
         .map(|section| section.der())
         .collect::<Result<_, _>>()?;
     if !found.is_empty() {
         return Ok(found);
     }
-    let other = |part: &str| sections.iter().any(|section| section.label.contains(part));
-    if other("PKCS7") {
+    let has_label = |part: &str| sections.iter().any(|section| section.label.contains(part));
+    if has_label("PKCS7") {
         Err(InvalidPem::Bundle)
-    } else if other("PRIVATE KEY") {
+    } else if has_label("PRIVATE KEY") {
         Err(InvalidPem::PrivateKey)
-    } else if let Some(der) = decoded(&text).filter(|der| is_der(der)) {
-        Ok(vec![checked(&der)?])
+    } else if let Some(der) = decode_base64(&text).filter(|der| is_der(der)) {
+        Ok(vec![check_der(&der)?])
     } else {
-        Err(none)
+        Err(not_found)
     }
 }
 
@@ -109,10 +107,10 @@ struct Section<'t> {
 
 impl Section<'_> {
     fn der(&self) -> Result<Vec<u8>, InvalidPem> {
-        let der = decoded(self.body).ok_or(InvalidPem::Damaged)?;
+        let der = decode_base64(self.body).ok_or(InvalidPem::Damaged)?;
         // Drop the trailing data of a `TRUSTED CERTIFICATE`.
-        let (behind, _) = Any::from_der(&der).map_err(|_| InvalidPem::Damaged)?;
-        Ok(der[..der.len() - behind.len()].to_vec())
+        let (remaining, _) = Any::from_der(&der).map_err(|_| InvalidPem::Damaged)?;
+        Ok(der[..der.len() - remaining.len()].to_vec())
     }
 }
 
@@ -120,18 +118,18 @@ impl Section<'_> {
 fn sections(text: &str) -> Result<Vec<Section<'_>>, InvalidPem> {
     let mut found = Vec::new();
     let mut rest = text;
-    while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
-        let (label, behind) = begun.split_once("-----").ok_or(InvalidPem::Damaged)?;
+    while let Some((_, after_begin)) = rest.split_once("-----BEGIN ") {
+        let (label, remaining) = after_begin.split_once("-----").ok_or(InvalidPem::Damaged)?;
         let end = format!("-----END {label}-----");
-        let (body, behind) = behind.split_once(&end).ok_or(InvalidPem::Damaged)?;
+        let (body, remaining) = remaining.split_once(&end).ok_or(InvalidPem::Damaged)?;
         found.push(Section { label, body });
-        rest = behind;
+        rest = remaining;
     }
     Ok(found)
 }
 
 /// Decodes base64, ignoring whitespace and the literal `\n` that some programs write.
-fn decoded(text: &str) -> Option<Vec<u8>> {
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let text = text.replace("\\r", "").replace("\\n", "");
     let digits: String = text
         .chars()
@@ -147,7 +145,7 @@ fn is_der(bytes: &[u8]) -> bool {
 
 /// Refuses DER keys, key stores and bundles. Their first element is a version or an OID, whereas that of a certificate
 /// or revocation list is a SEQUENCE.
-fn checked(der: &[u8]) -> Result<Vec<u8>, InvalidPem> {
+fn check_der(der: &[u8]) -> Result<Vec<u8>, InvalidPem> {
     match Any::from_der(der).map(|(_, whole)| whole.data) {
         Ok([2, 1, 3, ..]) => Err(InvalidPem::KeyStore),
         Ok([2, 1, 0 | 1, ..]) => Err(InvalidPem::PrivateKey),
@@ -171,8 +169,8 @@ mod tests {
         let two = format!("two of them\n{}{}", ca.pem(), ca.pem());
         assert_eq!(certificates_from(two.as_bytes()).unwrap().len(), 2);
         for nothing in ["", "text", "AAAA"] {
-            let refused = certificates_from(nothing.as_bytes());
-            assert_eq!(refused, Err(InvalidPem::NoCertificate), "{nothing}");
+            let result = certificates_from(nothing.as_bytes());
+            assert_eq!(result, Err(InvalidPem::NoCertificate), "{nothing}");
         }
     }
 
@@ -205,24 +203,27 @@ mod tests {
             base64.collect::<Vec<_>>().join("\n").into_bytes(),
         ];
         for bytes in saved {
-            let shown = String::from_utf8_lossy(&bytes);
+            let input = String::from_utf8_lossy(&bytes);
             assert_eq!(
                 certificates_from(&bytes).as_deref(),
                 Ok([ca.der().to_vec()].as_slice()),
-                "{shown}"
+                "{input}"
             );
         }
     }
 
     #[test]
-    fn one_certificate_is_taken_where_one_is_wanted() {
-        let one = testing::Ca::new("one");
+    fn certificate_from_requires_one_distinct_certificate() {
+        let first = testing::Ca::new("one");
         let other = testing::Ca::new("other");
-        let twice = one.pem() + &one.pem();
-        assert_eq!(certificate_from(twice.as_bytes()).as_deref(), Ok(one.der()));
-        let both = one.pem() + &other.pem();
-        let refused = certificate_from(both.as_bytes());
-        assert_eq!(refused, Err(InvalidPem::Several(2)));
+        let twice = first.pem() + &first.pem();
+        assert_eq!(
+            certificate_from(twice.as_bytes()).as_deref(),
+            Ok(first.der())
+        );
+        let both = first.pem() + &other.pem();
+        let result = certificate_from(both.as_bytes());
+        assert_eq!(result, Err(InvalidPem::Several(2)));
     }
 
     #[test]
@@ -241,12 +242,12 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_told_from_certificates() {
+    fn other_file_types_have_specific_errors() {
         let pem = testing::Ca::new("root").pem();
-        let cut = &pem[..pem.len() / 2];
+        let truncated = &pem[..pem.len() / 2];
         let key_store = element(0x30, &[[2, 1, 3].as_slice(), &[0; 200]].concat());
         for (bytes, expected) in [
-            (cut.as_bytes(), InvalidPem::Damaged),
+            (truncated.as_bytes(), InvalidPem::Damaged),
             (
                 b"-----BEGIN CERTIFICATE-----\n=\n-----END CERTIFICATE-----",
                 InvalidPem::Damaged,
@@ -261,8 +262,8 @@ mod tests {
             ),
             (&key_store, InvalidPem::KeyStore),
         ] {
-            let shown = String::from_utf8_lossy(bytes);
-            assert_eq!(certificates_from(bytes), Err(expected), "{shown}");
+            let input = String::from_utf8_lossy(bytes);
+            assert_eq!(certificates_from(bytes), Err(expected), "{input}");
         }
     }
 
@@ -282,7 +283,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_upload_makes_it_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
             let _ = certificates_from(&bytes);
             let _ = crl_from(&bytes);
         }

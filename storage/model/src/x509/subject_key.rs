@@ -3,7 +3,7 @@ use x509_parser::asn1_rs::{FromDer as _, Sequence};
 use super::CertificateError;
 use super::facts::parse;
 
-/// The public key of a certificate, in the two parts that signature algorithms ask for.
+/// The public key of a certificate, in the two parts that signature algorithms require.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubjectKey {
     /// The content of the AlgorithmIdentifier, without its own tag and length.
@@ -13,7 +13,7 @@ pub struct SubjectKey {
 }
 
 impl SubjectKey {
-    /// Reads it from a certificate in DER, of any version and with any extensions.
+    /// Reads the key from a certificate in DER, of any version and with any extensions.
     ///
     /// # Errors
     /// [`CertificateError::Malformed`].
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_of_a_certificate_is_what_signature_algorithms_compare() {
+    fn the_key_has_the_form_that_signature_algorithms_expect() {
         let key = SubjectKey::read(&self_signed("dev1")).unwrap();
         let expected = rustls_pki_types::alg_id::ECDSA_P256;
         assert_eq!(key.algorithm, expected.as_ref());

@@ -25,7 +25,7 @@ pub(super) struct Ca {
     der: Vec<u8>,
     pem: String,
     /// The intermediates that a peer sends.
-    above: Vec<Vec<u8>>,
+    intermediates: Vec<Vec<u8>>,
 }
 
 impl Ca {
@@ -42,7 +42,7 @@ impl Ca {
             der: certificate.der().to_vec(),
             pem: certificate.pem(),
             issuer: Issuer::new(params, key),
-            above: Vec::new(),
+            intermediates: Vec::new(),
         }
     }
 
@@ -60,13 +60,13 @@ impl Ca {
         params.serial_number = Some(SerialNumber::from(INTERMEDIATE_SERIAL));
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        let mut above = vec![certificate.der().to_vec()];
-        above.extend(self.above.iter().cloned());
+        let mut intermediates = vec![certificate.der().to_vec()];
+        intermediates.extend(self.intermediates.iter().cloned());
         Self {
             der: certificate.der().to_vec(),
             pem: certificate.pem(),
             issuer: Issuer::new(params, key),
-            above,
+            intermediates,
         }
     }
 
@@ -109,13 +109,13 @@ impl Ca {
         let (_, algorithm) = Any::from_der(rest).unwrap();
         let mut fields = body.data;
         let mut kept = Vec::new();
-        while let Ok((behind, _)) = Any::from_der(fields) {
-            let field = &fields[..fields.len() - behind.len()];
+        while let Ok((remaining, _)) = Any::from_der(fields) {
+            let field = &fields[..fields.len() - remaining.len()];
             // Drop the version and the extensions.
             if !matches!(field[0], 0xa0 | 0xa3) {
                 kept.extend_from_slice(field);
             }
-            fields = behind;
+            fields = remaining;
         }
         let body = element(0x30, &kept);
         let signature = [vec![0], self.issuer.key().sign(&body).unwrap()].concat();
@@ -126,7 +126,7 @@ impl Ca {
     /// Returns the chain of `leaf`, excluding the root.
     pub(super) fn chain(&self, leaf: Vec<u8>) -> CertificateChain {
         let mut certificates = vec![leaf];
-        certificates.extend(self.above.iter().cloned());
+        certificates.extend(self.intermediates.iter().cloned());
         CertificateChain::from_der(certificates).unwrap()
     }
 

@@ -18,16 +18,16 @@ use crate::time::Timestamp;
 /// A hub's CAs, parsed for path validation. Rebuilt whenever they change.
 #[derive(Debug, Default)]
 pub struct TrustStore {
-    known: Vec<Known>,
+    cas: Vec<ParsedCa>,
     /// Trust anchors of the verified CAs, parallel to `verified`.
     anchors: Vec<TrustAnchor<'static>>,
-    /// Indices into `known`.
+    /// Indices into `cas`.
     verified: Vec<usize>,
     revoked: Vec<RevocationList>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct ParsedCa {
     name: String,
     fingerprint: [u8; 16],
     subject: Vec<u8>,
@@ -51,7 +51,7 @@ pub struct AuthorityGrant {
     pub path: Vec<IssuedCertificate>,
 }
 
-/// A certificate as revocation lists name it.
+/// The issuer and serial number by which revocation lists identify a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct IssuedCertificate {
     /// The first half of the SHA-256 of the issuer's name.
@@ -90,10 +90,10 @@ impl TrustStore {
         };
         let constraints = certificate.basic_constraints().ok().flatten();
         if authority.verified {
-            self.verified.push(self.known.len());
+            self.verified.push(self.cas.len());
             self.anchors.push(anchor.to_owned());
         }
-        self.known.push(Known {
+        self.cas.push(ParsedCa {
             name: authority.name.clone(),
             fingerprint: half_digest(&authority.certificate),
             subject: certificate.subject().as_raw().to_vec(),
@@ -131,25 +131,25 @@ impl TrustStore {
             });
         }
         let older = OlderCertificate::read(chain.leaf());
-        let over_signed_body = older
+        let verifiers = older
             .as_ref()
             .map(|older| older.algorithms(webpki::ALL_VERIFICATION_ALGS));
-        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> = match &over_signed_body {
+        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> = match &verifiers {
             None => webpki::ALL_VERIFICATION_ALGS.to_vec(),
             Some(algorithms) => algorithms
                 .iter()
-                .map(|one| one as &dyn SignatureVerificationAlgorithm)
+                .map(|verifier| verifier as &dyn SignatureVerificationAlgorithm)
                 .collect(),
         };
-        let restated = older.as_ref().map(|older| older.restated.as_slice());
-        let leaf = CertificateDer::from(restated.unwrap_or(chain.leaf()));
+        let reencoded = older.as_ref().map(|older| older.reencoded.as_slice());
+        let leaf = CertificateDer::from(reencoded.unwrap_or(chain.leaf()));
         let leaf = EndEntityCert::try_from(&leaf).map_err(path_error)?;
         let sent: Vec<_> = chain.intermediates().map(CertificateDer::from).collect();
         let outcome = RefCell::new(Err(CertificateError::UnknownAuthority(facts.issuer)));
-        let judge = |path: &VerifiedPath<'_>| {
-            let judged = self.check_anchor_and_revocation(path, chain.leaf(), now);
-            let accepted = judged.is_ok();
-            *outcome.borrow_mut() = judged;
+        let check_path = |path: &VerifiedPath<'_>| {
+            let result = self.check_anchor_and_revocation(path, chain.leaf(), now);
+            let accepted = result.is_ok();
+            *outcome.borrow_mut() = result;
             accepted.then_some(()).ok_or(webpki::Error::UnknownIssuer)
         };
         let at = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()));
@@ -160,15 +160,15 @@ impl TrustStore {
             at,
             KeyUsage::client_auth(),
             None,
-            Some(&judge),
+            Some(&check_path),
         );
         match built {
             Ok(_) => outcome.into_inner(),
             Err(webpki::Error::UnknownIssuer) => {
-                let judged = outcome.into_inner();
+                let result = outcome.into_inner();
                 Err(self
-                    .why_unknown(chain)
-                    .unwrap_or(judged.err().unwrap_or(CertificateError::Malformed)))
+                    .unverified_ca_error(chain)
+                    .unwrap_or(result.err().unwrap_or(CertificateError::Malformed)))
             }
             Err(error) => Err(path_error(error)),
         }
@@ -176,13 +176,13 @@ impl TrustStore {
 
     /// Returns whether a session's grant is still valid.
     pub fn holds(&self, grant: &AuthorityGrant) -> bool {
-        let stands = self.known.iter().any(|known| {
-            known.verified
-                && known.name == grant.authority
-                && known.fingerprint == grant.fingerprint
-                && !self.is_revoked(&known.issued)
+        let is_ca_trusted = self.cas.iter().any(|ca| {
+            ca.verified
+                && ca.name == grant.authority
+                && ca.fingerprint == grant.fingerprint
+                && !self.is_revoked(&ca.issued)
         });
-        stands && !grant.path.iter().any(|one| self.is_revoked(one))
+        is_ca_trusted && !grant.path.iter().any(|cert| self.is_revoked(cert))
     }
 
     /// Checks the anchor's own validity and constraints, and revocation, which webpki leaves to its caller.
@@ -195,36 +195,36 @@ impl TrustStore {
         let position = self
             .anchors
             .iter()
-            .position(|one| std::ptr::eq(one, path.anchor()));
-        let known = position
-            .and_then(|position| self.known.get(*self.verified.get(position)?))
+            .position(|anchor| std::ptr::eq(anchor, path.anchor()));
+        let ca = position
+            .and_then(|position| self.cas.get(*self.verified.get(position)?))
             .ok_or(CertificateError::Malformed)?;
-        let out_of_date = |_| CertificateError::AuthorityOutOfDate(known.name.clone());
-        known.facts.check_validity(now).map_err(out_of_date)?;
-        self.check_revocation(&known.issued)?;
-        let mut expires_at = known.facts.not_after;
+        let out_of_date = |_| CertificateError::AuthorityOutOfDate(ca.name.clone());
+        ca.facts.check_validity(now).map_err(out_of_date)?;
+        self.check_revocation(&ca.issued)?;
+        let mut expires_at = ca.facts.not_after;
         let mut issued = Vec::new();
-        let between: Vec<_> = path
+        let intermediates: Vec<_> = path
             .intermediate_certificates()
-            .map(|one| one.der())
+            .map(|cert| cert.der())
             .collect();
-        for der in std::iter::once(leaf).chain(between.iter().map(|der| der.as_ref())) {
-            let one = IssuedCertificate::of(der)?;
-            self.check_revocation(&one)?;
+        for der in std::iter::once(leaf).chain(intermediates.iter().map(|der| der.as_ref())) {
+            let cert = IssuedCertificate::of(der)?;
+            self.check_revocation(&cert)?;
             expires_at = expires_at.min(CertificateFacts::read(der)?.not_after);
-            issued.push(one);
+            issued.push(cert);
         }
-        if known
+        if ca
             .path_length
-            .is_some_and(|length| between.len() > length as usize)
+            .is_some_and(|length| intermediates.len() > length as usize)
         {
-            let text = format!("the authority {} allows fewer intermediates", known.name);
+            let text = format!("the authority {} allows fewer intermediates", ca.name);
             return Err(CertificateError::Path(text));
         }
         Ok(Trusted {
             grant: AuthorityGrant {
-                authority: known.name.clone(),
-                fingerprint: known.fingerprint,
+                authority: ca.name.clone(),
+                fingerprint: ca.fingerprint,
                 path: issued,
             },
             // `not_after` is inclusive.
@@ -232,29 +232,29 @@ impl TrustStore {
         })
     }
 
-    fn check_revocation(&self, one: &IssuedCertificate) -> Result<(), CertificateError> {
-        if self.is_revoked(one) {
-            return Err(CertificateError::Revoked(hexadecimal(&one.serial)));
+    fn check_revocation(&self, cert: &IssuedCertificate) -> Result<(), CertificateError> {
+        if self.is_revoked(cert) {
+            return Err(CertificateError::Revoked(hexadecimal(&cert.serial)));
         }
         Ok(())
     }
 
-    fn is_revoked(&self, one: &IssuedCertificate) -> bool {
+    fn is_revoked(&self, cert: &IssuedCertificate) -> bool {
         self.revoked
             .iter()
-            .any(|list| list.revokes(&one.issuer, &one.serial))
+            .any(|list| list.revokes(&cert.issuer, &cert.serial))
     }
 
     /// Returns a more specific error if the chain names a registered but unverified CA.
-    fn why_unknown(&self, chain: &CertificateChain) -> Option<CertificateError> {
+    fn unverified_ca_error(&self, chain: &CertificateChain) -> Option<CertificateError> {
         std::iter::once(chain.leaf())
             .chain(chain.intermediates())
             .find_map(|der| {
                 let certificate = parse(der).ok()?;
                 let issuer = certificate.issuer().as_raw();
-                let mut unverified = self.known.iter().filter(|known| !known.verified);
-                let known = unverified.find(|known| known.subject == issuer)?;
-                Some(CertificateError::UnverifiedAuthority(known.name.clone()))
+                let mut unverified = self.cas.iter().filter(|ca| !ca.verified);
+                let ca = unverified.find(|ca| ca.subject == issuer)?;
+                Some(CertificateError::UnverifiedAuthority(ca.name.clone()))
             })
     }
 }

@@ -173,7 +173,7 @@ async fn json_is_passed_inline_or_as_a_file() {
     let output = run(&[&update[..], &["-"]].concat(), b"{interval:10}").await;
     let trouble = String::from_utf8_lossy(&output.stderr);
     assert!(
-        trouble.contains("names and texts stand in double quotes"),
+        trouble.contains("names and strings need double quotes"),
         "{trouble}"
     );
 }

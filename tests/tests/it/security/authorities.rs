@@ -103,14 +103,14 @@ async fn a_device_has_access_from_ca_verification_until_ca_deletion() {
     assert_eq!(answers(node(0), &device, &certificate), NO);
     log_tells(
         &device,
-        "no registered authority stands behind the certificate",
+        "no registered authority has signed the certificate",
     )
     .await;
 
     println!("registered, and possession not proven");
     expect(200, upload(0, Method::PUT, path, &authority.pem)).await;
     assert_eq!(answers(node(1), &device, &certificate), NO);
-    log_tells(&device, "its possession is not proven").await;
+    log_tells(&device, "possession of its key is not proven").await;
     let verify = format!("{path}/verify");
     for proof in [authority.issue("guess").pem, "nothing".to_owned()] {
         let request = upload(1, Method::POST, &verify, &proof);
@@ -139,9 +139,12 @@ async fn a_device_has_access_from_ca_verification_until_ca_deletion() {
         (authority.issue_expired("ca-story"), "expired at 2001"),
         (
             TestAuthority::new("Story of an authority").issue("ca-story"),
-            "stands behind",
+            "no registered authority",
         ),
-        (TestCertificate::self_signed("ca-story"), "stands behind"),
+        (
+            TestCertificate::self_signed("ca-story"),
+            "no registered authority",
+        ),
     ] {
         assert_eq!(answers(node(2), &device, &wrong), NO, "{told}");
         log_tells(&device, told).await;

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 
 use crate::edge_scope::EDGE_AGENT;
 
-/// Ends the paths of an overwritten configuration. The record's layout is fixed, and no real path can be equal to this.
+/// A sentinel appended to the paths of an overwritten configuration, because the record's layout is fixed. It is never
+/// a valid path.
 const OVERWRITTEN: &str = "$overwritten";
 
-/// A configuration that matched a twin when that was last reconciled.
+/// A configuration that matched a twin at its last reconciliation.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AppliedConfiguration {
     pub id: String,
@@ -17,7 +18,7 @@ pub struct AppliedConfiguration {
     /// The dot-separated paths that it set; for a deployment, each as `module/path`. A last entry `$overwritten` is not
     /// a path: see [`AppliedConfiguration::is_overwritten`].
     pub paths: Vec<String>,
-    /// Whether it sets the twins of the device's modules, and none of its own paths.
+    /// Whether it writes to the device's module twins instead of the device twin.
     pub is_deployment: bool,
 }
 
@@ -32,7 +33,8 @@ pub enum ConfigurationStatus {
 }
 
 impl AppliedConfiguration {
-    /// Marks it to be applied again. Its paths stay recorded, so that they are removed if it no longer matches.
+    /// Marks the configuration to be applied again. Its paths stay recorded, so that they are removed if it no longer
+    /// matches.
     pub fn invalidate(&mut self) {
         self.paths.retain(|path| path != OVERWRITTEN);
         if self.status == ConfigurationStatus::Applied {
@@ -40,7 +42,8 @@ impl AppliedConfiguration {
         }
     }
 
-    /// Returns whether it was applied, and a later write or the deletion of a module has changed one of its values.
+    /// Returns whether the configuration was applied, and a later write or the deletion of a module has changed one of
+    /// its values.
     pub fn is_overwritten(&self) -> bool {
         self.paths.last().is_some_and(|path| path == OVERWRITTEN)
     }
@@ -60,7 +63,7 @@ impl AppliedConfiguration {
     pub fn twin_field(all: impl IntoIterator<Item = Self>) -> Value {
         Value::from_iter(
             all.into_iter()
-                .map(|one| (one.id, json!({"status": one.status}))),
+                .map(|applied| (applied.id, json!({"status": applied.status}))),
         )
     }
 

@@ -56,14 +56,14 @@ impl ModulesContent {
                 "invalid modulesContent: it must name at least one module",
             ));
         }
-        let each = modules.into_iter().map(|(id, content)| {
-            let module = ModuleId::parse(&id).map_err(|error| of_module(&id, error))?;
+        let parsed = modules.into_iter().map(|(id, content)| {
+            let module = ModuleId::parse(&id).map_err(|error| module_error(&id, error))?;
             Ok((
                 module,
-                read_paths(content.get()).map_err(|error| of_module(&id, error))?,
+                read_paths(content.get()).map_err(|error| module_error(&id, error))?,
             ))
         });
-        each.collect::<Result<_, _>>().map(Self)
+        parsed.collect::<Result<_, _>>().map(Self)
     }
 
     /// Checks that the content fits in empty twins.
@@ -108,7 +108,10 @@ impl ModulesContent {
             Some((true, _)) => Object::default(),
             _ => current.clone(),
         };
-        for (id, path) in withdrawn.iter().flat_map(|one| one.module_paths()) {
+        for (id, path) in withdrawn
+            .iter()
+            .flat_map(|deployment| deployment.module_paths())
+        {
             if id == module.as_str() {
                 set(&mut kept, &split(path), None);
             }
@@ -117,10 +120,10 @@ impl ModulesContent {
             merge_patch(&current, kept, self.values(module).iter()),
             limits,
         );
-        let patch = patch.map_err(|error| of_module(module.as_str(), error))?;
+        let patch = patch.map_err(|error| module_error(module.as_str(), error))?;
         let fits = TwinUpdate::check_merge(twin, None, Some(&patch), limits.into());
         fits.map(|()| patch)
-            .map_err(|error| of_module(module.as_str(), error))
+            .map_err(|error| module_error(module.as_str(), error))
     }
 
     /// Applies `winner` on top of this content, for the modules that this content names.
@@ -132,10 +135,12 @@ impl ModulesContent {
     /// Describes likely mistakes: a layer written as a base, and placeholders left from a template.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        for (module, (is_whole, values)) in &self.0 {
+        for (module, (replaces_all, values)) in &self.0 {
             let id = module.as_str();
             let desired = self.desired(module);
-            let required = REQUIRED.iter().filter(|(name, _)| *is_whole && *name == id);
+            let required = REQUIRED
+                .iter()
+                .filter(|(name, _)| *replaces_all && *name == id);
             let required = required.flat_map(|(_, paths)| paths.iter().copied());
             let missing =
                 Vec::from_iter(required.filter(|path| get(&desired, &split(path)).is_none()));
@@ -180,16 +185,16 @@ impl ModulesContent {
     /// distinguishes a base deployment from a layer.
     pub(super) fn is_base(&self) -> bool {
         let mut modules = self.0.iter();
-        modules.any(|(module, (is_whole, _))| *is_whole && module.as_str() == EDGE_AGENT)
+        modules.any(|(module, (replaces_all, _))| *replaces_all && module.as_str() == EDGE_AGENT)
     }
 
     fn add_layer(&mut self, layer: &Self) {
-        for (module, (is_whole, paths)) in &layer.0 {
-            let own = self.0.entry(module.clone()).or_default();
-            if *is_whole {
-                *own = (true, Vec::new());
+        for (module, (replaces_all, paths)) in &layer.0 {
+            let merged = self.0.entry(module.clone()).or_default();
+            if *replaces_all {
+                *merged = (true, Vec::new());
             }
-            own.1.extend(paths.iter().cloned());
+            merged.1.extend(paths.iter().cloned());
         }
     }
 }
@@ -198,13 +203,16 @@ impl Deployment {
     /// Returns the status of each of `matches`, which are in descending priority. The highest-priority base applies, as
     /// do layers with a higher priority than that base.
     pub fn statuses(matches: &[&Self]) -> Vec<AppliedConfiguration> {
-        let base = matches.iter().find(|one| one.content.is_base());
-        let statuses = matches.iter().map(|one| {
-            let applies = base
-                .is_some_and(|base| base.instance == one.instance || one.priority > base.priority);
+        let base = matches
+            .iter()
+            .find(|deployment| deployment.content.is_base());
+        let statuses = matches.iter().map(|deployment| {
+            let applies = base.is_some_and(|base| {
+                base.instance == deployment.instance || deployment.priority > base.priority
+            });
             AppliedConfiguration {
-                id: one.id.clone(),
-                instance: one.instance,
+                id: deployment.id.clone(),
+                instance: deployment.instance,
                 status: if applies {
                     ConfigurationStatus::Applied
                 } else {
@@ -224,15 +232,22 @@ impl Deployment {
         before: &[AppliedConfiguration],
         statuses: &mut [AppliedConfiguration],
     ) {
-        for (one, status) in matches.iter().zip(statuses) {
+        for (deployment, status) in matches.iter().zip(statuses) {
             if status.was_applied() {
-                let paths = one.content.0.iter().flat_map(|(module, (_, values))| {
-                    values
-                        .iter()
-                        .map(move |(path, _)| format!("{module}/{}", path.join(".")))
-                });
+                let paths = deployment
+                    .content
+                    .0
+                    .iter()
+                    .flat_map(|(module, (_, values))| {
+                        values
+                            .iter()
+                            .map(move |(path, _)| format!("{module}/{}", path.join(".")))
+                    });
                 status.paths = paths.collect();
-            } else if let Some(old) = before.iter().find(|old| old.instance == one.instance) {
+            } else if let Some(old) = before
+                .iter()
+                .find(|old| old.instance == deployment.instance)
+            {
                 status.paths = old.written_paths().to_vec();
             }
         }
@@ -251,11 +266,11 @@ impl Deployment {
                 .modules()
                 .map(|module| (module, combined.desired(module))),
         );
-        for (one, status) in matches.iter().zip(statuses) {
+        for (deployment, status) in matches.iter().zip(statuses) {
             if !status.was_applied() {
                 continue;
             }
-            let is_current = one.content.0.iter().all(|(module, (_, values))| {
+            let is_current = deployment.content.0.iter().all(|(module, (_, values))| {
                 let expected = expected.get(module);
                 desired.get(module).is_some_and(|current| {
                     values.iter().all(|(path, _)| {
@@ -270,9 +285,9 @@ impl Deployment {
     /// Merges the content of the deployments that apply. The result is empty without a base.
     pub fn combine(matches: &[&Self]) -> ModulesContent {
         let mut content = ModulesContent::default();
-        for (one, applied) in matches.iter().zip(Self::statuses(matches)).rev() {
+        for (deployment, applied) in matches.iter().zip(Self::statuses(matches)).rev() {
             if applied.status == ConfigurationStatus::Applied {
-                content.add_layer(&one.content);
+                content.add_layer(&deployment.content);
             }
         }
         content
@@ -301,7 +316,7 @@ fn placeholder(value: &Value) -> Option<&str> {
     }
 }
 
-fn of_module(module: &str, error: impl std::fmt::Display) -> InvalidDocument {
+fn module_error(module: &str, error: impl std::fmt::Display) -> InvalidDocument {
     invalid(format!("modulesContent of {module:.130}: {error}"))
 }
 

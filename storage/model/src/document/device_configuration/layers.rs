@@ -31,7 +31,7 @@ pub struct Layering {
     removals: Vec<u64>,
 }
 
-/// The configuration that wins a path, and those that lose it.
+/// The configuration that sets a path, and the ones that it overrides.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PathOwner {
@@ -39,7 +39,7 @@ pub struct PathOwner {
     pub path: String,
     pub configuration: String,
     pub priority: i32,
-    /// Whether the twin still has that value; a write by hand stays until the twin's matches change.
+    /// Whether the twin still has that value. A manual write persists until the matching configurations change.
     pub is_current: bool,
     pub overridden: Vec<String>,
 }
@@ -47,26 +47,28 @@ pub struct PathOwner {
 impl Layering {
     /// Compiles and sorts the configurations, skipping any that this release cannot parse.
     pub fn new(mut all: Vec<(String, DeviceConfiguration)>, removals: Vec<u64>) -> Self {
-        all.sort_by_key(|(_, one)| Reverse((one.priority, one.created_at, one.instance)));
+        all.sort_by_key(|(_, config)| {
+            Reverse((config.priority, config.created_at, config.instance))
+        });
         let is_deployment =
-            |(_, one): &(String, DeviceConfiguration)| one.kind == ContentKind::Modules;
+            |(_, config): &(String, DeviceConfiguration)| config.kind == ContentKind::Modules;
         let (deployments, all): (Vec<_>, Vec<_>) = all.into_iter().partition(is_deployment);
-        let deployments = deployments.into_iter().filter_map(|(id, one)| {
+        let deployments = deployments.into_iter().filter_map(|(id, config)| {
             Some(Deployment {
                 id,
-                instance: one.instance,
-                priority: one.priority,
-                condition: one.condition().ok()?,
-                content: ModulesContent::parse(&one.content).ok()?,
+                instance: config.instance,
+                priority: config.priority,
+                condition: config.condition().ok()?,
+                content: ModulesContent::parse(&config.content).ok()?,
             })
         });
-        let layers = all.into_iter().filter_map(|(id, one)| {
+        let layers = all.into_iter().filter_map(|(id, config)| {
             Some(Layer {
                 id,
-                instance: one.instance,
-                priority: one.priority,
-                condition: one.condition().ok()?,
-                paths: one.paths().ok()?,
+                instance: config.instance,
+                priority: config.priority,
+                condition: config.condition().ok()?,
+                paths: config.paths().ok()?,
             })
         });
         Self {
@@ -76,9 +78,9 @@ impl Layering {
         }
     }
 
-    /// Returns whether `applied` is the result of exactly these matches, so that the twin is left alone.
+    /// Returns whether `applied` is the result of exactly these matches, so that the twin needs no update.
     pub fn is_settled(matches: &[&Layer], applied: &[AppliedConfiguration]) -> bool {
-        let before = applied.iter().map(|one| one.instance);
+        let before = applied.iter().map(|config| config.instance);
         before.eq(matches.iter().map(|layer| layer.instance))
             && applied.iter().all(AppliedConfiguration::is_settled)
     }
@@ -94,29 +96,29 @@ impl Layering {
         desired: ObjectRef<'_>,
     ) -> (Object, Vec<AppliedConfiguration>) {
         let current = Object::from(desired);
-        let mut wanted = current.clone();
-        let is_withdrawn = |one: &&AppliedConfiguration| {
-            self.removals.contains(&one.instance)
+        let mut target = current.clone();
+        let is_withdrawn = |config: &&AppliedConfiguration| {
+            self.removals.contains(&config.instance)
                 || self
                     .layers
                     .iter()
-                    .any(|layer| layer.instance == one.instance)
+                    .any(|layer| layer.instance == config.instance)
         };
         for path in applied
             .iter()
             .filter(is_withdrawn)
             .flat_map(AppliedConfiguration::written_paths)
         {
-            set(&mut wanted, &split(path), None);
+            set(&mut target, &split(path), None);
         }
         let values = matches.iter().rev().flat_map(|layer| &layer.paths);
         let index = PathIndex::new(matches);
         let statuses = matches.iter().enumerate().map(|(rank, layer)| {
-            let won = layer
+            let effective = layer
                 .paths
                 .iter()
                 .filter(|(path, _)| !index.is_covered(path, rank));
-            let paths = Vec::from_iter(won.map(|(path, _)| path.join(".")));
+            let paths = Vec::from_iter(effective.map(|(path, _)| path.join(".")));
             AppliedConfiguration {
                 id: layer.id.clone(),
                 instance: layer.instance,
@@ -129,7 +131,7 @@ impl Layering {
                 is_deployment: false,
             }
         });
-        (merge_patch(&current, wanted, values), statuses.collect())
+        (merge_patch(&current, target, values), statuses.collect())
     }
 
     /// Updates settled statuses, so that a configuration is `Applied` only while the twin has its values.
@@ -144,31 +146,31 @@ impl Layering {
         let current = Object::from(desired);
         let values = matches.iter().rev().flat_map(|layer| &layer.paths);
         let expected = with_values(Object::default(), values);
-        for one in applied.iter_mut().filter(|one| one.was_applied()) {
-            let is_current = one.written_paths().iter().all(|path| {
+        for config in applied.iter_mut().filter(|config| config.was_applied()) {
+            let is_current = config.written_paths().iter().all(|path| {
                 let path = split(path);
                 get(&current, &path) == get(&expected, &path)
             });
-            one.set_current(is_current);
+            config.set_current(is_current);
         }
     }
 
-    /// Returns the deployments of `before` whose values must leave the modules: those deleted with their settings and,
-    /// if a base still applies, layers that no longer match.
+    /// Returns the deployments of `before` whose values must be removed from the module twins: those deleted with their
+    /// settings and, if a base still applies, layers that no longer match.
     pub fn withdrawn_deployments(
         &self,
         matches: &[&Deployment],
         before: &[AppliedConfiguration],
     ) -> Vec<AppliedConfiguration> {
-        let has_base = matches.iter().any(|one| one.content.is_base());
+        let has_base = matches.iter().any(|config| config.content.is_base());
         let is_layer = |instance: u64| {
             self.deployments
                 .iter()
-                .any(|one| one.instance == instance && !one.content.is_base())
+                .any(|config| config.instance == instance && !config.content.is_base())
         };
         let withdrawn = before.iter().filter(|old| {
             !old.written_paths().is_empty()
-                && matches.iter().all(|one| one.instance != old.instance)
+                && matches.iter().all(|config| config.instance != old.instance)
                 && (self.removals.contains(&old.instance) || has_base && is_layer(old.instance))
         });
         withdrawn.cloned().collect()
@@ -180,28 +182,27 @@ impl Layering {
         after: Vec<AppliedConfiguration>,
     ) -> Vec<AppliedConfiguration> {
         let find = |all: &[AppliedConfiguration], instance| {
-            all.iter().position(|one| one.instance == instance)
+            all.iter().position(|config| config.instance == instance)
         };
-        let left = Vec::from_iter(
+        let unmatched = Vec::from_iter(
             before
                 .iter()
-                .filter(|one| find(&after, one.instance).is_none())
+                .filter(|config| find(&after, config.instance).is_none())
                 .cloned(),
         );
-        let kept =
-            after.into_iter().map(
-                |one| match find(before, one.instance).map(|at| &before[at]) {
-                    Some(same) if *same == one => one,
-                    other => AppliedConfiguration {
-                        status: ConfigurationStatus::Refused,
-                        paths: other
-                            .map(|other| other.written_paths().to_vec())
-                            .unwrap_or_default(),
-                        ..one
-                    },
+        let kept = after.into_iter().map(|config| {
+            match find(before, config.instance).map(|at| &before[at]) {
+                Some(same) if *same == config => config,
+                other => AppliedConfiguration {
+                    status: ConfigurationStatus::Refused,
+                    paths: other
+                        .map(|other| other.written_paths().to_vec())
+                        .unwrap_or_default(),
+                    ..config
                 },
-            );
-        kept.chain(left).collect()
+            }
+        });
+        kept.chain(unmatched).collect()
     }
 
     /// Returns the winning configuration for each path that `matches` set.

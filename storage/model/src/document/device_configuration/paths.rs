@@ -31,22 +31,22 @@ pub(super) fn with_values<'a>(
     without_nulls(object)
 }
 
-/// Returns the merge patch that turns `current` into `kept` with `values` set. It has the whole value of each of their
-/// paths that changes, and the marker of each Plug and Play component that changes.
+/// Returns the merge patch that turns `current` into `retained` with `values` set. The patch contains the full value of
+/// each changed path, and the marker of each Plug and Play component that changes.
 pub(super) fn merge_patch<'a>(
     current: &Object,
-    kept: Object,
+    retained: Object,
     values: impl Iterator<Item = &'a (Vec<String>, Value)> + Clone,
 ) -> Object {
-    let wanted = with_values(kept, values.clone());
-    let changes = current.difference(wanted.clone());
+    let target = with_values(retained, values.clone());
+    let changes = current.difference(target.clone());
     let mut patch = changes.clone();
     let changed = values.filter(|(path, _)| get(&changes, path).is_some());
     for path in BTreeSet::from_iter(changed.map(|(path, _)| path)) {
-        patch.restate(&wanted, &Vec::from_iter(path.iter().map(String::as_str)));
+        patch.restate(&target, &Vec::from_iter(path.iter().map(String::as_str)));
     }
     for name in changes.0.keys() {
-        patch.restate(&wanted, &[name.as_str(), COMPONENT.0]);
+        patch.restate(&target, &[name.as_str(), COMPONENT.0]);
     }
     patch
 }
@@ -56,8 +56,8 @@ pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
     let Some((name, rest)) = path.split_first() else {
         return;
     };
-    let was_there = object.0.remove(name);
-    let now = match (was_there, value) {
+    let previous = object.0.remove(name);
+    let updated = match (previous, value) {
         (_, value) if rest.is_empty() => value,
         (Some(Value::Object(mut inner)), value) => {
             let was_empty = inner.is_empty();
@@ -71,15 +71,15 @@ pub(super) fn set(object: &mut Object, path: &[String], value: Option<Value>) {
             Some(Value::Object(inner))
         }
     };
-    object.0.extend(now.map(|value| (name.clone(), value)));
+    object.0.extend(updated.map(|value| (name.clone(), value)));
 }
 
 /// Removes nulls recursively. In configuration content, null means that the property is absent.
 fn without_nulls(Object(entries): Object) -> Object {
-    let kept = entries.into_iter().filter_map(|(name, value)| match value {
+    let retained = entries.into_iter().filter_map(|(name, value)| match value {
         Value::Null => None,
         Value::Object(inner) => Some((name, Value::Object(without_nulls(inner)))),
         value => Some((name, value)),
     });
-    Object(kept.collect())
+    Object(retained.collect())
 }

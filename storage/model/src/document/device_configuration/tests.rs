@@ -37,7 +37,7 @@ impl Device {
         self.twin = Twin::new(updated.bytes.into()).unwrap();
     }
 
-    fn meet(&mut self, layering: &Layering, ids: &[&str]) -> serde_json::Value {
+    fn apply_matches(&mut self, layering: &Layering, ids: &[&str]) -> serde_json::Value {
         let matches = Vec::from_iter(
             layering
                 .layers
@@ -60,7 +60,7 @@ impl Device {
 }
 
 #[test]
-fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
+fn the_highest_priority_sets_each_path_until_it_stops_matching() {
     let all = vec![
         (
             "low".to_owned(),
@@ -87,14 +87,14 @@ fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
     let mut device = Device::default();
     device.write(serde_json::from_str(r#"{"own": true, "a": {"z": 0}}"#).unwrap());
     assert_eq!(
-        device.meet(&layering, &["low", "old", "new"]),
+        device.apply_matches(&layering, &["low", "old", "new"]),
         json!({"own": true, "a": {"x": 3, "y": 1}, "b": 3})
     );
     let statuses = Vec::from_iter(
         device
             .applied
             .iter()
-            .map(|one| (one.id.as_str(), one.status)),
+            .map(|item| (item.id.as_str(), item.status)),
     );
     use ConfigurationStatus::{Applied, Targeted};
     assert_eq!(
@@ -107,12 +107,12 @@ fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
         &Vec::from_iter(&layering.layers),
         device.twin.view().desired,
     );
-    let owners = Vec::from_iter(owners.iter().map(|one| {
+    let owners = Vec::from_iter(owners.iter().map(|item| {
         (
-            &one.path[19..],
-            one.configuration.as_str(),
-            one.is_current,
-            one.overridden.len(),
+            &item.path[19..],
+            item.configuration.as_str(),
+            item.is_current,
+            item.overridden.len(),
         )
     }));
     assert_eq!(
@@ -125,65 +125,65 @@ fn each_path_goes_to_the_highest_priority_and_back_when_a_device_leaves() {
     );
 
     assert_eq!(
-        device.meet(&layering, &["new"]),
+        device.apply_matches(&layering, &["new"]),
         json!({"own": true, "a": {"x": 3}, "b": 3})
     );
     assert_eq!(
-        device.meet(&layering, &["old"]),
+        device.apply_matches(&layering, &["old"]),
         json!({"own": true, "b": 2})
     );
     let applied = device.applied.clone();
     assert_eq!(
-        device.meet(&Layering::new(all[..1].to_vec(), Vec::new()), &[]),
+        device.apply_matches(&Layering::new(all[..1].to_vec(), Vec::new()), &[]),
         json!({"own": true, "b": 2})
     );
     device.applied = applied;
     assert_eq!(
-        device.meet(&Layering::new(Vec::new(), vec![2]), &[]),
+        device.apply_matches(&Layering::new(Vec::new(), vec![2]), &[]),
         json!({"own": true})
     );
 }
 
 #[test]
 fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
-    let usual = configuration(1, 0, json!({"properties.desired.a": 1}));
-    let targeting = |condition: &str| DeviceConfiguration {
+    let base = configuration(1, 0, json!({"properties.desired.a": 1}));
+    let with_condition = |condition: &str| DeviceConfiguration {
         target_condition: condition.into(),
-        ..usual.clone()
+        ..base.clone()
     };
-    let measuring = |count| DeviceConfiguration {
+    let with_metrics = |count| DeviceConfiguration {
         metrics: (0..count)
             .map(|number: usize| (number.to_string(), "SELECT deviceId FROM devices".into()))
             .collect(),
-        ..usual.clone()
+        ..base.clone()
     };
     for accepted in [
-        targeting(""),
-        targeting("tags.owner = 'O''Neil'"),
-        measuring(MAX_CONFIGURATION_METRICS),
+        with_condition(""),
+        with_condition("tags.owner = 'O''Neil'"),
+        with_metrics(MAX_CONFIGURATION_METRICS),
     ] {
         assert_eq!(accepted.validate(), Ok(()));
     }
     for (refused, cause) in [
-        (targeting("tags.a = 1 AND"), "line 1, column 15"),
+        (with_condition("tags.a = 1 AND"), "line 1, column 15"),
         (
-            targeting("tags.a = 1 GROUP BY tags.b"),
+            with_condition("tags.a = 1 GROUP BY tags.b"),
             "the end of the condition",
         ),
         (
-            targeting("properties.desired.a = 1"),
+            with_condition("properties.desired.a = 1"),
             "must not depend on properties.desired",
         ),
         (
-            targeting("connectionState = 'Connected'"),
+            with_condition("connectionState = 'Connected'"),
             "must not depend on connectionState",
         ),
         (
-            targeting("FROM devices.modules WHERE moduleId = 'm'"),
+            with_condition("FROM devices.modules WHERE moduleId = 'm'"),
             "need a condition on devices",
         ),
         (
-            measuring(MAX_CONFIGURATION_METRICS + 1),
+            with_metrics(MAX_CONFIGURATION_METRICS + 1),
             "at most 5 metrics",
         ),
         (
@@ -209,13 +209,13 @@ fn an_invalidated_configuration_is_unsettled_and_can_still_be_withdrawn() {
     let base = configuration(1, 1, json!({"properties.desired.b": 2}));
     let layering = Layering::new(vec![("base".to_owned(), base)], Vec::new());
     let mut device = Device::default();
-    device.meet(&layering, &["base"]);
+    device.apply_matches(&layering, &["base"]);
     device.applied[0].invalidate();
     assert!(!Layering::is_settled(
         &[&layering.layers[0]],
         &device.applied
     ));
-    assert_eq!(device.meet(&layering, &[]), json!({}));
+    assert_eq!(device.apply_matches(&layering, &[]), json!({}));
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn a_changed_path_is_sent_whole_and_a_component_with_its_marker() {
     let layering = Layering::new(all, Vec::new());
     let mut device = Device::default();
     device.write(serde_json::from_str(r#"{"th": {"__t": "c", "mode": "eco"}}"#).unwrap());
-    device.meet(&layering, &["low"]);
+    device.apply_matches(&layering, &["low"]);
     let matches = Vec::from_iter(&layering.layers);
     let (patch, _) = layering.reconcile(&matches, &device.applied, device.twin.view().desired);
     let expected = json!({"firmware": {"version": 2, "uri": "u"}, "th": {"__t": "c", "target": 2}});
@@ -248,7 +248,7 @@ fn a_configuration_is_applied_only_while_the_twin_has_its_values() {
     let layering = Layering::new(vec![("base".to_owned(), base)], Vec::new());
     let matches = Vec::from_iter(&layering.layers);
     let mut device = Device::default();
-    device.meet(&layering, &["base"]);
+    device.apply_matches(&layering, &["base"]);
     for (write, status) in [
         (json!({"own": 1}), Applied),
         (json!({"b": null}), Targeted),
@@ -265,7 +265,7 @@ fn a_configuration_is_applied_only_while_the_twin_has_its_values() {
 }
 
 #[test]
-fn content_with_more_objects_than_a_twin_holds_is_refused_by_its_text() {
+fn content_with_too_many_objects_is_refused_before_parsing() {
     assert_eq!(count_objects(r#"{ "a": [{}, {"b": "\"{"}, "{"] }"#), 2);
     let content = |count| {
         format!(
@@ -302,7 +302,7 @@ fn thousands_of_overridden_paths_are_explained() {
     };
     let layering = Layering::new(vec![layer(1), layer(2), layer(3)], Vec::new());
     let mut device = Device::default();
-    device.meet(&layering, &["1", "2", "3"]);
+    device.apply_matches(&layering, &["1", "2", "3"]);
     device.write(serde_json::from_value(json!({"p7": false})).unwrap());
     let owners = Layering::explain(
         &Vec::from_iter(&layering.layers),

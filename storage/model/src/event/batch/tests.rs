@@ -87,17 +87,17 @@ fn a_wrong_count_is_an_error_wherever_reading_starts() {
 }
 
 #[test]
-fn a_damaged_record_ends_the_reading_with_its_error() {
+fn iteration_ends_with_an_error_at_a_corrupt_record() {
     let mut batch = batch(10, 3);
     let mut records = batch.records.to_vec();
     let second = records.len() / 3;
     records[second + 4] = 9;
     batch.records = Bytes::from(records);
-    let mut reading = batch.iter();
-    assert!(matches!(reading.next(), Some(Ok(_))));
+    let mut iter = batch.iter();
+    assert!(matches!(iter.next(), Some(Ok(_))));
     let error = BatchError::Record(RecordError::UnknownVersion(9));
-    assert_eq!(reading.next(), Some(Err(error)));
-    assert_eq!(reading.next(), None);
+    assert_eq!(iter.next(), Some(Err(error)));
+    assert_eq!(iter.next(), None);
 }
 
 #[test]

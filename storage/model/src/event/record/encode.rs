@@ -2,7 +2,7 @@
 
 use bytes::{BufMut as _, BytesMut};
 
-use super::{FIXED, KEY_SEPARATOR, PREFIX, VERSION, key_len};
+use super::{HEADER_LEN, KEY_SEPARATOR, PREFIX_LEN, VERSION, key_len};
 use crate::event::{AuthMethod, Event, EventKind, MessageSource, varint};
 use crate::id::{ConnectionEpoch, Generation, Identity};
 
@@ -36,7 +36,7 @@ pub fn encode_record(out: &mut BytesMut, origin: &Origin<'_>, event: &Event) {
 /// As [`encode_record`].
 pub fn encode_record_as(out: &mut BytesMut, origin: &Origin<'_>, source: EventKind, event: &Event) {
     let length = encoded_len(origin.identity, event);
-    let length_field = u32::try_from(length - PREFIX).expect("a record is shorter than 4 GiB");
+    let length_field = u32::try_from(length - PREFIX_LEN).expect("a record is shorter than 4 GiB");
     out.reserve(length);
     let start = out.len();
     let (scope, kind) = origin.auth.codes();
@@ -92,7 +92,7 @@ fn encoded_len(identity: &Identity, event: &Event) -> usize {
             text(name.len()) + value
         })
         .sum();
-    FIXED
+    HEADER_LEN
         + key_len(identity)
         + varint::len(event.system.len() as u64)
         + system

@@ -87,7 +87,7 @@ fn the_body_shares_the_buffer_of_the_record() {
 }
 
 #[test]
-fn nothing_in_an_event_changes_who_sent_it() {
+fn event_properties_cannot_change_the_sender() {
     let identity = identity("honest");
     let reserved = [
         "iothub-connection-device-id",
@@ -109,7 +109,7 @@ fn nothing_in_an_event_changes_who_sent_it() {
     assert!(
         SystemProperty::ALL
             .iter()
-            .all(|one| !reserved.contains(&one.name()))
+            .all(|property| !reserved.contains(&property.name()))
     );
 }
 
@@ -178,17 +178,17 @@ fn an_oversized_count_is_refused_before_allocating() {
     let mut bytes = encoded(&origin(&identity("d")), &Event::default()).to_vec();
     bytes.truncate(35);
     bytes.extend([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]);
-    let length = (bytes.len() - PREFIX) as u32;
+    let length = (bytes.len() - PREFIX_LEN) as u32;
     bytes[..4].copy_from_slice(&length.to_le_bytes());
     let record = Record::try_from(Bytes::from(bytes)).unwrap();
     assert_eq!(record.event(), Err(RecordError::InvalidLength));
 }
 
 #[test]
-fn a_failed_split_takes_nothing() {
-    let mut cut = Bytes::from_static(&GOLDEN[..GOLDEN.len() - 1]);
-    assert_eq!(Record::split(&mut cut), Err(RecordError::Truncated));
-    assert_eq!(cut.len(), GOLDEN.len() - 1);
+fn a_failed_split_consumes_no_bytes() {
+    let mut truncated = Bytes::from_static(&GOLDEN[..GOLDEN.len() - 1]);
+    assert_eq!(Record::split(&mut truncated), Err(RecordError::Truncated));
+    assert_eq!(truncated.len(), GOLDEN.len() - 1);
     let mut none = Bytes::new();
     assert_eq!(Record::split(&mut none), Ok(None));
     assert_eq!(Record::try_from(none), Err(RecordError::Truncated));
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_after_a_true_length_never_panic(
+    fn arbitrary_bytes_after_a_valid_length_never_panic(
         rest in proptest::collection::vec(any::<u8>(), 0..300)
     ) {
         let mut bytes = (rest.len() as u32).to_le_bytes().to_vec();

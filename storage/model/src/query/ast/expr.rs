@@ -172,25 +172,31 @@ impl TextFunction {
 impl<P> Expr<P> {
     /// Returns the same expression with its paths mapped by `f`.
     pub fn map<Q>(&self, f: &mut impl FnMut(&P) -> Q) -> Expr<Q> {
-        let one = |inner: &Self, f: &mut _| Box::new(inner.map(f));
+        let map_boxed = |inner: &Self, f: &mut _| Box::new(inner.map(f));
         match self {
             Self::Literal(literal) => Expr::Literal(literal.clone()),
             Self::Path(path) => Expr::Path(f(path)),
-            Self::Negate(inner) => Expr::Negate(one(inner, f)),
-            Self::Not(inner) => Expr::Not(one(inner, f)),
+            Self::Negate(inner) => Expr::Negate(map_boxed(inner, f)),
+            Self::Not(inner) => Expr::Not(map_boxed(inner, f)),
             Self::All(terms) => Expr::All(terms.iter().map(|term| term.map(f)).collect()),
             Self::Any(terms) => Expr::Any(terms.iter().map(|term| term.map(f)).collect()),
-            Self::Compare(how, left, right) => Expr::Compare(*how, one(left, f), one(right, f)),
-            Self::Arithmetic(how, left, right) => {
-                Expr::Arithmetic(*how, one(left, f), one(right, f))
+            Self::Compare(operator, left, right) => {
+                Expr::Compare(*operator, map_boxed(left, f), map_boxed(right, f))
             }
-            Self::In(inner, list) => Expr::In(one(inner, f), list.clone()),
-            Self::NotIn(inner, list) => Expr::NotIn(one(inner, f), list.clone()),
-            Self::Like(inner, pattern) => Expr::Like(one(inner, f), pattern.clone()),
+            Self::Arithmetic(operator, left, right) => {
+                Expr::Arithmetic(*operator, map_boxed(left, f), map_boxed(right, f))
+            }
+            Self::In(inner, list) => Expr::In(map_boxed(inner, f), list.clone()),
+            Self::NotIn(inner, list) => Expr::NotIn(map_boxed(inner, f), list.clone()),
+            Self::Like(inner, pattern) => Expr::Like(map_boxed(inner, f), pattern.clone()),
             Self::IsDefined(path) => Expr::IsDefined(f(path)),
-            Self::IsOfType(test, inner) => Expr::IsOfType(*test, one(inner, f)),
-            Self::ArrayContains(list, inner) => Expr::ArrayContains(one(list, f), one(inner, f)),
-            Self::Text(function, left, right) => Expr::Text(*function, one(left, f), one(right, f)),
+            Self::IsOfType(test, inner) => Expr::IsOfType(*test, map_boxed(inner, f)),
+            Self::ArrayContains(list, inner) => {
+                Expr::ArrayContains(map_boxed(list, f), map_boxed(inner, f))
+            }
+            Self::Text(function, left, right) => {
+                Expr::Text(*function, map_boxed(left, f), map_boxed(right, f))
+            }
         }
     }
 }

@@ -103,11 +103,11 @@ impl<P: Display> Display for Expr<P> {
             Self::Not(inner) => write!(f, "NOT ({inner})"),
             Self::All(terms) => joined(f, terms, " AND "),
             Self::Any(terms) => joined(f, terms, " OR "),
-            Self::Compare(how, left, right) => {
-                write!(f, "({left}) {} ({right})", how.symbol())
+            Self::Compare(operator, left, right) => {
+                write!(f, "({left}) {} ({right})", operator.symbol())
             }
-            Self::Arithmetic(how, left, right) => {
-                write!(f, "({left}) {} ({right})", how.symbol())
+            Self::Arithmetic(operator, left, right) => {
+                write!(f, "({left}) {} ({right})", operator.symbol())
             }
             Self::In(inner, values) => {
                 write!(f, "({inner}) IN ")?;
@@ -148,10 +148,10 @@ fn list<T: Display>(f: &mut Formatter<'_>, values: &[T]) -> Result {
     Ok(())
 }
 
-fn joined<P: Display>(f: &mut Formatter<'_>, terms: &[Expr<P>], between: &str) -> Result {
+fn joined<P: Display>(f: &mut Formatter<'_>, terms: &[Expr<P>], separator: &str) -> Result {
     for (index, term) in terms.iter().enumerate() {
         if index > 0 {
-            f.write_str(between)?;
+            f.write_str(separator)?;
         }
         write!(f, "({term})")?;
     }

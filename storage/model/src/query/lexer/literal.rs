@@ -51,11 +51,11 @@ fn decimal(text: &str) -> Result<(Number, usize), LexError> {
     ))
 }
 
-fn count(text: &str, wanted: impl Fn(u8) -> bool) -> usize {
-    text.bytes().take_while(|byte| wanted(*byte)).count()
+fn count(text: &str, predicate: impl Fn(u8) -> bool) -> usize {
+    text.bytes().take_while(|byte| predicate(*byte)).count()
 }
 
-/// Lexes `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`. As in SQL, a doubled quote is one.
+/// Lexes `'…'` or `"…"` with the escapes `\'`, `\"`, `\\` and `\uXXXX`. As in SQL, a doubled quote is a literal quote.
 pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), LexError> {
     let mut value = String::new();
     let mut at = 1;
@@ -72,9 +72,10 @@ pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), Le
             return Ok((Kind::Text(value), at + 1));
         }
         if char == '\\' {
-            let (char, taken) = escape(&text[at..]).map_err(|what| LexError::at(at, what))?;
+            let (char, consumed) =
+                escape(&text[at..]).map_err(|message| LexError::at(at, message))?;
             value.push(char);
-            at += taken;
+            at += consumed;
         } else {
             value.push(char);
             at += char.len_utf8();
@@ -84,29 +85,30 @@ pub(super) fn text(text: &str, quote: char) -> Result<(Kind<'static>, usize), Le
 
 /// Returns the character that an escape stands for, and the escape's length.
 fn escape(text: &str) -> Result<(char, usize), &'static str> {
-    const KNOWN: &str = "an escape must be \\', \\\", \\\\ or \\u and four hexadecimal digits";
+    const INVALID_ESCAPE: &str =
+        "an escape must be \\', \\\", \\\\ or \\u and four hexadecimal digits";
     match text[1..].chars().next() {
         Some(char @ ('\'' | '"' | '\\')) => Ok((char, 2)),
         Some('u') => {
-            let first = unit(text).ok_or(KNOWN)?;
+            let first = utf16_unit(text).ok_or(INVALID_ESCAPE)?;
             let length = 2 + UNICODE_DIGITS;
             if let Some(char) = char::from_u32(u32::from(first)) {
                 return Ok((char, length));
             }
             // A surrogate, which must be followed by the other half of its pair.
-            let second = unit(&text[length..]).ok_or("unpaired UTF-16 surrogate")?;
+            let second = utf16_unit(&text[length..]).ok_or("unpaired UTF-16 surrogate")?;
             char::decode_utf16([first, second])
                 .next()
                 .and_then(Result::ok)
                 .map(|char| (char, 2 * length))
                 .ok_or("unpaired UTF-16 surrogate")
         }
-        _ => Err(KNOWN),
+        _ => Err(INVALID_ESCAPE),
     }
 }
 
 /// Returns the sixteen bits of `\uXXXX`.
-fn unit(text: &str) -> Option<u16> {
+fn utf16_unit(text: &str) -> Option<u16> {
     let digits = text.strip_prefix("\\u")?.get(..UNICODE_DIGITS)?;
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

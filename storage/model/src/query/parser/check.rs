@@ -6,23 +6,23 @@ use crate::limits::{MAX_QUERY_COLUMNS, MAX_QUERY_KEYS};
 
 /// Byte offsets of syntax nodes, for error reporting.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct Offsets {
     pub(super) select: usize,
     pub(super) items: Vec<usize>,
     pub(super) groups: Vec<usize>,
     pub(super) orders: Vec<usize>,
 }
 
-impl Places {
+impl Offsets {
     pub(super) fn check(&self, parser: &Parser<'_>, query: Query) -> Parsed<Query> {
         let fail = |at: usize, message: String| Err(parser.error(at, message));
-        for (what, places, limit) in [
+        for (description, offsets, limit) in [
             ("columns", &self.items, MAX_QUERY_COLUMNS),
             ("paths to group by", &self.groups, MAX_QUERY_KEYS),
             ("keys to order by", &self.orders, MAX_QUERY_KEYS),
         ] {
-            if let Some(at) = places.get(limit) {
-                return fail(*at, format!("a query has at most {limit} {what}"));
+            if let Some(at) = offsets.get(limit) {
+                return fail(*at, format!("a query has at most {limit} {description}"));
             }
         }
         let names = query.column_names();

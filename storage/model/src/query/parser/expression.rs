@@ -15,7 +15,7 @@ pub(super) struct Nested {
 
 impl Parser<'_> {
     pub(super) fn expression(&mut self) -> Parsed<Nested> {
-        self.deeper(|parser| {
+        self.descend(|parser| {
             parser.chain("OR", Expr::Any, |parser| {
                 parser.chain("AND", Expr::All, Self::negation)
             })
@@ -23,7 +23,7 @@ impl Parser<'_> {
     }
 
     /// Runs `parse` one level deeper, enforcing the depth limit.
-    fn deeper(&mut self, parse: impl FnOnce(&mut Self) -> Parsed<Nested>) -> Parsed<Nested> {
+    fn descend(&mut self, parse: impl FnOnce(&mut Self) -> Parsed<Nested>) -> Parsed<Nested> {
         if self.depth >= MAX_QUERY_DEPTH {
             return Err(self.too_deep(self.at()));
         }
@@ -34,7 +34,7 @@ impl Parser<'_> {
     }
 
     /// Pairs `expr` with its depth, one more than `inner`, enforcing the depth limit.
-    pub(super) fn around(&self, at: usize, inner: usize, expr: Expr<Path>) -> Parsed<Nested> {
+    pub(super) fn with_depth(&self, at: usize, inner: usize, expr: Expr<Path>) -> Parsed<Nested> {
         if inner >= MAX_QUERY_DEPTH {
             return Err(self.too_deep(at));
         }
@@ -66,7 +66,7 @@ impl Parser<'_> {
             depth = depth.max(next.depth);
             terms.push(next.expr);
         }
-        self.around(at, depth, join(terms))
+        self.with_depth(at, depth, join(terms))
     }
 
     fn negation(&mut self) -> Parsed<Nested> {
@@ -74,28 +74,28 @@ impl Parser<'_> {
         if !self.take_keyword("NOT") {
             return self.comparison();
         }
-        let inner = self.deeper(Self::negation)?;
-        self.around(at, inner.depth, Expr::Not(Box::new(inner.expr)))
+        let inner = self.descend(Self::negation)?;
+        self.with_depth(at, inner.depth, Expr::Not(Box::new(inner.expr)))
     }
 
     fn comparison(&mut self) -> Parsed<Nested> {
-        let mut left = self.bits()?;
+        let mut left = self.bit_or()?;
         loop {
             let at = self.at();
-            if let Some(how) = self.take_comparison() {
-                let right = self.bits()?;
+            if let Some(operator) = self.take_comparison() {
+                let right = self.bit_or()?;
                 let depth = left.depth.max(right.depth);
-                let expr = Expr::Compare(how, Box::new(left.expr), Box::new(right.expr));
-                left = self.around(at, depth, expr)?;
+                let expr = Expr::Compare(operator, Box::new(left.expr), Box::new(right.expr));
+                left = self.with_depth(at, depth, expr)?;
             } else if self.take_keyword("IN") {
                 let list = self.array()?;
-                left = self.around(at, left.depth, Expr::In(Box::new(left.expr), list))?;
+                left = self.with_depth(at, left.depth, Expr::In(Box::new(left.expr), list))?;
             } else if self.take_keyword("NIN") {
                 let list = self.array()?;
-                left = self.around(at, left.depth, Expr::NotIn(Box::new(left.expr), list))?;
+                left = self.with_depth(at, left.depth, Expr::NotIn(Box::new(left.expr), list))?;
             } else if self.take_keyword("LIKE") {
                 let pattern = self.pattern()?;
-                left = self.around(at, left.depth, Expr::Like(Box::new(left.expr), pattern))?;
+                left = self.with_depth(at, left.depth, Expr::Like(Box::new(left.expr), pattern))?;
             } else {
                 return Ok(left);
             }
@@ -107,14 +107,14 @@ impl Parser<'_> {
             return None;
         };
         let found = if found == "<>" { "!=" } else { found };
-        let how = Comparison::ALL
+        let operator = Comparison::ALL
             .into_iter()
-            .find(|how| how.symbol() == found)?;
+            .find(|operator| operator.symbol() == found)?;
         self.next += 1;
-        Some(how)
+        Some(operator)
     }
 
-    fn bits(&mut self) -> Parsed<Nested> {
+    fn bit_or(&mut self) -> Parsed<Nested> {
         self.arithmetic(&[Arithmetic::BitOr], Self::sum)
     }
 
@@ -140,18 +140,18 @@ impl Parser<'_> {
         let mut left = operand(self)?;
         loop {
             let at = self.at();
-            let Some(how) = operators
+            let Some(operator) = operators
                 .iter()
                 .copied()
-                .find(|how| self.is_symbol(how.symbol()))
+                .find(|operator| self.is_symbol(operator.symbol()))
             else {
                 return Ok(left);
             };
             self.next += 1;
             let right = operand(self)?;
             let depth = left.depth.max(right.depth);
-            let expr = Expr::Arithmetic(how, Box::new(left.expr), Box::new(right.expr));
-            left = self.around(at, depth, expr)?;
+            let expr = Expr::Arithmetic(operator, Box::new(left.expr), Box::new(right.expr));
+            left = self.with_depth(at, depth, expr)?;
         }
     }
 
@@ -160,13 +160,13 @@ impl Parser<'_> {
         if !self.is_symbol("-") {
             return self.primary();
         }
-        if let Some(Kind::Number(_)) = self.kind_behind() {
+        if let Some(Kind::Number(_)) = self.peek_kind() {
             let number = self.constant()?;
-            return self.around(at, 0, Expr::Literal(number));
+            return self.with_depth(at, 0, Expr::Literal(number));
         }
         self.next += 1;
-        let inner = self.deeper(Self::signed)?;
-        self.around(at, inner.depth, Expr::Negate(Box::new(inner.expr)))
+        let inner = self.descend(Self::signed)?;
+        self.with_depth(at, inner.depth, Expr::Negate(Box::new(inner.expr)))
     }
 
     fn pattern(&mut self) -> Parsed<LikePattern> {
@@ -187,9 +187,9 @@ impl Parser<'_> {
         })
     }
 
-    fn text(&mut self, what: &str) -> Parsed<String> {
+    fn text(&mut self, description: &str) -> Parsed<String> {
         let Kind::Text(text) = self.kind() else {
-            return self.expected(what);
+            return self.expected(description);
         };
         let text = text.clone();
         self.next += 1;
@@ -200,12 +200,12 @@ impl Parser<'_> {
         if matches!(self.kind(), Kind::Raw(_)) {
             return self.expected("a list of constants in [ ]");
         }
-        self.must_symbol("[")?;
+        self.expect_symbol("[")?;
         if self.take_symbol("]") {
             return Ok(Vec::new());
         }
         let list = self.list(Self::constant)?;
-        self.must_symbol("]")?;
+        self.expect_symbol("]")?;
         Ok(list)
     }
 }

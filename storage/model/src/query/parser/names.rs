@@ -2,7 +2,7 @@
 //!
 //! The top-level fields of a twin are a closed list: another name is a mistake. Its letter case does not
 //! matter, as Microsoft's own examples write `SELECT DeviceId, LastActivityTime`. Names in tags and
-//! properties are free.
+//! properties are user-defined.
 
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
@@ -33,7 +33,7 @@ const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
 const ID: &str = "id";
 
 /// Names as they were written.
-pub(super) struct Written {
+pub(super) struct RawPath {
     names: Vec<String>,
     /// The byte offset of each name.
     at: Vec<usize>,
@@ -42,24 +42,28 @@ pub(super) struct Written {
 impl Parser<'_> {
     /// Parses a twin path, stripping an optional collection prefix.
     pub(super) fn path(&mut self) -> Parsed<Path> {
-        let written = self.written_path()?;
-        self.known(written)
+        let raw = self.raw_path()?;
+        self.resolve_path(raw)
     }
 
     /// Parses a column name or a twin path.
     pub(super) fn column_or_path(&mut self, columns: &[String]) -> Parsed<Path> {
-        let written = self.written_path()?;
-        match written.names.as_slice() {
-            [name] if columns.contains(name) => self.checked_path(written.names),
-            _ => self.known(written),
+        let raw = self.raw_path()?;
+        match raw.names.as_slice() {
+            [name] if columns.contains(name) => self.checked_path(raw.names),
+            _ => self.resolve_path(raw),
         }
     }
 
     /// Records the canonical spelling of a name, if it differs.
-    pub(super) fn respell(&mut self, at: usize, written: &str, meant: &'static str) {
-        if written != meant {
-            let length = written.len();
-            self.spellings.push(Spelling { at, length, meant });
+    pub(super) fn respell(&mut self, at: usize, raw: &str, canonical: &'static str) {
+        if raw != canonical {
+            let length = raw.len();
+            self.spellings.push(Spelling {
+                at,
+                length,
+                canonical,
+            });
         }
     }
 
@@ -70,8 +74,8 @@ impl Parser<'_> {
         }
     }
 
-    fn written_path(&mut self) -> Parsed<Written> {
-        let mut written = Written {
+    fn raw_path(&mut self) -> Parsed<RawPath> {
+        let mut raw = RawPath {
             at: vec![self.name_at()],
             names: vec![self.first_name()?],
         };
@@ -85,8 +89,8 @@ impl Parser<'_> {
                 }
                 _ => return self.expected("a name"),
             };
-            written.names.push(name.to_owned());
-            written.at.push(self.name_at());
+            raw.names.push(name.to_owned());
+            raw.at.push(self.name_at());
             plain.push(is_plain);
             self.next += 1;
         }
@@ -97,21 +101,21 @@ impl Parser<'_> {
             Source::Jobs => &[&["devices", "jobs"], &["devices"]],
         };
         let prefix = collections.iter().find(|collection| {
-            written.names.len() > collection.len()
-                && written
+            raw.names.len() > collection.len()
+                && raw
                     .names
                     .iter()
                     .zip(**collection)
-                    .all(|(name, own)| name.eq_ignore_ascii_case(own))
+                    .all(|(name, segment)| name.eq_ignore_ascii_case(segment))
                 && plain[..collection.len()].iter().all(|plain| *plain)
         });
-        for (index, own) in prefix.into_iter().copied().flatten().enumerate() {
-            self.respell(written.at[index], &written.names[index], own);
+        for (index, segment) in prefix.into_iter().copied().flatten().enumerate() {
+            self.respell(raw.at[index], &raw.names[index], segment);
         }
-        let behind = prefix.map_or(0, |prefix| prefix.len());
-        written.names.drain(..behind);
-        written.at.drain(..behind);
-        Ok(written)
+        let prefix_len = prefix.map_or(0, |prefix| prefix.len());
+        raw.names.drain(..prefix_len);
+        raw.at.drain(..prefix_len);
+        Ok(raw)
     }
 
     /// Returns the byte offset of the current name, after any `[[`.
@@ -136,57 +140,57 @@ impl Parser<'_> {
     }
 
     /// Validates the predefined names in a path and canonicalizes their spelling.
-    fn known(&mut self, mut written: Written) -> Parsed<Path> {
+    fn resolve_path(&mut self, mut raw: RawPath) -> Parsed<Path> {
         if self.any_names {
-            return self.checked_path(written.names);
+            return self.checked_path(raw.names);
         }
         if self.source == Source::Jobs {
-            self.canonicalize_name(&mut written, 0, RECORD_FIELDS, "a job's record")?;
-            return self.checked_path(written.names);
+            self.canonicalize_name(&mut raw, 0, RECORD_FIELDS, "a job's record")?;
+            return self.checked_path(raw.names);
         }
-        self.canonicalize_name(&mut written, 0, &top(), "a twin")?;
-        let free = match written.names[0].as_str() {
+        self.canonicalize_name(&mut raw, 0, &top_level_fields(), "a twin")?;
+        let is_user_defined = match raw.names[0].as_str() {
             "tags" | "configurations" => true,
-            "properties" if written.names.len() > 1 => {
-                self.canonicalize_name(&mut written, 1, &["desired", "reported"], "properties")?;
+            "properties" if raw.names.len() > 1 => {
+                self.canonicalize_name(&mut raw, 1, &["desired", "reported"], "properties")?;
                 true
             }
             _ => false,
         };
-        if !free && written.names.len() > 1 {
-            let first = written.names[0].clone();
-            self.canonicalize_name(&mut written, 1, &parts(&first), &first)?;
+        if !is_user_defined && raw.names.len() > 1 {
+            let first = raw.names[0].clone();
+            self.canonicalize_name(&mut raw, 1, &subfields(&first), &first)?;
         }
-        if !free && let Some(at) = written.at.get(2) {
-            let message = format!("{} has no parts", written.names[1]);
+        if !is_user_defined && let Some(at) = raw.at.get(2) {
+            let message = format!("{} has no parts", raw.names[1]);
             return Err(self.error(*at, message));
         }
-        self.checked_path(written.names)
+        self.checked_path(raw.names)
     }
 
     /// Replaces the name at `index` with its case-insensitive match in `known`.
     fn canonicalize_name(
         &mut self,
-        written: &mut Written,
+        raw: &mut RawPath,
         index: usize,
         known: &[&'static str],
-        of: &str,
+        parent: &str,
     ) -> Parsed<()> {
-        let name = written.names[index].as_str();
-        let at = written.at[index];
+        let name = raw.names[index].as_str();
+        let at = raw.at[index];
         let found = known.iter().find(|known| known.eq_ignore_ascii_case(name));
         let Some(found) = found else {
-            return Err(self.error(at, unknown(name, known, of)));
+            return Err(self.error(at, unknown_name_message(name, known, parent)));
         };
-        let meant = if *found == ID { "deviceId" } else { *found };
-        self.respell(at, name, meant);
-        written.names[index] = meant.to_owned();
+        let canonical = if *found == ID { "deviceId" } else { *found };
+        self.respell(at, name, canonical);
+        raw.names[index] = canonical.to_owned();
         Ok(())
     }
 }
 
 /// Returns the names of a twin's top-level fields.
-fn top() -> Vec<&'static str> {
+fn top_level_fields() -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     let fields = fields.copied().filter(|path| !path.contains('.'));
     fields
@@ -196,24 +200,26 @@ fn top() -> Vec<&'static str> {
 }
 
 /// Returns the subfields of a top-level field.
-fn parts(of: &str) -> Vec<&'static str> {
+fn subfields(parent: &str) -> Vec<&'static str> {
     let fields = RootField::ALL.iter().flat_map(|field| field.paths());
     fields
-        .filter_map(|path| path.strip_prefix(of)?.strip_prefix('.'))
+        .filter_map(|path| path.strip_prefix(parent)?.strip_prefix('.'))
         .collect()
 }
 
 /// Formats the error for an unknown name, with a suggestion.
-fn unknown(name: &str, known: &[&str], of: &str) -> String {
+fn unknown_name_message(name: &str, known: &[&str], parent: &str) -> String {
     if known.is_empty() {
-        return format!("{of} has no parts");
+        return format!("{parent} has no parts");
     }
     let mut sorted = known.to_vec();
     sorted.sort_unstable();
     match nearest(name, sorted, Reach::Mistyped) {
-        Some(meant) => format!("{of} has no {name}; did you mean {meant}?"),
-        None if known.len() <= 2 => format!("{of} has no {name}, only {}", known.join(" and ")),
-        None if known == RECORD_FIELDS => format!("{of} has no {name}, only {}", known.join(", ")),
-        None => format!("{of} has no {name} at its top; a tag is written tags.{name}"),
+        Some(canonical) => format!("{parent} has no {name}; did you mean {canonical}?"),
+        None if known.len() <= 2 => format!("{parent} has no {name}, only {}", known.join(" and ")),
+        None if known == RECORD_FIELDS => {
+            format!("{parent} has no {name}, only {}", known.join(", "))
+        }
+        None => format!("{parent} has no {name} at the top level; a tag is written tags.{name}"),
     }
 }

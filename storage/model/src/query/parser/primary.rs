@@ -13,23 +13,23 @@ impl Parser<'_> {
         let at = self.at();
         if self.take_symbol("(") {
             let inner = self.expression()?;
-            self.must_symbol(")")?;
+            self.expect_symbol(")")?;
             return Ok(inner);
         }
-        let is_call = matches!(self.kind_behind(), Some(Kind::Symbol("(")));
+        let is_call = matches!(self.peek_kind(), Some(Kind::Symbol("(")));
         match *self.kind() {
             Kind::Word(word) if is_call && !super::lexer::is_keyword(word) => self.call(word),
             Kind::Raw(_) => {
                 let path = self.path()?;
-                self.around(at, 0, Expr::Path(path))
+                self.with_depth(at, 0, Expr::Path(path))
             }
             Kind::Word(word) if constant_word(word).is_none() => {
                 let path = self.path()?;
-                self.around(at, 0, Expr::Path(path))
+                self.with_depth(at, 0, Expr::Path(path))
             }
             _ => {
                 let literal = self.constant()?;
-                self.around(at, 0, Expr::Literal(literal))
+                self.with_depth(at, 0, Expr::Literal(literal))
             }
         }
     }
@@ -38,51 +38,51 @@ impl Parser<'_> {
         let at = self.at();
         self.next += 1;
         if name.eq_ignore_ascii_case("IS_DEFINED") {
-            self.must_symbol("(")?;
+            self.expect_symbol("(")?;
             let path = self.path()?;
-            self.must_symbol(")")?;
-            return self.around(at, 0, Expr::IsDefined(path));
+            self.expect_symbol(")")?;
+            return self.with_depth(at, 0, Expr::IsDefined(path));
         }
         if name.eq_ignore_ascii_case(ARRAY_CONTAINS) {
-            let [list, inner] = self.two()?;
+            let [list, inner] = self.two_arguments()?;
             let depth = list.depth.max(inner.depth);
             let expr = Expr::ArrayContains(Box::new(list.expr), Box::new(inner.expr));
-            return self.around(at, depth, expr);
+            return self.with_depth(at, depth, expr);
         }
         let test = TypeTest::ALL
             .into_iter()
             .find(|test| test.name().eq_ignore_ascii_case(name));
         if let Some(test) = test {
-            self.must_symbol("(")?;
+            self.expect_symbol("(")?;
             let inner = self.expression()?;
-            self.must_symbol(")")?;
-            return self.around(at, inner.depth, Expr::IsOfType(test, Box::new(inner.expr)));
+            self.expect_symbol(")")?;
+            return self.with_depth(at, inner.depth, Expr::IsOfType(test, Box::new(inner.expr)));
         }
         let function = TextFunction::ALL
             .into_iter()
             .find(|function| function.name().eq_ignore_ascii_case(name));
         let Some(function) = function else {
-            return Err(self.error(at, unknown(name)));
+            return Err(self.error(at, unknown_name_message(name)));
         };
-        let [text, part] = self.two()?;
+        let [text, part] = self.two_arguments()?;
         let depth = text.depth.max(part.depth);
         let expr = Expr::Text(function, Box::new(text.expr), Box::new(part.expr));
-        self.around(at, depth, expr)
+        self.with_depth(at, depth, expr)
     }
 
     /// Parses two expressions in parentheses.
-    fn two(&mut self) -> Parsed<[Nested; 2]> {
-        self.must_symbol("(")?;
+    fn two_arguments(&mut self) -> Parsed<[Nested; 2]> {
+        self.expect_symbol("(")?;
         let first = self.expression()?;
-        self.must_symbol(",")?;
+        self.expect_symbol(",")?;
         let second = self.expression()?;
-        self.must_symbol(")")?;
+        self.expect_symbol(")")?;
         Ok([first, second])
     }
 
     /// Parses a constant, a list of constants included.
     pub(super) fn constant(&mut self) -> Parsed<Literal> {
-        let negative = self.is_symbol("-") && matches!(self.kind_behind(), Some(Kind::Number(_)));
+        let negative = self.is_symbol("-") && matches!(self.peek_kind(), Some(Kind::Number(_)));
         self.next += usize::from(negative);
         let literal = match self.kind() {
             Kind::Number(number) if negative => {
@@ -126,17 +126,20 @@ fn constant_word(word: &str) -> Option<Literal> {
 }
 
 /// Formats the error for an unknown or misplaced function, with a suggestion.
-fn unknown(name: &str) -> String {
+fn unknown_name_message(name: &str) -> String {
     if aggregate_function(name).is_some() {
         return format!("{name} is allowed only in the SELECT clause");
     }
-    let plain = |name: &str| name.replace('_', "").to_ascii_lowercase();
+    let normalize = |name: &str| name.replace('_', "").to_ascii_lowercase();
     let known = TextFunction::ALL
         .map(TextFunction::name)
         .into_iter()
         .chain(TypeTest::ALL.map(TypeTest::name))
         .chain(["IS_DEFINED", ARRAY_CONTAINS]);
-    match known.into_iter().find(|known| plain(known) == plain(name)) {
+    match known
+        .into_iter()
+        .find(|known| normalize(known) == normalize(name))
+    {
         Some(known) => format!("there is no function {name}; the one for twins is {known}"),
         None => format!("there is no function {name}"),
     }

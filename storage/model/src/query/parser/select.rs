@@ -4,17 +4,17 @@ use super::super::ast::{
     Aggregate, AggregateFunction, Item, OrderKey, Path, Projection, Query, Select, Source,
 };
 use super::super::lexer::Kind;
-use super::check::{Places, column_names};
+use super::check::{Offsets, column_names};
 use super::{Parsed, Parser};
 use crate::query::number::Number;
 
 impl Parser<'_> {
     pub(super) fn query(&mut self) -> Parsed<Query> {
-        let mut places = Places::default();
-        self.must_keyword("SELECT")?;
+        let mut offsets = Offsets::default();
+        self.expect_keyword("SELECT")?;
         let top = self.top()?;
-        let select = self.select(&mut places)?;
-        self.must_keyword("FROM")?;
+        let select = self.select(&mut offsets)?;
+        self.expect_keyword("FROM")?;
         let source = self.source()?;
         let filter = if self.take_keyword("WHERE") {
             Some(self.expression()?.expr)
@@ -23,19 +23,19 @@ impl Parser<'_> {
         };
         let mut group_by = Vec::new();
         if self.take_keyword("GROUP") {
-            self.must_keyword("BY")?;
-            group_by = placed(
-                self.list(|parser| parser.placed_path())?,
-                &mut places.groups,
+            self.expect_keyword("BY")?;
+            group_by = split_offsets(
+                self.list(|parser| parser.path_with_offset())?,
+                &mut offsets.groups,
             );
         }
         let mut order_by = Vec::new();
         if self.take_keyword("ORDER") {
-            self.must_keyword("BY")?;
+            self.expect_keyword("BY")?;
             let columns = column_names(&select);
-            order_by = placed(
+            order_by = split_offsets(
                 self.list(|parser| parser.order_key(&columns))?,
-                &mut places.orders,
+                &mut offsets.orders,
             );
         }
         if !matches!(self.kind(), Kind::End) {
@@ -49,7 +49,7 @@ impl Parser<'_> {
             group_by,
             order_by,
         };
-        places.check(self, query)
+        offsets.check(self, query)
     }
 
     fn top(&mut self) -> Parsed<Option<u64>> {
@@ -66,18 +66,18 @@ impl Parser<'_> {
         }
     }
 
-    fn select(&mut self, places: &mut Places) -> Parsed<Select> {
-        places.select = self.at();
+    fn select(&mut self, offsets: &mut Offsets) -> Parsed<Select> {
+        offsets.select = self.at();
         if self.take_symbol("*") {
             return Ok(Select::All);
         }
         let items = self.list(Self::item)?;
-        Ok(Select::Items(placed(items, &mut places.items)))
+        Ok(Select::Items(split_offsets(items, &mut offsets.items)))
     }
 
     fn item(&mut self) -> Parsed<(usize, Item)> {
         let at = self.at();
-        let is_call = matches!(self.kind_behind(), Some(Kind::Symbol("(")));
+        let is_call = matches!(self.peek_kind(), Some(Kind::Symbol("(")));
         let projection = match self.kind() {
             Kind::Word(word) if is_call => match aggregate_function(word) {
                 Some(function) => Projection::Aggregate(self.aggregate(function)?),
@@ -95,13 +95,13 @@ impl Parser<'_> {
 
     fn aggregate(&mut self, function: AggregateFunction) -> Parsed<Aggregate> {
         self.next += 1;
-        self.must_symbol("(")?;
+        self.expect_symbol("(")?;
         let path = match function {
             AggregateFunction::Count if self.is_symbol(")") => None,
             AggregateFunction::Count if self.take_symbol("*") => None,
             _ => Some(self.path()?),
         };
-        self.must_symbol(")")?;
+        self.expect_symbol(")")?;
         Ok(Aggregate { function, path })
     }
 
@@ -134,7 +134,7 @@ impl Parser<'_> {
         found
     }
 
-    fn placed_path(&mut self) -> Parsed<(usize, Path)> {
+    fn path_with_offset(&mut self) -> Parsed<(usize, Path)> {
         Ok((self.at(), self.path()?))
     }
 
@@ -156,8 +156,8 @@ pub(super) fn aggregate_function(word: &str) -> Option<AggregateFunction> {
         .find(|function| function.name().eq_ignore_ascii_case(word))
 }
 
-fn placed<T>(found: Vec<(usize, T)>, places: &mut Vec<usize>) -> Vec<T> {
+fn split_offsets<T>(found: Vec<(usize, T)>, offsets: &mut Vec<usize>) -> Vec<T> {
     let (at, values): (Vec<_>, Vec<_>) = found.into_iter().unzip();
-    *places = at;
+    *offsets = at;
     values
 }

@@ -98,7 +98,7 @@ impl Lookup {
         }
     }
 
-    /// Returns whether it is a property, which a new twin does not have. System members such as `$version` are not
+    /// Returns whether it is a property, which a new twin does not have. System fields such as `$version` are not
     /// properties.
     pub fn is_property(&self) -> bool {
         match self {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_compared_with_case_and_unknown_ones_lead_nowhere() {
+    fn lookups_are_case_sensitive_and_unknown_paths_are_undefined() {
         for text in ["deviceid", "Tags.a", "deviceId.x", "properties.other"] {
             assert_eq!(lookup(text), Lookup::Nothing, "{text}");
         }

@@ -1,4 +1,4 @@
-//! Arbitrary trees.
+//! Proptest strategies for syntax trees.
 
 use proptest::prelude::*;
 
@@ -76,26 +76,27 @@ fn expression(literal: BoxedStrategy<Literal>) -> BoxedStrategy<Expr<Path>> {
         path().prop_map(Expr::IsDefined),
     ];
     leaf.prop_recursive(5, 40, 3, move |inner| {
-        let one = inner.clone().prop_map(Box::new);
-        let two = (one.clone(), one.clone());
+        let operand = inner.clone().prop_map(Box::new);
+        let operands = (operand.clone(), operand.clone());
         let terms = prop::collection::vec(inner, 2..4);
         prop_oneof![
-            one.clone().prop_map(Expr::Negate),
-            one.clone().prop_map(Expr::Not),
+            operand.clone().prop_map(Expr::Negate),
+            operand.clone().prop_map(Expr::Not),
             terms.clone().prop_map(Expr::All),
             terms.prop_map(Expr::Any),
-            (prop::sample::select(&Comparison::ALL[..]), two.clone())
-                .prop_map(|(how, (left, right))| Expr::Compare(how, left, right)),
-            (prop::sample::select(&Arithmetic::ALL[..]), two.clone())
-                .prop_map(|(how, (left, right))| Expr::Arithmetic(how, left, right)),
-            (one.clone(), list.clone()).prop_map(|(inner, list)| Expr::In(inner, list)),
-            (one.clone(), list.clone()).prop_map(|(inner, list)| Expr::NotIn(inner, list)),
-            (one.clone(), pattern()).prop_map(|(inner, pattern)| Expr::Like(inner, pattern)),
-            (prop::sample::select(&TypeTest::ALL[..]), one)
+            (prop::sample::select(&Comparison::ALL[..]), operands.clone())
+                .prop_map(|(operator, (left, right))| Expr::Compare(operator, left, right)),
+            (prop::sample::select(&Arithmetic::ALL[..]), operands.clone())
+                .prop_map(|(operator, (left, right))| Expr::Arithmetic(operator, left, right)),
+            (operand.clone(), list.clone()).prop_map(|(inner, list)| Expr::In(inner, list)),
+            (operand.clone(), list.clone()).prop_map(|(inner, list)| Expr::NotIn(inner, list)),
+            (operand.clone(), pattern()).prop_map(|(inner, pattern)| Expr::Like(inner, pattern)),
+            (prop::sample::select(&TypeTest::ALL[..]), operand)
                 .prop_map(|(test, inner)| Expr::IsOfType(test, inner)),
-            two.clone()
+            operands
+                .clone()
                 .prop_map(|(list, inner)| Expr::ArrayContains(list, inner)),
-            (prop::sample::select(&TextFunction::ALL[..]), two)
+            (prop::sample::select(&TextFunction::ALL[..]), operands)
                 .prop_map(|(function, (text, part))| Expr::Text(function, text, part)),
         ]
     })

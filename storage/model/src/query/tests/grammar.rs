@@ -54,20 +54,20 @@ fn the_examples_of_the_documentation_are_understood() {
 
 #[test]
 fn known_names_are_case_insensitive_and_canonicalized() {
-    let written = "SELECT DeviceID, devices.Tags.Site AS S FROM Devices \
+    let input = "SELECT DeviceID, devices.Tags.Site AS S FROM Devices \
                    WHERE ID = '\u{e4}Id' AND Properties.REPORTED.Level > 1 ORDER BY S, LastActivityTime";
-    let own = "SELECT deviceId, devices.tags.Site AS S FROM devices \
+    let canonical = "SELECT deviceId, devices.tags.Site AS S FROM devices \
                WHERE deviceId = '\u{e4}Id' AND properties.reported.Level > 1 ORDER BY S, lastActivityTime";
-    let (query, spelled) = Query::parse_and_spell(written).unwrap();
-    assert_eq!(spelled, own);
-    assert_eq!(query, Query::parse(own).unwrap());
+    let (query, output) = Query::parse_and_spell(input).unwrap();
+    assert_eq!(output, canonical);
+    assert_eq!(query, Query::parse(canonical).unwrap());
     assert_eq!(query.column_names(), ["deviceId", "S"]);
-    let (_, unchanged) = Query::parse_and_spell(own).unwrap();
-    assert_eq!(unchanged, own);
+    let (_, unchanged) = Query::parse_and_spell(canonical).unwrap();
+    assert_eq!(unchanged, canonical);
 }
 
 #[test]
-fn clauses_end_up_in_their_places() {
+fn every_clause_is_parsed() {
     let query = parse(
         "SELECT TOP 5 tags.site AS site, COUNT() AS n, AVG(devices.properties.reported.t) \
          FROM devices WHERE status = 'enabled' GROUP BY tags.site ORDER BY n DESC, tags.site ASC",
@@ -111,11 +111,11 @@ fn operators_bind_as_in_sql() {
 }
 
 #[test]
-fn the_collections_name_may_stand_before_a_path() {
-    let of = |text: &str| condition(text);
-    assert_eq!(of("devices.tags.a"), Expr::Path(path("tags.a")));
-    assert_eq!(of("[[devices]].tags"), Expr::Path(path("devices.tags")));
-    assert_eq!(of("devices"), Expr::Path(path("devices")));
+fn a_path_may_have_a_collection_prefix() {
+    let parsed = |text: &str| condition(text);
+    assert_eq!(parsed("devices.tags.a"), Expr::Path(path("tags.a")));
+    assert_eq!(parsed("[[devices]].tags"), Expr::Path(path("devices.tags")));
+    assert_eq!(parsed("devices"), Expr::Path(path("devices")));
     let query = parse("SELECT devices.modules.moduleId FROM devices.modules");
     assert_eq!(query.column_names(), ["moduleId"]);
     assert_eq!(query.to_string(), "SELECT moduleId FROM devices.modules");
@@ -128,21 +128,24 @@ fn the_collections_name_may_stand_before_a_path() {
 
 #[test]
 fn constants_are_read_in_every_form() {
-    let of = |text: &str| match condition(text) {
+    let parsed = |text: &str| match condition(text) {
         Expr::Literal(literal) => literal,
         other => panic!("{other:?}"),
     };
-    assert_eq!(of("0x1F"), Literal::Number(Number::Int(31)));
-    assert_eq!(of("-12"), Literal::Number(Number::Int(-12)));
-    assert_eq!(of("1.50"), Literal::Number(Number::Float(1.5)));
-    assert_eq!(of("2E3"), Literal::Number(Number::Float(2000.0)));
-    assert_eq!(of("TRUE"), Literal::Bool(true));
-    assert_eq!(of("Undefined"), Literal::Undefined);
+    assert_eq!(parsed("0x1F"), Literal::Number(Number::Int(31)));
+    assert_eq!(parsed("-12"), Literal::Number(Number::Int(-12)));
+    assert_eq!(parsed("1.50"), Literal::Number(Number::Float(1.5)));
+    assert_eq!(parsed("2E3"), Literal::Number(Number::Float(2000.0)));
+    assert_eq!(parsed("TRUE"), Literal::Bool(true));
+    assert_eq!(parsed("Undefined"), Literal::Undefined);
     let text = r#"'it\'s \"\u00e9\ud83d\ude00\\'"#;
-    assert_eq!(of(text), Literal::Text("it's \"\u{e9}\u{1f600}\\".into()));
-    assert_eq!(of("\"it's\""), Literal::Text("it's".into()));
     assert_eq!(
-        of("[ [1], null]"),
+        parsed(text),
+        Literal::Text("it's \"\u{e9}\u{1f600}\\".into())
+    );
+    assert_eq!(parsed("\"it's\""), Literal::Text("it's".into()));
+    assert_eq!(
+        parsed("[ [1], null]"),
         Literal::Array(vec![
             Literal::Array(vec![Literal::Number(Number::Int(1))]),
             Literal::Null
@@ -151,7 +154,7 @@ fn constants_are_read_in_every_form() {
 }
 
 #[test]
-fn a_program_numbers_paths_and_knows_what_must_be_equal() {
+fn compiling_assigns_slots_and_extracts_equalities() {
     let program = Program::compile(&parse(
         "SELECT tags.a, COUNT() FROM devices \
          WHERE tags.a = 1 AND 'x' = status AND (tags.b IN [2, undefined, 3] AND tags.c > 1) \
@@ -188,20 +191,20 @@ fn a_disjunction_yields_no_equality() {
 }
 
 #[test]
-fn a_program_knows_which_devices_are_named_and_whether_new_twins_matter() {
-    let of = |condition: &str| {
+fn a_program_reports_its_device_ids_and_whether_new_twins_can_match() {
+    let parsed = |condition: &str| {
         Program::compile(&parse(&format!("SELECT * FROM devices WHERE {condition}")))
     };
-    let named = of("tags.a = 1 AND deviceId IN ['b', 'a', 'no id/', 3, 'b']").named_devices();
+    let named = parsed("tags.a = 1 AND deviceId IN ['b', 'a', 'no id/', 3, 'b']").named_devices();
     let names: Vec<_> = named.unwrap().iter().map(ToString::to_string).collect();
     assert_eq!(names, ["a", "b"]);
-    assert_eq!(of("deviceId = 'a' OR tags.a = 1").named_devices(), None);
+    assert_eq!(parsed("deviceId = 'a' OR tags.a = 1").named_devices(), None);
     for condition in [
         "tags.a = 1",
         "properties.reported.a > 1 AND tags.b != 'x'",
         "nothing = 1",
     ] {
-        assert!(!of(condition).may_keep_new_twins(), "{condition}");
+        assert!(!parsed(condition).may_keep_new_twins(), "{condition}");
     }
     for condition in [
         "NOT is_defined(tags.a)",
@@ -210,7 +213,7 @@ fn a_program_knows_which_devices_are_named_and_whether_new_twins_matter() {
         "is_object(tags)",
         "1 = 1",
     ] {
-        assert!(of(condition).may_keep_new_twins(), "{condition}");
+        assert!(parsed(condition).may_keep_new_twins(), "{condition}");
     }
 }
 

@@ -4,11 +4,11 @@ use proptest::prelude::*;
 use serde_json::{Value as Json, json};
 
 use super::generate::{condition, name, number};
-use super::reference::meaning;
+use super::reference::reference_eval;
 use crate::query::eval::eval;
 use crate::query::{Elements, Expr, Number, Path, Query, Value};
 
-fn look<'v>(document: &'v Json, path: &Path) -> Value<'v> {
+fn lookup_value<'v>(document: &'v Json, path: &Path) -> Value<'v> {
     let mut names = path.names().iter();
     let found = names.try_fold(document, |value, name| value.as_object()?.get(name));
     found.map_or(Value::Undefined, value)
@@ -28,11 +28,11 @@ fn value(json: &Json) -> Value<'_> {
     }
 }
 
-fn holds(condition: &str, document: &Json) -> Option<bool> {
+fn eval_condition(condition: &str, document: &Json) -> Option<bool> {
     let text = format!("SELECT * FROM devices WHERE {condition}");
     let query =
         Query::parse_any_names(&text).unwrap_or_else(|error| panic!("{}", error.render(&text)));
-    eval(&query.filter.unwrap(), &|path| look(document, path)).as_bool()
+    eval(&query.filter.unwrap(), &|path| lookup_value(document, path)).as_bool()
 }
 
 #[test]
@@ -66,12 +66,12 @@ fn a_meaningless_comparison_is_undefined() {
         "array_contains(l, o)",
         "NOT array_contains(missing, 1)",
     ] {
-        assert_eq!(holds(condition, &document), None, "{condition}");
+        assert_eq!(eval_condition(condition, &document), None, "{condition}");
     }
 }
 
 #[test]
-fn conditions_hold_for_what_they_say() {
+fn matching_conditions_are_true() {
     let document = json!({"n": 5, "f": 2.5, "t": "north-7", "z": null, "b": false, "o": {"in": 1},
         "l": [1, 2, "x", [3]]});
     for condition in [
@@ -109,17 +109,21 @@ fn conditions_hold_for_what_they_say() {
         "NOT (missing = 1 AND n = 4)",
         "t = 'north-\\u0037'",
     ] {
-        assert_eq!(holds(condition, &document), Some(true), "{condition}");
+        assert_eq!(
+            eval_condition(condition, &document),
+            Some(true),
+            "{condition}"
+        );
     }
 }
 
 #[test]
-fn one_term_decides_whatever_the_others_are() {
+fn logical_operators_can_override_undefined_terms() {
     let document = json!({"n": 1});
-    assert_eq!(holds("missing AND n = 2", &document), Some(false));
-    assert_eq!(holds("n = 2 AND missing", &document), Some(false));
-    assert_eq!(holds("missing OR n = 1", &document), Some(true));
-    assert_eq!(holds("NOT (n AND n = 2)", &document), Some(true));
+    assert_eq!(eval_condition("missing AND n = 2", &document), Some(false));
+    assert_eq!(eval_condition("n = 2 AND missing", &document), Some(false));
+    assert_eq!(eval_condition("missing OR n = 1", &document), Some(true));
+    assert_eq!(eval_condition("NOT (n AND n = 2)", &document), Some(true));
 }
 
 fn documents() -> impl Strategy<Value = Json> {
@@ -146,14 +150,14 @@ fn documents() -> impl Strategy<Value = Json> {
 fn same(value: &Value<'_>, json: Option<&Json>) -> bool {
     match (value, json) {
         (Value::Undefined, None) | (Value::Null, Some(Json::Null)) => true,
-        (Value::Bool(one), Some(Json::Bool(two))) => one == two,
+        (Value::Bool(left), Some(Json::Bool(right))) => left == right,
         // Allow rounding error: the reference uses floating point even for integers.
-        (Value::Number(one), Some(Json::Number(two))) => {
-            let one = one.as_f64();
-            let two = two.as_f64().unwrap();
-            one == two || (one - two).abs() <= 1e-9 * one.abs()
+        (Value::Number(left), Some(Json::Number(right))) => {
+            let left = left.as_f64();
+            let right = right.as_f64().unwrap();
+            left == right || (left - right).abs() <= 1e-9 * left.abs()
         }
-        (Value::Text(one), Some(Json::String(two))) => one == two,
+        (Value::Text(left), Some(Json::String(right))) => left == right,
         (Value::List(_), Some(Json::Array(_))) | (Value::Object, Some(Json::Object(_))) => true,
         _ => false,
     }
@@ -163,20 +167,20 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn expressions_mean_what_the_reference_says(
+    fn evaluation_matches_the_reference(
         expr in condition(),
         document in documents(),
     ) {
-        let value = eval(&expr, &|path| look(&document, path));
-        let expected = meaning(&expr, &document);
+        let value = eval(&expr, &|path| lookup_value(&document, path));
+        let expected = reference_eval(&expr, &document);
         prop_assert!(same(&value, expected.as_ref()), "{expr}: {value:?}, not {expected:?}");
     }
 
     #[test]
-    fn a_text_and_its_tree_mean_the_same(expr in condition(), document in documents()) {
+    fn a_printed_expression_evaluates_like_its_tree(expr in condition(), document in documents()) {
         let text = format!("SELECT * FROM devices WHERE {expr}");
         let parsed: Expr<Path> = Query::parse_any_names(&text).unwrap().filter.unwrap();
-        let of = |expr: &Expr<Path>| format!("{:?}", eval(expr, &|path| look(&document, path)));
-        prop_assert_eq!(of(&parsed), of(&expr));
+        let value_of = |expr: &Expr<Path>| format!("{:?}", eval(expr, &|path| lookup_value(&document, path)));
+        prop_assert_eq!(value_of(&parsed), value_of(&expr));
     }
 }

@@ -5,49 +5,57 @@ use serde_json::Value;
 use crate::query::{Arithmetic, Comparison, Expr, Literal, Number, Path, TextFunction, TypeTest};
 
 /// Returns the value of an expression; `None` is undefined.
-pub(super) fn meaning(expr: &Expr<Path>, document: &Value) -> Option<Value> {
-    let of = |inner: &Expr<Path>| meaning(inner, document);
+pub(super) fn reference_eval(expr: &Expr<Path>, document: &Value) -> Option<Value> {
+    let value_of = |inner: &Expr<Path>| reference_eval(inner, document);
     match expr {
         Expr::Literal(literal) => constant(literal),
         Expr::Path(path) => find(path, document),
-        Expr::Negate(inner) => number(-of(inner)?.as_f64()?),
-        Expr::Not(inner) => truth(2 - degree(of(inner))),
-        Expr::All(terms) => truth(terms.iter().map(|term| degree(of(term))).min()?),
-        Expr::Any(terms) => truth(terms.iter().map(|term| degree(of(term))).max()?),
-        Expr::Compare(how, left, right) => compare(*how, &of(left)?, &of(right)?),
-        Expr::Arithmetic(how, left, right) => {
-            calculate(*how, of(left)?.as_f64()?, of(right)?.as_f64()?)
+        Expr::Negate(inner) => number(-value_of(inner)?.as_f64()?),
+        Expr::Not(inner) => truth(2 - truth_rank(value_of(inner))),
+        Expr::All(terms) => truth(terms.iter().map(|term| truth_rank(value_of(term))).min()?),
+        Expr::Any(terms) => truth(terms.iter().map(|term| truth_rank(value_of(term))).max()?),
+        Expr::Compare(operator, left, right) => {
+            compare(*operator, &value_of(left)?, &value_of(right)?)
         }
-        Expr::In(inner, list) => among(&of(inner)?, list).map(Value::Bool),
-        Expr::NotIn(inner, list) => among(&of(inner)?, list).map(|found| Value::Bool(!found)),
+        Expr::Arithmetic(operator, left, right) => calculate(
+            *operator,
+            value_of(left)?.as_f64()?,
+            value_of(right)?.as_f64()?,
+        ),
+        Expr::In(inner, list) => is_in_list(&value_of(inner)?, list).map(Value::Bool),
+        Expr::NotIn(inner, list) => {
+            is_in_list(&value_of(inner)?, list).map(|found| Value::Bool(!found))
+        }
         Expr::Like(inner, pattern) => {
-            let value = of(inner)?;
+            let value = value_of(inner)?;
             let text: Vec<char> = value.as_str()?.chars().collect();
-            let pattern = marked(pattern.text(), pattern.escape());
+            let pattern = parse_pattern(pattern.text(), pattern.escape());
             Some(Value::Bool(like(&text, &pattern)))
         }
         Expr::IsDefined(path) => Some(Value::Bool(find(path, document).is_some())),
         Expr::IsOfType(test, inner) => {
-            Some(Value::Bool(of(inner).is_some_and(|value| match test {
-                TypeTest::Null => value.is_null(),
-                TypeTest::Bool => value.is_boolean(),
-                TypeTest::Number => value.is_number(),
-                TypeTest::Text => value.is_string(),
-                TypeTest::Object => value.is_object(),
-                TypeTest::Primitive => !value.is_object() && !value.is_array(),
-            })))
+            Some(Value::Bool(value_of(inner).is_some_and(
+                |value| match test {
+                    TypeTest::Null => value.is_null(),
+                    TypeTest::Bool => value.is_boolean(),
+                    TypeTest::Number => value.is_number(),
+                    TypeTest::Text => value.is_string(),
+                    TypeTest::Object => value.is_object(),
+                    TypeTest::Primitive => !value.is_object() && !value.is_array(),
+                },
+            )))
         }
         Expr::ArrayContains(list, inner) => {
-            let list = of(list)?;
-            let wanted = of(inner)?;
-            let primitive = !wanted.is_object() && !wanted.is_array();
+            let list = value_of(list)?;
+            let needle = value_of(inner)?;
+            let primitive = !needle.is_object() && !needle.is_array();
             let equals =
-                |one: &Value| compare(Comparison::Equal, one, &wanted) == Some(Value::Bool(true));
+                |one: &Value| compare(Comparison::Equal, one, &needle) == Some(Value::Bool(true));
             primitive.then_some(Value::Bool(list.as_array()?.iter().any(equals)))
         }
         Expr::Text(function, text, part) => {
-            let text = of(text)?;
-            let part = of(part)?;
+            let text = value_of(text)?;
+            let part = value_of(part)?;
             let text = text.as_str()?;
             let part = part.as_str()?;
             Some(Value::Bool(match function {
@@ -80,7 +88,7 @@ fn constant(literal: &Literal) -> Option<Value> {
 }
 
 /// False is 0, undefined 1, true 2: then `AND` is the minimum and `OR` the maximum.
-fn degree(value: Option<Value>) -> u8 {
+fn truth_rank(value: Option<Value>) -> u8 {
     match value {
         Some(Value::Bool(false)) => 0,
         Some(Value::Bool(true)) => 2,
@@ -88,8 +96,8 @@ fn degree(value: Option<Value>) -> u8 {
     }
 }
 
-fn truth(degree: u8) -> Option<Value> {
-    match degree {
+fn truth(truth_rank: u8) -> Option<Value> {
+    match truth_rank {
         0 => Some(Value::Bool(false)),
         2 => Some(Value::Bool(true)),
         _ => None,
@@ -100,7 +108,7 @@ fn number(value: f64) -> Option<Value> {
     value.is_finite().then(|| Value::from(value))
 }
 
-fn compare(how: Comparison, left: &Value, right: &Value) -> Option<Value> {
+fn compare(operator: Comparison, left: &Value, right: &Value) -> Option<Value> {
     let (less, equal) = match (left, right) {
         (Value::Null, Value::Null) => (false, true),
         (Value::Bool(left), Value::Bool(right)) => (!left & right, left == right),
@@ -111,7 +119,7 @@ fn compare(how: Comparison, left: &Value, right: &Value) -> Option<Value> {
         (Value::String(left), Value::String(right)) => (left < right, left == right),
         _ => return None,
     };
-    Some(Value::Bool(match how {
+    Some(Value::Bool(match operator {
         Comparison::Equal => equal,
         Comparison::NotEqual => !equal,
         Comparison::Less => less,
@@ -121,9 +129,9 @@ fn compare(how: Comparison, left: &Value, right: &Value) -> Option<Value> {
     }))
 }
 
-fn calculate(how: Arithmetic, left: f64, right: f64) -> Option<Value> {
+fn calculate(operator: Arithmetic, left: f64, right: f64) -> Option<Value> {
     let whole = |value: f64| (value.fract() == 0.0).then_some(value as i64);
-    number(match how {
+    number(match operator {
         Arithmetic::Add => left + right,
         Arithmetic::Subtract => left - right,
         Arithmetic::Multiply => left * right,
@@ -133,7 +141,7 @@ fn calculate(how: Arithmetic, left: f64, right: f64) -> Option<Value> {
     })
 }
 
-fn among(value: &Value, list: &[Literal]) -> Option<bool> {
+fn is_in_list(value: &Value, list: &[Literal]) -> Option<bool> {
     if value.is_object() || value.is_array() {
         return None;
     }
@@ -145,7 +153,7 @@ fn among(value: &Value, list: &[Literal]) -> Option<bool> {
 }
 
 /// Returns each character and whether it is a literal.
-fn marked(pattern: &str, escape: Option<char>) -> Vec<(char, bool)> {
+fn parse_pattern(pattern: &str, escape: Option<char>) -> Vec<(char, bool)> {
     let mut chars = pattern.chars();
     let mut out = Vec::new();
     while let Some(char) = chars.next() {
@@ -165,7 +173,7 @@ fn like(text: &[char], pattern: &[(char, bool)]) -> bool {
             (0..=text.len()).any(|skipped| like(&text[skipped..], rest))
         }
         (Some((('_', false), rest)), Some((_, text))) => like(text, rest),
-        (Some(((wanted, _), rest)), Some((found, text))) => wanted == found && like(text, rest),
+        (Some(((needle, _), rest)), Some((found, text))) => needle == found && like(text, rest),
         (Some(_), None) => false,
     }
 }

@@ -6,7 +6,7 @@ use super::generate::query;
 use crate::limits::{MAX_QUERY_CHARS, MAX_QUERY_DEPTH};
 use crate::query::{Program, Query, QueryError};
 
-fn refused(text: &str) -> QueryError {
+fn parse_error(text: &str) -> QueryError {
     Query::parse_any_names(text).expect_err(text)
 }
 
@@ -140,18 +140,18 @@ fn errors_point_at_the_offending_character() {
         ),
     ] {
         let text = marked.replacen('^', "", 1);
-        let error = refused(&text);
+        let error = parse_error(&text);
         assert_eq!(error.message, message, "{marked}");
         let at = marked[..marked.find('^').unwrap_or(0)].chars().count();
         // An error in a number points at the offending character.
-        let behind = if message.starts_with("a number") {
+        let shift = if message.starts_with("a number") {
             1
         } else {
             0
         };
         assert_eq!(
             error.offset,
-            at + behind,
+            at + shift,
             "{marked}: {}",
             error.render(&text)
         );
@@ -159,7 +159,7 @@ fn errors_point_at_the_offending_character() {
 }
 
 #[test]
-fn a_name_that_no_twin_has_is_refused_with_the_one_that_was_meant() {
+fn an_unknown_field_is_refused_with_a_suggestion() {
     for (marked, message) in [
         (
             "SELECT * FROM devices WHERE ^lastActivtyTime < 'x'",
@@ -175,11 +175,11 @@ fn a_name_that_no_twin_has_is_refused_with_the_one_that_was_meant() {
         ),
         (
             "SELECT COUNT() FROM devices GROUP BY ^site",
-            "a twin has no site at its top; a tag is written tags.site",
+            "a twin has no site at the top level; a tag is written tags.site",
         ),
         (
             "SELECT tags.a AS n FROM devices ORDER BY ^m",
-            "a twin has no m at its top; a tag is written tags.m",
+            "a twin has no m at the top level; a tag is written tags.m",
         ),
         (
             "SELECT * FROM devices WHERE properties.^[[desird]].a = 1",
@@ -214,7 +214,7 @@ fn the_query_length_limit_is_enforced() {
         format!("{start}{}'", "\u{e4}".repeat(length - start.len() - 1))
     };
     assert!(Query::parse_any_names(&query(MAX_QUERY_CHARS)).is_ok());
-    let error = refused(&query(MAX_QUERY_CHARS + 1));
+    let error = parse_error(&query(MAX_QUERY_CHARS + 1));
     assert_eq!(error.offset, MAX_QUERY_CHARS);
     assert_eq!(error.message, "a query has at most 8192 characters");
 }
@@ -230,13 +230,13 @@ fn the_nesting_depth_limit_is_enforced() {
     assert!(Query::parse_any_names(&wrapped("(", ")", MAX_QUERY_DEPTH - 1)).is_ok());
     assert!(Query::parse_any_names(&wrapped("NOT ", "", MAX_QUERY_DEPTH - 1)).is_ok());
     for (open, close) in [("(", ")"), ("NOT ", ""), ("- ", ""), ("is_null(", ")")] {
-        let error = refused(&wrapped(open, close, MAX_QUERY_DEPTH));
+        let error = parse_error(&wrapped(open, close, MAX_QUERY_DEPTH));
         assert_eq!(error.message, "at most 64 expressions can be nested");
     }
     let chain = |terms: usize| wrapped("1 + ", "", terms);
     assert!(Query::parse_any_names(&chain(MAX_QUERY_DEPTH - 1)).is_ok());
-    refused(&chain(MAX_QUERY_DEPTH));
-    refused(&format!(
+    parse_error(&chain(MAX_QUERY_DEPTH));
+    parse_error(&format!(
         "SELECT * FROM devices WHERE a IN {}",
         "[ ".repeat(500)
     ));
@@ -249,22 +249,22 @@ fn a_long_chain_of_and_is_one_level() {
 }
 
 #[test]
-fn columns_and_keys_are_taken_up_to_their_limits() {
+fn column_and_key_limits_are_enforced() {
     let columns = |count: usize| {
         let names: Vec<_> = (0..count).map(|index| format!("a{index}")).collect();
         names.join(", ")
     };
     assert!(Query::parse_any_names(&format!("SELECT {} FROM devices", columns(100))).is_ok());
-    refused(&format!("SELECT {} FROM devices", columns(101)));
+    parse_error(&format!("SELECT {} FROM devices", columns(101)));
     let order = |count| format!("SELECT * FROM devices ORDER BY {}", columns(count));
     assert!(Query::parse_any_names(&order(8)).is_ok());
     assert_eq!(
-        refused(&order(9)).message,
+        parse_error(&order(9)).message,
         "a query has at most 8 keys to order by"
     );
     let group = |count| format!("SELECT COUNT() FROM devices GROUP BY {}", columns(count));
     assert!(Query::parse_any_names(&group(8)).is_ok());
-    refused(&group(9));
+    parse_error(&group(9));
 }
 
 proptest! {
@@ -276,23 +276,23 @@ proptest! {
     }
 
     #[test]
-    fn text_of_the_languages_own_words_never_panics(
+    fn arbitrary_tokens_never_panic(
         words in prop::collection::vec(prop::sample::select(vec![
             "SELECT", "*", "FROM", "devices", "WHERE", "a", ".", ",", "(", ")", "[", "]", "[[", "]]", "'x'",
             "'", "\\", "1", "0x", "-", "=", "AND", "NOT", "IN", "LIKE", "ESCAPE", "GROUP", "ORDER", "BY", "TOP",
             "COUNT", "is_defined", "AS", "\u{e4}", "\n",
         ]), 0..25),
-        between in "[ ]?",
+        separator in "[ ]?",
     ) {
-        let text = words.join(&between);
+        let text = words.join(&separator);
         if let Err(error) = Query::parse_any_names(&text) {
             let _ = error.render(&text);
         }
     }
 
     #[test]
-    fn a_cut_off_query_never_panics(query in query(), cut in 0usize..200) {
-        let text: String = query.to_string().chars().take(cut).collect();
+    fn a_cut_off_query_never_panics(query in query(), length in 0usize..200) {
+        let text: String = query.to_string().chars().take(length).collect();
         if let Ok(query) = Query::parse_any_names(&text) {
             let _ = Program::compile(&query);
         }

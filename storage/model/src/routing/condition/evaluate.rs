@@ -58,7 +58,7 @@ impl Expression {
             Self::Call(function, arguments) => {
                 let values = arguments
                     .iter()
-                    .map(|one| one.evaluate(subject, twin, budget));
+                    .map(|argument| argument.evaluate(subject, twin, budget));
                 function.apply(&values.collect::<Vec<_>>())
             }
         };
@@ -69,13 +69,13 @@ impl Expression {
     }
 }
 
-/// Returns the value at `path`. With `any_case`, falls back to case-insensitive matching.
-pub(super) fn follow<'j>(root: &'j Json, path: &[Step], any_case: bool) -> Option<&'j Json> {
+/// Returns the value at `path`. With `ignore_case`, falls back to case-insensitive matching.
+pub(super) fn follow<'j>(root: &'j Json, path: &[Step], ignore_case: bool) -> Option<&'j Json> {
     path.iter().try_fold(root, |value, step| match step {
         Step::Index(index) => value.get(index),
-        Step::Member(name) => value.get(name).or_else(|| {
-            let mut members = value.as_object().filter(|_| any_case)?.iter();
-            members.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
+        Step::Field(name) => value.get(name).or_else(|| {
+            let mut fields = value.as_object().filter(|_| ignore_case)?.iter();
+            fields.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
         }),
     })
 }

@@ -16,7 +16,7 @@ pub(super) enum Expression {
     Twin(Vec<Step>),
     Not(Box<Expression>),
     Negate(Box<Expression>),
-    /// Operators of one precedence, applied from the left. A list, so that a long chain makes no deep tree.
+    /// Operators of one precedence, applied from the left. A list, so that a long chain does not nest deeply.
     Chain(Box<Expression>, Vec<(Operator, Expression)>),
     Call(&'static Function, Vec<Expression>),
 }
@@ -24,7 +24,7 @@ pub(super) enum Expression {
 /// One step of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
-    Member(String),
+    Field(String),
     Index(usize),
 }
 

@@ -66,28 +66,34 @@ functions! {
 impl Function {
     pub(super) fn named(name: &str) -> Result<&'static Self, String> {
         let mut all = FUNCTIONS.iter();
-        all.find(|one| one.name.eq_ignore_ascii_case(name))
+        all.find(|function| function.name.eq_ignore_ascii_case(name))
             .ok_or_else(|| {
-                match nearest(name, FUNCTIONS.iter().map(|one| one.name), Reach::Mistyped) {
-                    Some(meant) => format!("there is no function {name}, did you mean {meant}?"),
+                match nearest(
+                    name,
+                    FUNCTIONS.iter().map(|function| function.name),
+                    Reach::Mistyped,
+                ) {
+                    Some(suggestion) => {
+                        format!("there is no function {name}, did you mean {suggestion}?")
+                    }
                     None => format!("there is no function {name}"),
                 }
             })
     }
 
     /// Returns the type of the parameter at this index.
-    pub(super) fn parameter(&self, place: usize) -> Type {
+    pub(super) fn parameter(&self, index: usize) -> Type {
         match self.kind {
             Kind::Math(_) | Kind::Power => Type::Number,
             Kind::AsNumber | Kind::Predicate(_) => Type::Any,
-            Kind::Substring if place > 0 => Type::Number,
-            Kind::OfText(_) if place > 0 => Type::Any,
+            Kind::Substring if index > 0 => Type::Number,
+            Kind::OfText(_) if index > 0 => Type::Any,
             Kind::OfText(_) | Kind::OfTwoTexts(_) | Kind::Concat | Kind::Substring => Type::Text,
         }
     }
 
     pub(super) fn check_count(&self, count: usize) -> Result<(), String> {
-        let (counts, wanted) = match self.kind {
+        let (counts, expected) = match self.kind {
             Kind::Power | Kind::OfTwoTexts(_) => (2..=2, "two arguments"),
             Kind::Substring => (2..=3, "two or three arguments"),
             Kind::Concat => (2..=usize::MAX, "two or more arguments"),
@@ -96,7 +102,7 @@ impl Function {
         if counts.contains(&count) {
             Ok(())
         } else {
-            Err(format!("{} takes {wanted}, not {count}", self.name))
+            Err(format!("{} takes {expected}, not {count}", self.name))
         }
     }
 
@@ -110,9 +116,9 @@ impl Function {
             (Kind::AsNumber, [Text(text)]) => {
                 Number(text.trim().parse().ok().filter(|x: &f64| x.is_finite())?)
             }
-            (Kind::Predicate(holds), [value]) => Value::Bool(holds(value)),
+            (Kind::Predicate(predicate), [value]) => Value::Bool(predicate(value)),
             (Kind::OfText(compute), [Text(text)]) => compute(text),
-            (Kind::OfTwoTexts(compute), [Text(one), Text(other)]) => compute(one, other),
+            (Kind::OfTwoTexts(compute), [Text(left), Text(right)]) => compute(left, right),
             (Kind::Concat, all) => all.iter().fold(Value::text(""), Value::concatenate),
             (Kind::Substring, [Text(text), Number(start)]) => {
                 substring(text, *start, length(text))?

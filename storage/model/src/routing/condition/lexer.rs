@@ -4,13 +4,13 @@
 
 use std::ops::Range;
 
-use super::Fault;
+use super::SpannedError;
 use super::expression::Operator;
 use crate::text::is_blank;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Token<'t> {
-    /// A name, a keyword or the members of a path.
+    /// A name, a keyword or the fields of a path.
     Word(&'t str),
     Number(f64),
     Text(String),
@@ -39,11 +39,11 @@ const OPERATORS: &[(&str, Operator)] = &[
     ("/", Operator::Divide),
     ("%", Operator::Remainder),
 ];
-const NOT_IN_NAMES: &str = "()<>@,;:\\\"'/[]?={}‘’“”„";
+const DELIMITERS: &str = "()<>@,;:\\\"'/[]?={}‘’“”„";
 /// Operators from other languages and their equivalents, for error hints.
-const FOREIGN: &[(&str, &str)] = &[("==", "="), ("&&", "AND")];
+const OPERATOR_HINTS: &[(&str, &str)] = &[("==", "="), ("&&", "AND")];
 
-pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, SpannedError> {
     let mut tokens = Vec::new();
     let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
@@ -51,11 +51,11 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
         if is_blank(first) {
             at += first.len_utf8();
         } else if let Some(comment) = rest.strip_prefix("/*") {
-            let open = || Fault("the comment has no end".into(), at..at + 2);
-            at += comment.find("*/").ok_or_else(open)? + 4;
+            let unterminated = || SpannedError("unterminated comment".into(), at..at + 2);
+            at += comment.find("*/").ok_or_else(unterminated)? + 4;
         } else {
-            let (token, length) = token(rest, first).map_err(|Fault(message, range)| {
-                Fault(message, at + range.start..at + range.end)
+            let (token, length) = token(rest, first).map_err(|SpannedError(message, range)| {
+                SpannedError(message, at + range.start..at + range.end)
             })?;
             tokens.push((token, at..at + length));
             at += length;
@@ -65,9 +65,15 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Fault> {
 }
 
 /// Returns the token at the front of `rest`, with its length.
-fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), Fault> {
-    if let Some((wrong, right)) = FOREIGN.iter().find(|(wrong, _)| rest.starts_with(wrong)) {
-        return Err(Fault(format!("write {right} for {wrong}"), 0..wrong.len()));
+fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), SpannedError> {
+    if let Some((wrong, right)) = OPERATOR_HINTS
+        .iter()
+        .find(|(wrong, _)| rest.starts_with(wrong))
+    {
+        return Err(SpannedError(
+            format!("write {right} for {wrong}"),
+            0..wrong.len(),
+        ));
     }
     if let Some((symbol, operator)) = OPERATORS
         .iter()
@@ -75,29 +81,29 @@ fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), Fault> {
     {
         return Ok((Token::Operator(*operator), symbol.len()));
     }
-    let refuse = |message: String| Err(Fault(message, 0..first.len_utf8()));
+    let refuse = |message: String| Err(SpannedError(message, 0..first.len_utf8()));
     match first {
         '(' | ')' | ',' | '[' | ']' | '{' | '}' => Ok((Token::Punctuation(first), 1)),
         '\'' | '"' => quoted(rest, first),
         '‘' | '’' | '“' | '”' | '„' => {
             refuse(format!("write a straight quote for {first}"))
         }
-        _ if NOT_IN_NAMES.contains(first) => refuse(format!("{first} has no meaning here")),
+        _ if DELIMITERS.contains(first) => refuse(format!("{first} has no meaning here")),
         _ => Ok(word(rest)),
     }
 }
 
 fn word(rest: &str) -> (Token<'_>, usize) {
-    let ends = |(at, character): &(usize, char)| {
+    let ends_word = |(at, character): &(usize, char)| {
         is_blank(*character)
-            || NOT_IN_NAMES.contains(*character)
+            || DELIMITERS.contains(*character)
             || ["!=", "||"]
                 .iter()
                 .any(|symbol| rest[*at..].starts_with(symbol))
     };
     let length = rest
         .char_indices()
-        .find(ends)
+        .find(ends_word)
         .map_or(rest.len(), |(at, _)| at);
     let word = &rest[..length];
     let token = match number(word) {
@@ -119,7 +125,7 @@ fn number(word: &str) -> Option<f64> {
     word.parse().ok().filter(|_| begins_with_digit)
 }
 
-fn quoted(rest: &str, quote: char) -> Result<(Token<'_>, usize), Fault> {
+fn quoted(rest: &str, quote: char) -> Result<(Token<'_>, usize), SpannedError> {
     // Collect UTF-16, because two escapes may form a surrogate pair.
     let mut units = Vec::new();
     let mut characters = rest.char_indices().skip(1);
@@ -149,15 +155,15 @@ fn quoted(rest: &str, quote: char) -> Result<(Token<'_>, usize), Fault> {
             _ => None,
         };
         let unknown = || {
-            Fault(
+            SpannedError(
                 r"unknown escape; write \\ for a backslash".into(),
                 at..at + 1,
             )
         };
         units.push(unit.ok_or_else(unknown)?);
     }
-    Err(Fault(
-        format!("the text has no closing {quote}"),
+    Err(SpannedError(
+        format!("the string has no closing {quote}"),
         0..rest.len(),
     ))
 }

@@ -6,12 +6,12 @@ use super::expression::{Expression, Operator, Step};
 use super::function::Function;
 use super::lexer::{Spanned, Token};
 use super::value::{Type, Value};
-use super::{Condition, Fault};
+use super::{Condition, SpannedError};
 use crate::limits::MAX_CONDITION_DEPTH;
 
 const RESERVED: [&str; 4] = ["select", "from", "where", "into"];
 /// Unsupported SQL operators, with hints.
-const MISSING: [(&str, &str); 3] = [
+const UNSUPPORTED: [(&str, &str); 3] = [
     ("in", "write a = 'x' OR a = 'y'"),
     ("like", "use starts_with, ends_with or contains"),
     ("is", "use is_null or is_defined"),
@@ -30,7 +30,7 @@ struct Parser<'p> {
 /// An expression with its type and its range of bytes.
 struct Typed(Expression, Type, Range<usize>);
 
-pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, Fault> {
+pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, SpannedError> {
     let mut parser = Parser {
         text,
         rest: tokens,
@@ -77,7 +77,7 @@ impl<'p> Parser<'p> {
         found
     }
 
-    fn require(&mut self, symbol: char) -> Result<(), Fault> {
+    fn require(&mut self, symbol: char) -> Result<(), SpannedError> {
         if self.accept(symbol) {
             Ok(())
         } else {
@@ -85,21 +85,21 @@ impl<'p> Parser<'p> {
         }
     }
 
-    fn expected(&self, what: &str) -> Fault {
+    fn expected(&self, description: &str) -> SpannedError {
         let found = &self.text[self.next_range()];
-        let missing = MISSING
+        let unsupported = UNSUPPORTED
             .iter()
             .find(|(word, _)| word.eq_ignore_ascii_case(found));
-        let message = match missing {
-            Some((_, instead)) => format!("there is no operator {found}: {instead}"),
-            None if found.is_empty() => format!("expected {what}, but the condition ends"),
-            None => format!("expected {what}, found {found}"),
+        let message = match unsupported {
+            Some((_, advice)) => format!("there is no operator {found}: {advice}"),
+            None if found.is_empty() => format!("expected {description}, but the condition ends"),
+            None => format!("expected {description}, found {found}"),
         };
-        Fault(message, self.next_range())
+        SpannedError(message, self.next_range())
     }
 
     /// Parses an operand and all following operators of at least the given precedence.
-    fn binary(&mut self, min_precedence: u8) -> Result<Typed, Fault> {
+    fn binary(&mut self, min_precedence: u8) -> Result<Typed, SpannedError> {
         let Typed(first, mut type_so_far, Range { start, .. }) = self.unary()?;
         let mut links = Vec::new();
         while let Some(Token::Operator(operator)) = self.peek()
@@ -109,10 +109,10 @@ impl<'p> Parser<'p> {
             self.advance();
             let right = self.binary(operator.precedence() + 1)?;
             type_so_far = match operator.operand_type() {
-                Some(wanted) => {
-                    self.check(type_so_far, wanted, left)?;
-                    self.check(right.1, wanted, right.2)?;
-                    wanted
+                Some(required) => {
+                    self.check(type_so_far, required, left)?;
+                    self.check(right.1, required, right.2)?;
+                    required
                 }
                 None if *operator != Operator::Coalesce => {
                     check_comparable(type_so_far, right.1, start..self.end)?;
@@ -131,14 +131,14 @@ impl<'p> Parser<'p> {
         Ok(Typed(expression, type_so_far, start..self.end))
     }
 
-    fn unary(&mut self) -> Result<Typed, Fault> {
+    fn unary(&mut self) -> Result<Typed, SpannedError> {
         let range = self.next_range();
         if self.depth > MAX_CONDITION_DEPTH {
             let message = format!("a condition nests at most {MAX_CONDITION_DEPTH} deep");
-            return Err(Fault(message, range));
+            return Err(SpannedError(message, range));
         }
         self.depth += 1;
-        let (expression, own_type) = match self.peek() {
+        let (expression, expr_type) = match self.peek() {
             Some(Token::Word(word)) if word.eq_ignore_ascii_case("not") => {
                 let operand = self.prefixed(Operator::NOT, Type::Bool)?;
                 (Expression::Not(Box::new(operand)), Type::Bool)
@@ -153,18 +153,18 @@ impl<'p> Parser<'p> {
             _ => self.primary()?,
         };
         self.depth -= 1;
-        Ok(Typed(expression, own_type, range.start..self.end))
+        Ok(Typed(expression, expr_type, range.start..self.end))
     }
 
     /// Consumes a prefix operator and parses its operand.
-    fn prefixed(&mut self, precedence: u8, wanted: Type) -> Result<Expression, Fault> {
+    fn prefixed(&mut self, precedence: u8, required: Type) -> Result<Expression, SpannedError> {
         self.advance();
         let Typed(operand, found, range) = self.binary(precedence)?;
-        self.check(found, wanted, range)?;
+        self.check(found, required, range)?;
         Ok(operand)
     }
 
-    fn primary(&mut self) -> Result<(Expression, Type), Fault> {
+    fn primary(&mut self) -> Result<(Expression, Type), SpannedError> {
         if self.accept('(') {
             let Typed(inner, inner_type, _) = self.binary(0)?;
             self.require(')')?;
@@ -173,7 +173,7 @@ impl<'p> Parser<'p> {
         if self.accept('{') {
             return self.system_property();
         }
-        let (value, own_type) = match self.peek() {
+        let (value, expr_type) = match self.peek() {
             Some(Token::Number(number)) => (Value::Number(*number), Type::Number),
             Some(Token::Text(text)) => (Value::text(text.clone()), Type::Text),
             Some(Token::Word(word)) => match word.to_ascii_lowercase().as_str() {
@@ -183,18 +183,18 @@ impl<'p> Parser<'p> {
                 "undefined" => (Value::Undefined, Type::Any),
                 lower if RESERVED.contains(&lower) => {
                     let message = format!("a condition is one expression, without {word}");
-                    return Err(Fault(message, self.next_range()));
+                    return Err(SpannedError(message, self.next_range()));
                 }
                 _ => return self.named(word),
             },
             _ => return Err(self.expected("a value")),
         };
         self.advance();
-        Ok((Expression::Constant(value), own_type))
+        Ok((Expression::Constant(value), expr_type))
     }
 
     /// Parses the rest of `{$name}`.
-    fn system_property(&mut self) -> Result<(Expression, Type), Fault> {
+    fn system_property(&mut self) -> Result<(Expression, Type), SpannedError> {
         let name = match self.peek() {
             Some(Token::Word(word)) => word.strip_prefix('$'),
             _ => None,
@@ -207,27 +207,27 @@ impl<'p> Parser<'p> {
     }
 
     /// Parses a call, a path or a property.
-    fn named(&mut self, word: &str) -> Result<(Expression, Type), Fault> {
+    fn named(&mut self, word: &str) -> Result<(Expression, Type), SpannedError> {
         let range = self.next_range();
         self.advance();
         if self.accept('(') {
             return self.call(word, range);
         }
-        let (root, members) = word.split_at(word.find('.').unwrap_or(word.len()));
+        let (root, fields) = word.split_at(word.find('.').unwrap_or(word.len()));
         if root.eq_ignore_ascii_case("$body") {
-            let path = self.path(members, range.start)?;
+            let path = self.path(fields, range.start)?;
             let expression = match path.first() {
-                Some(Step::Member(_)) => Expression::Body(path),
+                Some(Step::Field(_)) => Expression::Body(path),
                 _ => Expression::Constant(Value::Undefined),
             };
             return Ok((expression, Type::Any));
         }
         if root.eq_ignore_ascii_case("$twin") {
-            let path = self.path(members, range.start)?;
+            let path = self.path(fields, range.start)?;
             if !is_in_twin_section(&path) {
                 let message = "a path into the twin begins with $twin.tags, \
                                $twin.properties.desired or $twin.properties.reported";
-                return Err(Fault(message.into(), range.start..self.end));
+                return Err(SpannedError(message.into(), range.start..self.end));
             }
             self.reads_twin = true;
             return Ok((Expression::Twin(path), Type::Any));
@@ -242,19 +242,19 @@ impl<'p> Parser<'p> {
         Ok((expression, Type::Text))
     }
 
-    /// Parses a path that starts with `members` (`.a.b` or empty), followed by any indexes and fields.
-    fn path(&mut self, members: &str, start: usize) -> Result<Vec<Step>, Fault> {
+    /// Parses a path that starts with `fields` (`.a.b` or empty), followed by any indexes and fields.
+    fn path(&mut self, fields: &str, start: usize) -> Result<Vec<Step>, SpannedError> {
         let mut path = Vec::new();
-        let mut members = members;
+        let mut fields = fields;
         loop {
-            for name in members.split('.').skip(1) {
+            for name in fields.split('.').skip(1) {
                 if name.is_empty() {
-                    return Err(Fault(
+                    return Err(SpannedError(
                         "a name is missing after a dot".into(),
                         start..self.end,
                     ));
                 }
-                path.push(Step::Member(name.to_owned()));
+                path.push(Step::Field(name.to_owned()));
             }
             if !self.accept('[') {
                 return Ok(path);
@@ -267,7 +267,7 @@ impl<'p> Parser<'p> {
             }
             self.advance();
             self.require(']')?;
-            members = match self.peek() {
+            fields = match self.peek() {
                 Some(Token::Word(word)) if word.starts_with('.') => {
                     self.advance();
                     word
@@ -278,8 +278,13 @@ impl<'p> Parser<'p> {
     }
 
     /// Parses a call after its `(`.
-    fn call(&mut self, name: &str, range: Range<usize>) -> Result<(Expression, Type), Fault> {
-        let function = Function::named(name).map_err(|message| Fault(message, range.clone()))?;
+    fn call(
+        &mut self,
+        name: &str,
+        range: Range<usize>,
+    ) -> Result<(Expression, Type), SpannedError> {
+        let function =
+            Function::named(name).map_err(|message| SpannedError(message, range.clone()))?;
         let mut arguments = Vec::new();
         while !self.accept(')') {
             if !arguments.is_empty() && !self.accept(',') {
@@ -289,35 +294,35 @@ impl<'p> Parser<'p> {
             self.check(found, function.parameter(arguments.len()), at)?;
             arguments.push(argument);
         }
-        let wrong_count = |message| Fault(message, range.start..self.end);
+        let wrong_count = |message| SpannedError(message, range.start..self.end);
         function.check_count(arguments.len()).map_err(wrong_count)?;
         Ok((Expression::Call(function, arguments), function.result))
     }
 
-    fn check(&self, found: Type, wanted: Type, range: Range<usize>) -> Result<(), Fault> {
-        if found.fits(wanted) {
+    fn check(&self, found: Type, required: Type, range: Range<usize>) -> Result<(), SpannedError> {
+        if found.fits(required) {
             return Ok(());
         }
-        let written = &self.text[range.clone()];
-        let hint = hint(found, wanted);
-        let message = format!("{written} is {found}, but {wanted} is needed here{hint}");
-        Err(Fault(message, range))
+        let source = &self.text[range.clone()];
+        let hint = hint(found, required);
+        let message = format!("{source} is {found}, but {required} is needed here{hint}");
+        Err(SpannedError(message, range))
     }
 }
 
-fn check_comparable(left: Type, right: Type, range: Range<usize>) -> Result<(), Fault> {
+fn check_comparable(left: Type, right: Type, range: Range<usize>) -> Result<(), SpannedError> {
     if left.fits(right) {
         return Ok(());
     }
     let hint = [hint(left, right), hint(right, left)].concat();
-    Err(Fault(
+    Err(SpannedError(
         format!("{left} cannot be compared with {right}{hint}"),
         range,
     ))
 }
 
-fn hint(found: Type, wanted: Type) -> &'static str {
-    match (found, wanted) {
+fn hint(found: Type, required: Type) -> &'static str {
+    match (found, required) {
         (Type::Text, Type::Number) => "; properties are always text, and as_number converts them",
         (Type::Text, Type::Bool) => "; properties are always text, so compare them with 'true'",
         _ => "",
@@ -325,6 +330,7 @@ fn hint(found: Type, wanted: Type) -> &'static str {
 }
 
 fn is_in_twin_section(path: &[Step]) -> bool {
-    let is = |place: usize, wanted: &str| matches!(path.get(place), Some(Step::Member(name)) if name.eq_ignore_ascii_case(wanted));
-    is(0, "tags") || is(0, "properties") && (is(1, "desired") || is(1, "reported"))
+    let is_field = |index: usize, required: &str| matches!(path.get(index), Some(Step::Field(name)) if name.eq_ignore_ascii_case(required));
+    is_field(0, "tags")
+        || is_field(0, "properties") && (is_field(1, "desired") || is_field(1, "reported"))
 }

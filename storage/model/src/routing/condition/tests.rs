@@ -54,8 +54,8 @@ fn every_vector_gives_its_result() {
     let vectors: Vec<_> = vectors.filter(|line| !line.starts_with('#')).collect();
     assert!(vectors.len() > 100);
     for vector in vectors {
-        let (wanted, condition) = vector.split_once(' ').unwrap();
-        assert_eq!(result(condition, &sample()), wanted, "{condition}");
+        let (expected, condition) = vector.split_once(' ').unwrap();
+        assert_eq!(result(condition, &sample()), expected, "{condition}");
     }
 }
 
@@ -67,7 +67,7 @@ fn an_empty_condition_is_true() {
 }
 
 #[test]
-fn an_error_names_its_cause_and_place() {
+fn an_error_has_its_cause_and_position() {
     let cases = [
         ("lane == 'x'", "line 1, column 6: write = for =="),
         (
@@ -121,7 +121,7 @@ fn length_depth_and_texts_have_their_limits() {
 }
 
 #[test]
-fn a_condition_that_works_through_too_much_text_is_undefined() {
+fn a_condition_over_its_work_budget_is_undefined() {
     let long = with_body(&json!({"a": "x".repeat(MAX_CONDITION_WORK_BYTES / 32)}));
     let reads = |times| vec!["length($body.a) > 0"; times].join(" AND ");
     assert_eq!(result(&reads(31), &long), "T");
@@ -134,7 +134,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_text_is_evaluated_or_refused_at_a_place_within_it(
+    fn arbitrary_text_is_evaluated_or_refused_with_a_valid_position(
         text in r#"(\$body|\$twin\.tags|substring|NOT|OR|\\u|/\*|ä|1|[ .,()\[\]{}$'"\\=<!|?*+-]){0,12}"#,
     ) {
         match Condition::parse(&text) {

@@ -56,10 +56,10 @@ impl<'a> Value<'a> {
     /// Concatenates two strings. Undefined for other types, or if the result would be too long.
     pub(super) fn concatenate(self, other: &Self) -> Self {
         match (self, other) {
-            (Self::Text(one), Self::Text(other))
-                if one.len() + other.len() <= MAX_CONDITION_TEXT_BYTES =>
+            (Self::Text(this), Self::Text(other))
+                if this.len() + other.len() <= MAX_CONDITION_TEXT_BYTES =>
             {
-                Self::text(one.into_owned() + other)
+                Self::text(this.into_owned() + other)
             }
             _ => Self::Undefined,
         }
@@ -76,7 +76,7 @@ impl fmt::Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Any => "any value",
-            Self::Bool => "a truth value",
+            Self::Bool => "a boolean",
             Self::Number => "a number",
             Self::Text => "text",
         })

@@ -24,7 +24,7 @@ impl Endpoint {
             }
         }
         for url in &mut urls {
-            // They fail for URLs without a host, which have no credentials.
+            // The setters fail only for URLs without a host, which have no credentials.
             let _ = (url.set_username(""), url.set_password(None));
         }
         self.url = Some(
@@ -41,19 +41,19 @@ impl Endpoint {
         {
             return Err(InvalidEndpoint::ManagedIdentity);
         }
-        let is_foreign = |member: &&str| !kind.members().any(|own| own == *member);
-        if let Some(member) = self.members().find(is_foreign) {
-            return Err(InvalidEndpoint::ForeignMember { member, kind });
+        let is_unsupported = |field: &&str| !kind.fields().any(|name| name == *field);
+        if let Some(field) = self.fields().find(is_unsupported) {
+            return Err(InvalidEndpoint::UnsupportedField { field, kind });
         }
         let mut required = kind.shape().required.iter().copied();
-        if let Some(member) = required.find(|member| !self.members().any(|own| own == *member)) {
-            return Err(InvalidEndpoint::Missing(member));
+        if let Some(field) = required.find(|field| !self.fields().any(|name| name == *field)) {
+            return Err(InvalidEndpoint::Missing(field));
         }
         if self.password.is_some() && self.username.is_none() {
-            return Err(InvalidEndpoint::PasswordAlone);
+            return Err(InvalidEndpoint::PasswordWithoutUsername);
         }
         if self.client_certificate.is_some() != self.client_key.is_some() {
-            return Err(InvalidEndpoint::HalfAnIdentity);
+            return Err(InvalidEndpoint::IncompleteClientIdentity);
         }
         if self.url.is_some() {
             self.check_urls(kind)?;
@@ -64,16 +64,16 @@ impl Endpoint {
         self.start_time().map(drop)
     }
 
-    /// Refuses `name:pass/word@host`, where the name would be taken for the host and the password be shown.
+    /// Refuses `name:pass/word@host`, where the name would be taken for the host and the password would be exposed.
     pub(in crate::routing) fn check_user_info(&self) -> Result<(), InvalidEndpoint> {
         let url = self.url.as_deref().unwrap_or_default();
         let rest = url.split_once("://").map_or("", |(_, rest)| rest);
         let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let is_torn = authority.split_once(':').is_some_and(|(name, port)| {
+        let has_unescaped_password = authority.split_once(':').is_some_and(|(name, port)| {
             let is_server = name.contains(['.', '[']) && port.parse::<u16>().is_ok();
             !is_server && !authority.contains(['@', '[']) && rest.contains('@')
         });
-        if is_torn {
+        if has_unescaped_password {
             Err(InvalidEndpoint::UnescapedPassword)
         } else {
             Ok(())
@@ -85,10 +85,10 @@ impl Endpoint {
         let urls = self
             .parse_urls()
             .map_err(|cause| InvalidEndpoint::Url(schemes, cause))?;
-        let fits = |url: &url::Url| {
+        let is_valid = |url: &url::Url| {
             schemes.contains(&url.scheme()) && url.scheme() == urls[0].scheme() && url.has_host()
         };
-        if urls.iter().all(fits) {
+        if urls.iter().all(is_valid) {
             Ok(())
         } else {
             Err(InvalidEndpoint::Scheme(schemes))

@@ -6,7 +6,7 @@ use crate::routing::secret::MASK;
 const MIN_SECRET_BYTES: usize = 4;
 /// Two, because a proxy may re-escape its upstream's response as JSON or HTML.
 const MAX_ESCAPE_LAYERS: usize = 2;
-/// The bytes of `\ud83d\udd11`, if each were escaped once more.
+/// The length of the longest escape: `\ud83d\udd11` with each byte escaped again.
 const MAX_ESCAPE_BYTES: usize = 36;
 /// The characters with which an escape begins.
 const ESCAPE_STARTS: &str = "%\\&+ ";
@@ -25,9 +25,9 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
         let may_begin = secret.starts_with(first) || ESCAPE_STARTS.contains(first);
         let layers = (1..=MAX_ESCAPE_LAYERS).filter(|_| may_begin);
         let echoes = layers.filter_map(|layers| strip_echo(rest, secret, layers));
-        if let Some(behind) = echoes.min_by_key(|behind| behind.len()) {
+        if let Some(remaining) = echoes.min_by_key(|remaining| remaining.len()) {
             masked.push_str(MASK);
-            rest = behind;
+            rest = remaining;
         } else {
             masked.push(first);
             rest = &rest[first.len_utf8()..];
@@ -37,23 +37,23 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
 }
 
 fn strip_echo<'t>(mut text: &'t str, secret: &str, layers: usize) -> Option<&'t str> {
-    for (found, wanted) in secret.char_indices() {
-        let Some(rest) = strip_character(text, wanted, layers) else {
-            let torn = text.strip_suffix('…')?;
-            let may_be_escape = torn.len() < MAX_ESCAPE_BYTES && !torn.contains(' ');
-            return (found >= MIN_SECRET_BYTES && may_be_escape).then_some("…");
+    for (matched_bytes, expected) in secret.char_indices() {
+        let Some(rest) = strip_character(text, expected, layers) else {
+            let truncated = text.strip_suffix('…')?;
+            let may_be_escape = truncated.len() < MAX_ESCAPE_BYTES && !truncated.contains(' ');
+            return (matched_bytes >= MIN_SECRET_BYTES && may_be_escape).then_some("…");
         };
         text = rest;
     }
     Some(text)
 }
 
-/// Strips `wanted` from the start of `text`, allowing up to `layers` levels of escaping.
-fn strip_character(text: &str, wanted: char, layers: usize) -> Option<&str> {
+/// Strips `expected` from the start of `text`, allowing up to `layers` levels of escaping.
+fn strip_character(text: &str, expected: char, layers: usize) -> Option<&str> {
     let Some(inner) = layers.checked_sub(1) else {
-        return text.strip_prefix(wanted);
+        return text.strip_prefix(expected);
     };
-    let named: &[&str] = match wanted {
+    let named: &[&str] = match expected {
         ' ' => &["+"],
         // Servers decode `+` in a query string as a space.
         '+' => &[" "],
@@ -68,42 +68,43 @@ fn strip_character(text: &str, wanted: char, layers: usize) -> Option<&str> {
     };
     let mut bytes = [0; 4];
     let mut units = [0; 2];
-    let bytes = wanted.encode_utf8(&mut bytes).bytes().map(u16::from);
-    let units = wanted.encode_utf16(&mut units).iter().copied();
+    let bytes = expected.encode_utf8(&mut bytes).bytes().map(u16::from);
+    let units = expected.encode_utf16(&mut units).iter().copied();
     (named.iter().find_map(|name| strip_word(text, name, inner)))
         .or_else(|| strip_hex(text, "%", 2, bytes, inner))
         .or_else(|| strip_hex(text, r"\u", 4, units, inner))
-        .or_else(|| strip_reference(text, wanted, inner))
-        .or_else(|| text.strip_prefix(wanted))
+        .or_else(|| strip_reference(text, expected, inner))
+        .or_else(|| text.strip_prefix(expected))
 }
 
 fn strip_word<'t>(text: &'t str, word: &str, layers: usize) -> Option<&'t str> {
-    word.chars()
-        .try_fold(text, |text, wanted| strip_character(text, wanted, layers))
+    word.chars().try_fold(text, |text, expected| {
+        strip_character(text, expected, layers)
+    })
 }
 
 fn strip_hex<'t>(
     text: &'t str,
-    mark: &str,
+    prefix: &str,
     digits: usize,
-    mut wanted: impl Iterator<Item = u16>,
+    mut expected: impl Iterator<Item = u16>,
     layers: usize,
 ) -> Option<&'t str> {
-    wanted.try_fold(text, |text, wanted| {
-        let (hex, rest) = strip_word(text, mark, layers)?.split_at_checked(digits)?;
-        (u16::from_str_radix(hex, 16) == Ok(wanted)).then_some(rest)
+    expected.try_fold(text, |text, expected| {
+        let (hex, rest) = strip_word(text, prefix, layers)?.split_at_checked(digits)?;
+        (u16::from_str_radix(hex, 16) == Ok(expected)).then_some(rest)
     })
 }
 
 /// Strips an HTML character reference such as `&#43;` or `&#x2B;`.
-fn strip_reference(text: &str, wanted: char, layers: usize) -> Option<&str> {
+fn strip_reference(text: &str, expected: char, layers: usize) -> Option<&str> {
     let text = strip_word(text, "&#", layers)?;
-    let (number, rest) = text.split_at(text.find(|one: char| !one.is_ascii_alphanumeric())?);
+    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric())?);
     let number = match number.strip_prefix(['x', 'X']) {
         Some(hex) => u32::from_str_radix(hex, 16),
         None => number.parse(),
     };
-    strip_word(rest, ";", layers).filter(|_| number == Ok(wanted.into()))
+    strip_word(rest, ";", layers).filter(|_| number == Ok(expected.into()))
 }
 
 #[cfg(test)]
@@ -120,7 +121,7 @@ mod tests {
         "a&#x2F;b&#43; &quot;ü&#34;&amp;🔑&#61;",
     ];
     /// The secret decoded as a query string, or escaped twice.
-    const SECOND_HAND: [&str; 6] = [
+    const INDIRECT_ECHOES: [&str; 6] = [
         "a/b  \"ü\"&🔑=",
         "a%252Fb%252B%2520%2522%25C3%25BC%2522%2526%25F0%259F%2594%2591%253D",
         r#"a\\\/b+ \\\"\\u00fc\\\"&\\ud83d\\udd11="#,
@@ -130,8 +131,8 @@ mod tests {
     ];
 
     #[test]
-    fn a_secret_is_masked_in_every_spelling() {
-        for echo in ECHOES.into_iter().chain(SECOND_HAND) {
+    fn a_secret_is_masked_under_every_escaping() {
+        for echo in ECHOES.into_iter().chain(INDIRECT_ECHOES) {
             let text = format!("key a{echo} is not {echo}.");
             assert_eq!(mask(&text, SECRET), "key a**** is not ****.");
         }
@@ -139,12 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_of_a_secret_is_masked_wherever_an_answer_was_cut() {
+    fn a_secret_prefix_is_masked_in_a_truncated_response() {
         // Pair each echo with the encoded length of its first four characters, used if it has no space or quote.
         let echoes = ECHOES.map(|echo| (echo, 8)).into_iter();
-        for (echo, four) in echoes.chain(SECOND_HAND.map(|echo| (echo, 16))) {
+        for (echo, prefix_len) in echoes.chain(INDIRECT_ECHOES.map(|echo| (echo, 16))) {
             let cuts = echo.char_indices().map(|(at, _)| at);
-            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(four).max(4)) {
+            for cut in cuts.filter(|at| *at >= echo.find([' ', '"']).unwrap_or(prefix_len).max(4)) {
                 let text = format!("key {}…", &echo[..cut]);
                 assert_eq!(mask(&text, SECRET), "key ****…", "{text}");
             }
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_resembles_a_secret_stays() {
+    fn similar_text_is_not_masked() {
         let texts = [
             "user postgres",
             "postgres may not log in here…",

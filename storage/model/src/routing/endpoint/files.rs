@@ -38,9 +38,9 @@ pub enum Encoding {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileSettings {
     pub encoding: Encoding,
-    /// A file has the messages of at most this span, and is written when it is over.
+    /// The maximum time span of one file's messages. The file is written when the span ends.
     pub span: Duration,
-    /// A file ends with the page of events in which it reaches this size.
+    /// A file is closed after the page of events that brings it to this size.
     pub max_bytes: u64,
     name_format: String,
 }
@@ -87,10 +87,10 @@ impl FileSettings {
             ("batchFrequencyInSeconds", self.span.as_secs(), SECONDS),
             ("maxChunkSizeInBytes", self.max_bytes, CHUNK_BYTES),
         ];
-        for (member, value, range) in ranges {
+        for (field, value, range) in ranges {
             if !range.contains(&value) {
                 return Err(InvalidEndpoint::OutOfRange {
-                    member,
+                    field,
                     value,
                     range,
                 });

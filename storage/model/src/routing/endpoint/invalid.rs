@@ -1,4 +1,4 @@
-//! Why an endpoint is refused, whatever its protocol.
+//! Endpoint validation errors common to all protocols.
 
 use std::ops::RangeInclusive;
 
@@ -11,17 +11,17 @@ use crate::time::Timestamp;
 pub(in crate::routing) enum InvalidEndpoint {
     #[error("this hub has no managed identity: authenticationType must be keyBased")]
     ManagedIdentity,
-    #[error("{member} is not for this kind of endpoint, which has {}", Vec::from_iter(kind.members()).join(", "))]
-    ForeignMember {
-        member: &'static str,
+    #[error("{field} is not for this kind of endpoint, which has {}", Vec::from_iter(kind.fields()).join(", "))]
+    UnsupportedField {
+        field: &'static str,
         kind: EndpointKind,
     },
     #[error("{0} is missing")]
     Missing(&'static str),
     #[error("a password needs a username")]
-    PasswordAlone,
+    PasswordWithoutUsername,
     #[error("clientCertificate and clientKey must be given together")]
-    HalfAnIdentity,
+    IncompleteClientIdentity,
     #[error(
         "url has an @ after its host; in a password write / as %2F, ? as %3F and # as %23, or give it as password, \
          and in a path write @ as %40"
@@ -35,9 +35,9 @@ pub(in crate::routing) enum InvalidEndpoint {
     StartAt(String),
     #[error("startAt is in the future; the cluster's time is {0}")]
     FutureStart(Timestamp),
-    #[error("{member} must be {} to {}, not {value}", range.start(), range.end())]
+    #[error("{field} must be {} to {}, not {value}", range.start(), range.end())]
     OutOfRange {
-        member: &'static str,
+        field: &'static str,
         value: u64,
         range: RangeInclusive<u64>,
     },

@@ -123,14 +123,14 @@ impl EndpointKind {
     }
 
     /// Returns the fields that this kind accepts, besides `name`.
-    pub(super) fn members(self) -> impl Iterator<Item = &'static str> {
+    pub(super) fn fields(self) -> impl Iterator<Item = &'static str> {
         let shape = self.shape();
-        let of_files = if self.writes_files() {
+        let file_fields = if self.writes_files() {
             FILE_FIELDS
         } else {
             &[]
         };
-        let lists = [shape.required, shape.optional, of_files, COMMON_FIELDS];
+        let lists = [shape.required, shape.optional, file_fields, COMMON_FIELDS];
         lists.into_iter().flatten().copied()
     }
 }

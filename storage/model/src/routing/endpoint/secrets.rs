@@ -81,7 +81,7 @@ impl Endpoint {
         .into_iter()
         .flatten();
         let headers = self.headers.iter().flat_map(|headers| headers.values());
-        // What follows the scheme, as in `Bearer …`.
+        // The credentials after the scheme, as in `Bearer …`.
         let credentials = (headers.clone())
             .filter_map(|value| Some(value.expose().trim().split_once(' ')?.1.trim()));
         let connection_string = self.connection_string.as_ref().map_or("", Secret::expose);
@@ -108,11 +108,11 @@ impl Endpoint {
         &mut self,
         stored: Option<&Endpoint>,
     ) -> Result<(), InvalidEndpoint> {
-        let has_moved = stored.is_some_and(|stored| !self.stays_with(stored));
-        let none = Endpoint::default();
-        let unmasked = self.unmask_from(stored.filter(|_| !has_moved).unwrap_or(&none));
-        unmasked.map_err(|Masked(name)| {
-            if has_moved {
+        let server_changed = stored.is_some_and(|stored| !self.uses_only_servers_of(stored));
+        let empty = Endpoint::default();
+        let unmasked = self.unmask_from(stored.filter(|_| !server_changed).unwrap_or(&empty));
+        unmasked.map_err(|MissingSecret(name)| {
+            if server_changed {
                 InvalidEndpoint::MaskForOtherServer(name)
             } else {
                 InvalidEndpoint::MaskWithoutSecret(name)
@@ -120,7 +120,7 @@ impl Endpoint {
         })
     }
 
-    fn unmask_from(&mut self, stored: &Endpoint) -> Result<(), Masked> {
+    fn unmask_from(&mut self, stored: &Endpoint) -> Result<(), MissingSecret> {
         let plain = [
             ("password", &mut self.password, &stored.password),
             ("token", &mut self.token, &stored.token),
@@ -128,10 +128,10 @@ impl Endpoint {
             ("signingKey", &mut self.signing_key, &stored.signing_key),
             ("clientKey", &mut self.client_key, &stored.client_key),
         ];
-        for (member, given, stored) in plain {
+        for (field, given, stored) in plain {
             if let Some(given) = given {
                 *given = Secret::new(unmasked(
-                    member,
+                    field,
                     given.expose(),
                     stored.as_ref().map(Secret::expose),
                 )?);
@@ -157,21 +157,25 @@ impl Endpoint {
     }
 }
 
-/// The name of a mask for which no secret is stored.
-struct Masked(String);
+/// The name of a masked field for which no secret is stored.
+struct MissingSecret(String);
 
-fn unmasked<'t>(name: &str, given: &'t str, stored: Option<&'t str>) -> Result<&'t str, Masked> {
+fn unmasked<'t>(
+    name: &str,
+    given: &'t str,
+    stored: Option<&'t str>,
+) -> Result<&'t str, MissingSecret> {
     match given {
-        MASK => stored.ok_or_else(|| Masked(name.to_owned())),
+        MASK => stored.ok_or_else(|| MissingSecret(name.to_owned())),
         _ => Ok(given),
     }
 }
 
 /// Unmasks a list of `name=value` pairs. Parts without a name are matched by position.
-fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, Masked> {
-    let by_place: Vec<_> = stored.split(separator).collect();
+fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, MissingSecret> {
+    let by_index: Vec<_> = stored.split(separator).collect();
     // Reversed, so that the first of duplicate names wins.
-    let pairs = by_place
+    let pairs = by_index
         .iter()
         .rev()
         .filter_map(|pair| pair.split_once('='));
@@ -179,9 +183,9 @@ fn unmask_pairs(given: &str, stored: &str, separator: char) -> Result<String, Ma
         .map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
         .collect();
     let is_given = |part: &&str| !part.is_empty();
-    let pairs = given.split(separator).enumerate().map(|(place, pair)| {
+    let pairs = given.split(separator).enumerate().map(|(index, pair)| {
         let Some((name, value)) = pair.split_once('=') else {
-            let stored = by_place.get(place).copied().filter(is_given);
+            let stored = by_index.get(index).copied().filter(is_given);
             return unmasked("a part", pair, stored).map(str::to_owned);
         };
         let stored = by_name.get(&name.trim().to_ascii_lowercase()).copied();
@@ -203,23 +207,23 @@ fn private_values<'t>(
     let values = pairs
         .split(separator)
         .filter_map(|pair| match pair.split_once('=') {
-            Some((name, value)) => (!is_among(name, public)).then_some(value),
+            Some((name, value)) => (!is_listed(name, public)).then_some(value),
             None => Some(pair),
         });
     values.map(str::trim).filter(|value| !value.is_empty())
 }
 
-fn is_among(name: &str, names: &[&str]) -> bool {
+fn is_listed(name: &str, names: &[&str]) -> bool {
     names
         .iter()
-        .any(|one| one.eq_ignore_ascii_case(name.trim()))
+        .any(|candidate| candidate.eq_ignore_ascii_case(name.trim()))
 }
 
 fn mask_pairs(pairs: &str, separator: &str, public: &[&str]) -> String {
     let masked = pairs
         .split(separator)
         .map(|pair| match pair.split_once('=') {
-            Some((name, value)) if !is_among(name, public) && !value.is_empty() => {
+            Some((name, value)) if !is_listed(name, public) && !value.is_empty() => {
                 format!("{name}={MASK}")
             }
             None if !pair.is_empty() => MASK.to_owned(),
@@ -228,21 +232,24 @@ fn mask_pairs(pairs: &str, separator: &str, public: &[&str]) -> String {
     masked.collect::<Vec<_>>().join(separator)
 }
 
-pub(super) fn serialize_url<S: Serializer>(url: &Option<String>, to: S) -> Result<S::Ok, S::Error> {
+pub(super) fn serialize_url<S: Serializer>(
+    url: &Option<String>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     let url = url.as_deref().unwrap_or_default();
     match url.split_once('?') {
-        Some((path, query)) => to.serialize_str(&format!(
+        Some((path, query)) => serializer.serialize_str(&format!(
             "{path}?{}",
             mask_pairs(query, "&", &PUBLIC_PARAMETERS)
         )),
-        None => to.serialize_str(url),
+        None => serializer.serialize_str(url),
     }
 }
 
 pub(super) fn serialize_connection_string<S: Serializer>(
     text: &Option<Secret>,
-    to: S,
+    serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let text = text.as_ref().map_or("", Secret::expose);
-    to.serialize_str(&mask_pairs(text, ";", &ConnectionParts::PUBLIC))
+    serializer.serialize_str(&mask_pairs(text, ";", &ConnectionParts::PUBLIC))
 }

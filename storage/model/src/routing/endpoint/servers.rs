@@ -32,9 +32,9 @@ impl Endpoint {
     }
 
     /// Returns whether this endpoint contacts only servers that `stored` contacts.
-    pub(in crate::routing) fn stays_with(&self, stored: &Endpoint) -> bool {
+    pub(in crate::routing) fn uses_only_servers_of(&self, stored: &Endpoint) -> bool {
         // Compare every address part, because which one is used depends on the kind.
-        let addresses = ["Endpoint", "BlobEndpoint"].into_iter().all(|name| {
+        let same_addresses = ["Endpoint", "BlobEndpoint"].into_iter().all(|name| {
             let server = |endpoint| Url::parse(ConnectionParts::of(endpoint).get(name)?).ok();
             server(self).as_ref().map(origin) == server(stored).as_ref().map(origin)
         });
@@ -44,9 +44,11 @@ impl Endpoint {
             "DefaultEndpointsProtocol",
             "UseDevelopmentEmulator",
         ];
-        let is_kept =
+        let is_unchanged =
             |name| ConnectionParts::of(self).get(name) == ConnectionParts::of(stored).get(name);
-        addresses && names.into_iter().all(is_kept) && self.servers().is_subset(&stored.servers())
+        same_addresses
+            && names.into_iter().all(is_unchanged)
+            && self.servers().is_subset(&stored.servers())
     }
 }
 

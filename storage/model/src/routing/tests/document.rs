@@ -12,10 +12,10 @@ fn with_secrets() -> Value {
 
 #[test]
 fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
-    let stored = first(with_secrets()).unwrap();
-    let shown = serde_json::to_value(&stored.document).unwrap();
-    assert!(!format!("{shown} {stored:?}").contains("hush"), "{shown}");
-    let lists = &shown["endpoints"];
+    let stored = create(with_secrets()).unwrap();
+    let masked = serde_json::to_value(&stored.document).unwrap();
+    assert!(!format!("{masked} {stored:?}").contains("hush"), "{masked}");
+    let lists = &masked["endpoints"];
     assert_eq!(
         lists["http"][0]["url"],
         "https://example.com/in?code=****&****&empty="
@@ -44,18 +44,18 @@ fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
     assert_eq!(database.redact(&echo.reason), format!("{filler}**** "));
 
     assert_eq!(
-        revise(&stored, shown.clone()).unwrap().document,
+        revise(&stored, masked.clone()).unwrap().document,
         stored.document
     );
     assert_eq!(
-        first(shown).unwrap_err(),
+        create(masked).unwrap_err(),
         "endpoint a: SharedAccessKey is ****, which means unchanged, but none is stored"
     );
 }
 
 #[test]
-fn a_template_of_azure_is_read() {
-    let stored = first(json!({
+fn an_azure_template_is_accepted() {
+    let stored = create(json!({
         "endpoints": {
             "cosmosDBSqlCollections": [], "serviceBusQueues": null, "serviceBusTopics": [], "cosmosDBSqlContainers": [],
             "storageContainers": [{
@@ -76,40 +76,39 @@ fn a_template_of_azure_is_read() {
 }
 
 #[test]
-fn a_fault_is_refused_with_its_cause() {
-    let endpoint = |kind: &str, members: Value| {
+fn an_invalid_document_is_refused_with_its_cause() {
+    let endpoint = |kind: &str, fields: Value| {
         let mut endpoint = json!({"name": "e"});
         endpoint
             .as_object_mut()
             .unwrap()
-            .extend(members.as_object().unwrap().clone());
+            .extend(fields.as_object().unwrap().clone());
         json!({"endpoints": {kind: [endpoint]}})
     };
-    let folder = |member: &str, value: Value| {
-        endpoint("objects", json!({"url": "folder://a", member: value}))
-    };
-    let with_hook = |member: &str, list: Value| json!({"endpoints": {"http": [hook("alarms")]}, member: [list]});
+    let folder =
+        |field: &str, value: Value| endpoint("objects", json!({"url": "folder://a", field: value}));
+    let with_webhook = |field: &str, list: Value| json!({"endpoints": {"http": [webhook("alarms")]}, field: [list]});
     let enrichment = |value, to| {
-        with_hook(
+        with_webhook(
             "enrichments",
             json!({"key": "k", "value": value, "endpointNames": [to]}),
         )
     };
     let cases = [
         (
-            with_hook("routes", route("r", "a = ", "alarms")),
+            with_webhook("routes", route("r", "a = ", "alarms")),
             "route r: condition, line 1, column 4: expected a value",
         ),
         (
-            with_hook("routes", route("r", "", "alarm")),
+            with_webhook("routes", route("r", "", "alarm")),
             "there is no endpoint alarm, did you mean alarms?",
         ),
         (
-            with_hook("routes", json!({"name": "r"})),
+            with_webhook("routes", json!({"name": "r"})),
             "exactly one name, not 0",
         ),
         (
-            with_hook("routes", json!({"source": "MqttBrokerMessages"})),
+            with_webhook("routes", json!({"source": "MqttBrokerMessages"})),
             "has no source MqttBroker",
         ),
         (enrichment("$twin.etag", "alarms"), "begins with $twin.tags"),
@@ -119,11 +118,11 @@ fn a_fault_is_refused_with_its_cause() {
         ),
         (enrichment("x", "events"), "without enrichments"),
         (
-            json!({"endpoints": {"http": [hook("a"), hook("A")]}}),
+            json!({"endpoints": {"http": [webhook("a"), webhook("A")]}}),
             "endpoint A: the name is taken",
         ),
         (
-            json!({"endpoints": {"http": [hook("Events")]}}),
+            json!({"endpoints": {"http": [webhook("Events")]}}),
             "an endpoint named events",
         ),
         (
@@ -178,7 +177,7 @@ fn a_fault_is_refused_with_its_cause() {
         ),
     ];
     for (document, cause) in cases {
-        let error = first(document).unwrap_err();
+        let error = create(document).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }
@@ -193,11 +192,11 @@ fn counts_names_and_size_have_their_limits() {
     let enrichment = |key: &str| json!({"key": key, "value": "v", "endpointNames": ["n0"]});
     let fits = |endpoints, routes, enrichments| {
         let document = json!({
-            "endpoints": {"http": list(endpoints, &hook)},
+            "endpoints": {"http": list(endpoints, &webhook)},
             "routes": list(routes, &|name| route(name, "", "n0")),
             "enrichments": list(enrichments, &enrichment),
         });
-        first(document).is_ok()
+        create(document).is_ok()
     };
     assert!(fits(MAX_ENDPOINTS, MAX_ROUTES, MAX_ENRICHMENTS));
     assert!(
@@ -206,10 +205,10 @@ fn counts_names_and_size_have_their_limits() {
             && !fits(1, 0, MAX_ENRICHMENTS + 1)
     );
 
-    let named = |chars| first(json!({"endpoints": {"http": [hook(&"n".repeat(chars))]}}));
+    let named = |chars| create(json!({"endpoints": {"http": [webhook(&"n".repeat(chars))]}}));
     assert!(named(MAX_ROUTING_NAME_CHARS).is_ok() && named(MAX_ROUTING_NAME_CHARS + 1).is_err());
     let sized = |bytes| {
-        first(
+        create(
             json!({"endpoints": {"http": [{"name": "n", "url": "http://a", "token": "t".repeat(bytes)}]}}),
         )
     };
@@ -217,7 +216,7 @@ fn counts_names_and_size_have_their_limits() {
 }
 
 #[test]
-fn what_release_0_2_stored_is_read_written_alike_and_not_confined() {
+fn routing_stored_by_release_0_2_round_trips_and_is_not_confined() {
     let hex = concat!(
         "01000000000101650109687474703a2f2f612f000000000000000000000000000001017400000000",
         "00000000000000000001010000000000000001017200010474727565010165010001016b01760101",
@@ -239,7 +238,7 @@ fn what_release_0_2_stored_is_read_written_alike_and_not_confined() {
         last_failure: Some((Timestamp(3), Failure::new(FailureKind::NotFound, "x"))),
         ..LaneRecord::default()
     };
-    let fresh = first(document("http://a/")).unwrap();
+    let fresh = create(document("http://a/")).unwrap();
     assert_eq!((&stored.0.document, stored.1), (&fresh.document, lane));
 
     let is_confined = |url| revise(&stored.0, document(url)).unwrap().is_confined("E");
@@ -253,8 +252,8 @@ fn a_file_is_named_by_its_first_event() {
         first_enqueued_at: NOW,
         end: SequenceNumber(50),
     };
-    let name = |members: Value| {
-        let endpoint = serde_json::from_value(members).unwrap();
+    let name = |fields: Value| {
+        let endpoint = serde_json::from_value(fields).unwrap();
         FileSettings::of(&endpoint).file_name("hub", PartitionId(3), &seal)
     };
     assert_eq!(

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn an_endpoint_gets_new_lanes_with_its_first_route_and_with_a_new_start() {
+fn an_endpoint_gets_new_workers_with_its_first_route_or_a_new_start_time() {
     let steps = [
         // Columns: startAt, route enabled, expected worker id and start time.
         (Some("earliest"), false, None),
@@ -17,7 +17,7 @@ fn an_endpoint_gets_new_lanes_with_its_first_route_and_with_a_new_start() {
         ),
     ];
     let mut stored = HubRouting::default();
-    for (start, is_enabled, wanted) in steps {
+    for (start, is_enabled, expected) in steps {
         let document = json!({
             "endpoints": {"http": [{"name": "e", "url": "http://a", "startAt": start}]},
             "routes": [{"name": "r", "endpointNames": ["e"], "isEnabled": is_enabled}],
@@ -26,24 +26,26 @@ fn an_endpoint_gets_new_lanes_with_its_first_route_and_with_a_new_start() {
         let lane = stored.routed_endpoints().next();
         assert_eq!(
             lane.map(|(lane, ..)| (lane.id.0, lane.from)),
-            wanted,
+            expected,
             "{start:?}"
         );
     }
 }
 
 #[test]
-fn health_follows_from_all_lanes() {
+fn health_is_derived_from_all_workers() {
     let ago = |minutes: u64| NOW.saturating_sub(Duration::from_secs(60 * minutes));
     let lane = |note: &dyn Fn(&mut LaneRecord)| {
         let mut lane = LaneRecord::default();
         note(&mut lane);
         lane
     };
-    let succeeded = |minutes| lane(&|it| it.note_success(ago(minutes)));
-    let failed =
-        |minutes| lane(&|it| it.note_failure(Failure::new(FailureKind::Timeout, ""), ago(minutes)));
-    let set_aside = |minutes| lane(&|it| it.note_set_aside(SequenceNumber(1), "", ago(minutes)));
+    let succeeded = |minutes| lane(&|record| record.note_success(ago(minutes)));
+    let failed = |minutes| {
+        lane(&|record| record.note_failure(Failure::new(FailureKind::Timeout, ""), ago(minutes)))
+    };
+    let set_aside =
+        |minutes| lane(&|record| record.note_set_aside(SequenceNumber(1), "", ago(minutes)));
     let cases = [
         ([lane(&|_| {}), lane(&|_| {})], Health::Unknown),
         ([succeeded(5), lane(&|_| {})], Health::Healthy),
@@ -53,12 +55,15 @@ fn health_follows_from_all_lanes() {
         ([succeeded(1), set_aside(59)], Health::Degraded),
         ([succeeded(1), set_aside(60)], Health::Healthy),
         (
-            [succeeded(1), lane(&|it| it.skip_to(SequenceNumber(4), NOW))],
+            [
+                succeeded(1),
+                lane(&|record| record.skip_to(SequenceNumber(4), NOW)),
+            ],
             Health::Degraded,
         ),
     ];
-    for (lanes, wanted) in cases {
-        assert_eq!(Health::of(&lanes.each_ref(), NOW), wanted, "{lanes:?}");
+    for (lanes, expected) in cases {
+        assert_eq!(Health::of(&lanes.each_ref(), NOW), expected, "{lanes:?}");
     }
 }
 
@@ -84,7 +89,7 @@ fn only_the_first_nats_endpoint_of_release_0_2_keeps_its_short_ids() {
         json!({"endpoints": {"nats": Vec::from_iter(names.iter().map(nats))}})
     };
     let short = |routing: &HubRouting| ["a", "b"].map(|name| routing.has_short_ids(name));
-    assert_eq!(short(&first(document(&["a", "b"])).unwrap()), [false; 2]);
+    assert_eq!(short(&create(document(&["a", "b"])).unwrap()), [false; 2]);
 
     let mut stored = HubRouting::default();
     stored.document = serde_json::from_value(document(&["A", "b"])).unwrap();
@@ -102,9 +107,9 @@ fn only_the_first_nats_endpoint_of_release_0_2_keeps_its_short_ids() {
 
 #[test]
 fn only_endpoints_created_after_the_upgrade_have_the_plain_format() {
-    let mut routing = first(json!({"endpoints": {"http": [hook("old")]}})).unwrap();
+    let mut routing = create(json!({"endpoints": {"http": [webhook("old")]}})).unwrap();
     for _ in 0..2 {
-        let both = json!({"endpoints": {"http": [hook("old"), hook("New")]}});
+        let both = json!({"endpoints": {"http": [webhook("old"), webhook("New")]}});
         let both = serde_json::from_value(both).unwrap();
         routing = routing.revise_at(both, NOW, crate::Level::V0_4).unwrap();
         assert!(routing.has_plain_format("New") && !routing.has_plain_format("old"));

@@ -1,14 +1,14 @@
 use super::*;
 
-fn with_hook(routes: Value, enrichments: Value) -> Value {
-    json!({"endpoints": {"http": [hook("e")]}, "routes": routes, "enrichments": enrichments})
+fn with_webhook(routes: Value, enrichments: Value) -> Value {
+    json!({"endpoints": {"http": [webhook("e")]}, "routes": routes, "enrichments": enrichments})
 }
 
 #[test]
-fn what_can_never_work_is_refused_unless_it_is_stored_already() {
-    let condition = |text| with_hook(json!([route("r", text, "e")]), Value::Null);
+fn likely_mistakes_are_refused_unless_already_stored() {
+    let condition = |text| with_webhook(json!([route("r", text, "e")]), Value::Null);
     let value = |text| {
-        with_hook(
+        with_webhook(
             Value::Null,
             json!([{"key": "k", "value": text, "endpointNames": ["e"]}]),
         )
@@ -32,38 +32,41 @@ fn what_can_never_work_is_refused_unless_it_is_stored_already() {
         (value(".tags.site"), "did you mean $twin.tags.site?"),
     ];
     for (document, cause) in cases {
-        let error = first(document.clone()).unwrap_err();
+        let error = create(document.clone()).unwrap_err();
         assert!(error.contains(cause), "{error}");
         let mut stored = HubRouting::default();
         stored.document = serde_json::from_value(document.clone()).unwrap();
         revise(&stored, document).unwrap();
     }
-    for sound in [
+    for valid in [
         "$body.on",
         "$CONTENTTYPE = 'x'",
         "$dt-subject = 'x'",
         "$to = 'x'",
         "$own = 'x'",
     ] {
-        first(condition(sound)).unwrap();
+        create(condition(valid)).unwrap();
     }
-    let error = first(with_hook(json!([route("r", "", "eventgrid")]), Value::Null));
+    let error = create(with_webhook(
+        json!([route("r", "", "eventgrid")]),
+        Value::Null,
+    ));
     assert!(error.unwrap_err().contains("remove this route"));
 }
 
 #[test]
-fn a_mask_takes_no_secret_to_another_server() {
+fn a_masked_secret_is_not_reused_for_another_server() {
     let signature = "BlobEndpoint=https://a/;SharedAccessSignature=sig=hush";
-    let stored = first(json!({"endpoints": {
+    let stored = create(json!({"endpoints": {
         "http": [{"name": "h", "url": "https://a/in", "token": "hush"}, {"name": "q", "url": "https://a/?code=hush"}],
         "objects": [{"name": "o", "url": "s3://b", "serviceUrl": "https://a", "username": "u", "password": "hush"}],
         "storageContainers": [{"name": "s", "containerName": "c", "connectionString": signature}],
     }}))
     .unwrap();
     let changed = |pointer: &str, value: &str| {
-        let mut shown = serde_json::to_value(&stored.document).unwrap();
-        *shown["endpoints"].pointer_mut(pointer).unwrap() = json!(value);
-        revise(&stored, shown)
+        let mut masked = serde_json::to_value(&stored.document).unwrap();
+        *masked["endpoints"].pointer_mut(pointer).unwrap() = json!(value);
+        revise(&stored, masked)
     };
     let moved = [
         ("/http/0/url", "https://b/in"),
@@ -86,23 +89,23 @@ fn a_mask_takes_no_secret_to_another_server() {
 
 #[test]
 fn no_error_repeats_a_secret() {
-    let error = |members: Value| first(json!({"endpoints": {"http": [members]}})).unwrap_err();
+    let error = |fields: Value| create(json!({"endpoints": {"http": [fields]}})).unwrap_err();
     let unquoted = error(json!({"name": "e", "password": 987_654_321}));
     assert!(
         unquoted.contains("in quotes") && !unquoted.contains("987"),
         "{unquoted}"
     );
     for url in ["http://u:12/rest@host/", "http://u:ab#rest@host/"] {
-        let torn = error(json!({"name": "e", "url": url}));
+        let message = error(json!({"name": "e", "url": url}));
         assert!(
-            torn.contains("# as %23") && !torn.contains("rest"),
-            "{torn}"
+            message.contains("# as %23") && !message.contains("rest"),
+            "{message}"
         );
     }
-    first(json!({"endpoints": {"http": [{"name": "e", "url": "https://a.example:8443/x@y"}]}}))
+    create(json!({"endpoints": {"http": [{"name": "e", "url": "https://a.example:8443/x@y"}]}}))
         .unwrap();
 
-    let endpoint = |members| serde_json::from_value::<Endpoint>(members).unwrap();
+    let endpoint = |fields| serde_json::from_value::<Endpoint>(fields).unwrap();
     let signed = endpoint(
         json!({"connectionString": "BlobEndpoint=https://a/;SharedAccessSignature=sp=cw&sig=hush%2Bhush"}),
     );
@@ -122,18 +125,18 @@ fn no_error_repeats_a_secret() {
 
 #[test]
 fn all_endpoints_are_paused_at_once() {
-    let mut stored = first(json!({"endpoints": {"http": [hook("a"), hook("b")]}})).unwrap();
+    let mut stored = create(json!({"endpoints": {"http": [webhook("a"), webhook("b")]}})).unwrap();
     stored.document.pause_all();
     let paused = stored
         .document
         .endpoints
         .iter()
-        .map(|(_, one)| one.is_paused);
+        .map(|(_, item)| item.is_paused);
     assert_eq!(paused.collect::<Vec<_>>(), [Some(true); 2]);
 }
 
 #[test]
-fn a_test_says_what_is_wrong_with_this_body() {
+fn a_sample_reports_why_its_body_is_unreadable() {
     let fault = |content_type: &str, body| {
         let system = [("contentType".to_owned(), content_type.to_owned())];
         Sample::new(body, Default::default(), system.into()).body_fault()

@@ -36,13 +36,13 @@ fn json_message(source: MessageSource, body: &str) -> Arc<Message> {
 }
 
 #[test]
-fn a_body_is_read_when_content_type_and_encoding_say_so() {
+fn a_body_is_parsed_only_if_declared_as_json() {
     let text = r#"{"t":21.5}"#;
-    let marked = "\u{feff}{\"t\":21.5}";
-    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let with_bom = "\u{feff}{\"t\":21.5}";
+    let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf32: Vec<u8> = text
         .chars()
-        .flat_map(|one| u32::from(one).to_le_bytes())
+        .flat_map(|item| u32::from(item).to_le_bytes())
         .collect();
     let json = Some("application/json");
     let cases: [(_, _, &[u8], _); 18] = [
@@ -78,7 +78,7 @@ fn a_body_is_read_when_content_type_and_encoding_say_so() {
             text.as_bytes(),
             true,
         ),
-        (json, Some("utf-8"), marked.as_bytes(), true),
+        (json, Some("utf-8"), with_bom.as_bytes(), true),
         (json, Some("utf-16"), &utf16, true),
         (json, Some("utf-32"), &utf32, true),
         (json, Some("utf-16"), &utf16[1..], false),
@@ -93,14 +93,14 @@ fn a_body_is_read_when_content_type_and_encoding_say_so() {
     let condition = Condition::parse("$body.t > 20").unwrap();
     for (content_type, encoding, body, is_read) in cases {
         let message = message(MessageSource::Telemetry, [content_type, encoding], body);
-        let wanted = if is_read {
+        let expected = if is_read {
             Truth::True
         } else {
             Truth::Undefined
         };
         assert_eq!(
             condition.evaluate(&*message, &Value::Null),
-            wanted,
+            expected,
             "{content_type:?} {encoding:?}"
         );
     }
@@ -123,8 +123,8 @@ fn a_stored_message_has_its_system_properties() {
 
 #[test]
 fn the_fallback_takes_the_telemetry_that_no_route_matches() {
-    let stored = first(json!({
-        "endpoints": {"http": [hook("hot"), hook("rest")]},
+    let stored = create(json!({
+        "endpoints": {"http": [webhook("hot"), webhook("rest")]},
         "routes": [
             route("a", "$body.t > 80", "hot"),
             route("b", "$body.t > 90", "hot"),
@@ -136,14 +136,14 @@ fn the_fallback_takes_the_telemetry_that_no_route_matches() {
     let document = stored.unwrap().document;
     let endpoints = |source, body| {
         let message = json_message(source, body);
-        let takes = |name: &&str| {
+        let selects = |name: &&str| {
             Selector::new(&document, name, "h")
                 .select(&message, &Value::Null, |_| {})
                 .is_some()
         };
         ["hot", "rest"]
             .into_iter()
-            .filter(takes)
+            .filter(selects)
             .collect::<Vec<_>>()
     };
     assert_eq!(endpoints(MessageSource::Telemetry, r#"{"t":95}"#), ["hot"]);
@@ -162,8 +162,8 @@ fn enrichments_replace_properties_of_their_names() {
         ("hub", "$iothubname"),
         ("price", "$5"),
     ];
-    let stored = first(json!({
-        "endpoints": {"http": [hook("e"), hook("plain")]},
+    let stored = create(json!({
+        "endpoints": {"http": [webhook("e"), webhook("plain")]},
         "routes": [route("r", "", "e")],
         "enrichments": values.map(|(key, value)| json!({"key": key, "value": value, "endpointNames": ["e"]})),
     }));

@@ -2,62 +2,68 @@ use proptest::prelude::*;
 
 use super::*;
 
-const CITY: &str = "{\"ort\":\"Köln\"}\n";
+const SAMPLE: &str = "{\"ort\":\"Köln\"}\n";
 
 /// Encodes `text` as UTF-16 without a byte order mark.
 fn utf16(text: &str, bytes_of: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes_of).collect()
 }
 
-fn with(mark: &[u8], bytes: &[u8]) -> Vec<u8> {
-    [mark, bytes].concat()
+fn concat_bytes(prefix: &[u8], bytes: &[u8]) -> Vec<u8> {
+    [prefix, bytes].concat()
 }
 
 #[test]
 fn a_file_reads_the_same_whatever_program_saved_it() {
-    let little = utf16(CITY, u16::to_le_bytes);
-    let big = utf16(CITY, u16::to_be_bytes);
-    for (saved, bytes) in [
-        ("plain", CITY.as_bytes().to_vec()),
+    let little = utf16(SAMPLE, u16::to_le_bytes);
+    let big = utf16(SAMPLE, u16::to_be_bytes);
+    for (case, bytes) in [
+        ("plain", SAMPLE.as_bytes().to_vec()),
         (
             "Notepad, UTF-8 with mark",
-            with(b"\xef\xbb\xbf", CITY.as_bytes()),
+            concat_bytes(b"\xef\xbb\xbf", SAMPLE.as_bytes()),
         ),
-        ("PowerShell, UTF-16", with(b"\xff\xfe", &little)),
-        ("UTF-16, big end first", with(b"\xfe\xff", &big)),
+        ("PowerShell, UTF-16", concat_bytes(b"\xff\xfe", &little)),
+        ("UTF-16, big-endian", concat_bytes(b"\xfe\xff", &big)),
         ("UTF-16 without mark", little),
-        ("the same, big end first", big),
-        ("Windows line ends", CITY.replace('\n', "\r\n").into_bytes()),
+        ("the same, big-endian", big),
+        (
+            "Windows line ends",
+            SAMPLE.replace('\n', "\r\n").into_bytes(),
+        ),
         (
             "line ends of old Macs",
-            CITY.replace('\n', "\r").into_bytes(),
+            SAMPLE.replace('\n', "\r").into_bytes(),
         ),
-        ("filled up with zero bytes", with(CITY.as_bytes(), &[0; 99])),
+        (
+            "filled up with zero bytes",
+            concat_bytes(SAMPLE.as_bytes(), &[0; 99]),
+        ),
     ] {
-        assert_eq!(decode(&bytes).as_deref(), Ok(CITY), "{saved}");
+        assert_eq!(decode(&bytes).as_deref(), Ok(SAMPLE), "{case}");
     }
 }
 
 #[test]
-fn ansi_is_named_with_its_line() {
+fn ansi_input_is_reported_with_its_line() {
     let mut ansi = b"{}\r\n{}\r\n{\"ort\":\"K".to_vec();
     ansi.extend(b"\xf6ln\"}\r\n");
-    let refused = decode(&ansi).unwrap_err();
-    assert_eq!(refused, InvalidText::NotUtf8 { line: 3 });
-    assert!(refused.to_string().contains("ANSI"), "{refused}");
+    let error = decode(&ansi).unwrap_err();
+    assert_eq!(error, InvalidText::NotUtf8 { line: 3 });
+    assert!(error.to_string().contains("ANSI"), "{error}");
     assert_eq!(decode(b"caf\xe9"), Err(InvalidText::NotUtf8 { line: 1 }));
 }
 
 #[test]
-fn input_that_is_not_text_is_named() {
-    for (bytes, told) in [
+fn binary_input_is_reported_with_its_format() {
+    for (bytes, expected) in [
         (&b"PK\x03\x04\x14\x00"[..], "Excel workbook"),
         (b"\x1f\x8b\x08\x00", "gzip"),
         (b"\xff\xfe{\x00\x00\xd8\x00\x00", "UTF-16"),
         (b"\xff\xfe{", "UTF-16"),
     ] {
-        let refused = decode(bytes).unwrap_err().to_string();
-        assert!(refused.contains(told), "{bytes:?}: {refused}");
+        let error = decode(bytes).unwrap_err().to_string();
+        assert!(error.contains(expected), "{bytes:?}: {error}");
     }
 }
 
@@ -68,7 +74,7 @@ fn zero_bytes_between_texts_are_not_ignored() {
 }
 
 #[test]
-fn short_texts_are_texts() {
+fn short_inputs_are_decoded() {
     for text in ["", "1", "{}", "[1]"] {
         assert_eq!(decode(text.as_bytes()).as_deref(), Ok(text));
         assert_eq!(decode(&utf16(text, u16::to_le_bytes)).as_deref(), Ok(text));
@@ -77,12 +83,12 @@ fn short_texts_are_texts() {
 
 proptest! {
     #[test]
-    fn the_pieces_make_no_difference(
+    fn chunk_boundaries_do_not_affect_the_output(
         text in "[a{ö😀\r\n\u{feff}\0]{0,30}",
-        wide: bool,
+        is_utf16: bool,
         sizes in prop::collection::vec(1usize..7, 1..9),
     ) {
-        let bytes = if wide { with(b"\xff\xfe", &utf16(&text, u16::to_le_bytes)) } else { text.into_bytes() };
+        let bytes = if is_utf16 { concat_bytes(b"\xff\xfe", &utf16(&text, u16::to_le_bytes)) } else { text.into_bytes() };
         let mut decoder = Decoder::default();
         let mut out = String::new();
         let mut rest = &bytes[..];
@@ -106,7 +112,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_it_panic(bytes: Vec<u8>) {
+    fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
         let _ = decode(&bytes);
     }
 }

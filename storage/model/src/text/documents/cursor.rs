@@ -36,25 +36,25 @@ impl Cursor {
     /// Consumes `bytes` bytes, which must end on a character boundary.
     pub(super) fn advance(&mut self, bytes: usize) {
         let read = self.rest().as_bytes().get(..bytes).unwrap_or_default();
-        let ends = read.iter().filter(|byte| **byte == b'\n').count() as u64;
+        let newlines = read.iter().filter(|byte| **byte == b'\n').count() as u64;
         self.column = match read.iter().rposition(|byte| *byte == b'\n') {
             Some(end) => bytes - end - 1,
             None => self.column + bytes,
         };
-        self.lines += ends;
+        self.lines += newlines;
         self.at += bytes;
     }
 
     /// Skips the separators between documents.
-    pub(super) fn skip(&mut self, is_between: impl Fn(char) -> bool) {
+    pub(super) fn skip(&mut self, is_separator: impl Fn(char) -> bool) {
         let rest = self.rest();
-        let left = rest.trim_start_matches(is_between);
+        let left = rest.trim_start_matches(is_separator);
         self.advance(rest.len() - left.len());
     }
 
     /// Skips to a line that may start a document and is indented by at most `max_indent` bytes. Returns whether one was
     /// found.
-    pub(super) fn skip_to_begin(&mut self, max_indent: usize, ended: bool) -> bool {
+    pub(super) fn skip_to_next_document(&mut self, max_indent: usize, ended: bool) -> bool {
         loop {
             let rest = self.rest();
             let Some(end) = rest.find('\n') else {
@@ -65,14 +65,15 @@ impl Cursor {
                 return false;
             };
             let next = rest.get(end + 1..).unwrap_or_default();
-            let begin = next.trim_start_matches([' ', '\t']);
-            if matches!(begin, "" | "\"") && !ended {
+            let trimmed = next.trim_start_matches([' ', '\t']);
+            if matches!(trimmed, "" | "\"") && !ended {
                 return false;
             }
-            let begins = begin.starts_with(['{', '[', ']']) || begin.starts_with("\"{");
-            let indent = next.len() - begin.len();
+            let starts_document =
+                trimmed.starts_with(['{', '[', ']']) || trimmed.starts_with("\"{");
+            let indent = next.len() - trimmed.len();
             self.advance(end + 1);
-            if begins && indent <= max_indent {
+            if starts_document && indent <= max_indent {
                 return true;
             }
         }

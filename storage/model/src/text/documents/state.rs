@@ -11,30 +11,30 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::super::json::{InvalidDocument, NotJson, invalid};
-use super::value::{Broken, on_one_line, value};
+use super::value::{ValueError, on_one_line, value};
 use crate::edge_scope::EdgeScope;
 use crate::id::DeviceId;
 
-/// The parts of such a document.
-const PARTS: [&str; 3] = ["arm", "configurations", "devices"];
+/// The top-level keys of an export.
+const TOP_LEVEL_KEYS: [&str; 3] = ["arm", "configurations", "devices"];
 /// Distinguishes the scope of an Edge device from an earlier device's of the same id. The document has none.
 const SCOPE_NUMBER: u64 = 1;
 
-/// How far the document has been read.
+/// The state of the export parser.
 #[derive(Debug, Default)]
 pub(super) struct State {
-    place: Place,
+    position: Position,
     /// Whether an error was reported, after which nothing more is read.
-    given_up: bool,
+    has_failed: bool,
     passed_over: Vec<String>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Position {
     #[default]
-    Parts,
+    TopLevel,
     Devices,
-    Behind,
+    End,
 }
 
 #[derive(Debug, Deserialize)]
@@ -90,7 +90,7 @@ struct Properties<'a> {
     desired: Option<&'a RawValue>,
 }
 
-/// A device or module as `devices.txt` has it.
+/// A device or module in the format of `devices.txt`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Line<'a> {
@@ -119,32 +119,36 @@ struct Line<'a> {
 
 impl State {
     /// Returns whether `text` starts a state export, or `None` if its first key is incomplete.
-    pub(super) fn begins(text: &str) -> Option<bool> {
+    pub(super) fn is_export(text: &str) -> Option<bool> {
         let first = text.strip_prefix('{')?.trim_start();
         if !first.is_empty() && !first.starts_with('"') {
             return Some(false);
         }
         let (name, _) = first.strip_prefix('"')?.split_once('"')?;
-        Some(PARTS.contains(&name))
+        Some(TOP_LEVEL_KEYS.contains(&name))
     }
 
     /// Parses the next entry, returning its length and its documents.
-    pub(super) fn next(&mut self, text: &str, line: u64) -> Result<(usize, Vec<String>), Broken> {
-        if text.starts_with('}') && self.place != Place::Behind {
-            self.place = match self.place {
-                Place::Devices => Place::Parts,
-                Place::Parts | Place::Behind => Place::Behind,
+    pub(super) fn next(
+        &mut self,
+        text: &str,
+        line: u64,
+    ) -> Result<(usize, Vec<String>), ValueError> {
+        if text.starts_with('}') && self.position != Position::End {
+            self.position = match self.position {
+                Position::Devices => Position::TopLevel,
+                Position::TopLevel | Position::End => Position::End,
             };
             return Ok((1, Vec::new()));
         }
         let (name, from) = name(text, line)?;
         let rest = text.get(from..).unwrap_or_default();
-        if self.place == Place::Parts && name == "devices" && rest.starts_with('{') {
-            self.place = Place::Devices;
+        if self.position == Position::TopLevel && name == "devices" && rest.starts_with('{') {
+            self.position = Position::Devices;
             return Ok((from + 1, Vec::new()));
         }
-        if self.place == Place::Parts && name == "devices" && rest.starts_with('[') {
-            return Err(Broken::Wrong(InvalidDocument {
+        if self.position == Position::TopLevel && name == "devices" && rest.starts_with('[') {
+            return Err(ValueError::Invalid(InvalidDocument {
                 line,
                 column: 1,
                 cause: NotJson::WrappedList,
@@ -152,7 +156,7 @@ impl State {
         }
         let value = value(rest, line, false)?;
         let bytes = from + value.len();
-        if self.place == Place::Parts {
+        if self.position == Position::TopLevel {
             // `{}` and `[]` hold nothing.
             if value.len() > 2 {
                 self.passed_over.push(name);
@@ -160,18 +164,18 @@ impl State {
             return Ok((bytes, Vec::new()));
         }
         let device: Device<'_> = serde_json::from_str(value)
-            .map_err(|error| Broken::Wrong(invalid(value, line, &error)))?;
+            .map_err(|error| ValueError::Invalid(invalid(value, line, &error)))?;
         Ok((bytes, device.lines(&name)))
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.place == Place::Behind
+    pub(super) fn is_done(&self) -> bool {
+        self.position == Position::End
     }
 
     /// Stops parsing. Returns whether this is the first error.
-    pub(super) fn give_up(&mut self) -> bool {
-        self.place = Place::Behind;
-        !std::mem::replace(&mut self.given_up, true)
+    pub(super) fn abort(&mut self) -> bool {
+        self.position = Position::End;
+        !std::mem::replace(&mut self.has_failed, true)
     }
 
     pub(super) fn passed_over(&self) -> &[String] {
@@ -180,7 +184,7 @@ impl State {
 }
 
 /// Parses an object key, returning it and the offset of its value.
-fn name(text: &str, line: u64) -> Result<(String, usize), Broken> {
+fn name(text: &str, line: u64) -> Result<(String, usize), ValueError> {
     let fault = |cause| InvalidDocument {
         line,
         column: 1,
@@ -190,20 +194,20 @@ fn name(text: &str, line: u64) -> Result<(String, usize), Broken> {
     let name = match names.next() {
         Some(Ok(name)) => name,
         Some(Err(error)) if !error.is_eof() => {
-            return Err(Broken::Wrong(invalid(text, line, &error)));
+            return Err(ValueError::Invalid(invalid(text, line, &error)));
         }
-        _ => return Err(Broken::Unfinished(fault(NotJson::CutOff))),
+        _ => return Err(ValueError::Incomplete(fault(NotJson::CutOff))),
     };
-    let behind = text
+    let after = text
         .get(names.byte_offset()..)
         .unwrap_or_default()
         .trim_start();
-    match behind.strip_prefix(':').map(str::trim_start) {
+    match after.strip_prefix(':').map(str::trim_start) {
         Some(value) if !value.is_empty() => Ok((name, text.len() - value.len())),
-        None if !behind.is_empty() => Err(Broken::Wrong(fault(NotJson::Other(
+        None if !after.is_empty() => Err(ValueError::Invalid(fault(NotJson::Other(
             "expected `:`".to_owned(),
         )))),
-        _ => Err(Broken::Unfinished(fault(NotJson::CutOff))),
+        _ => Err(ValueError::Incomplete(fault(NotJson::CutOff))),
     }
 }
 
@@ -211,7 +215,10 @@ impl Device<'_> {
     fn lines(&self, id: &str) -> Vec<String> {
         let parent = self.parent.as_deref().filter(|parent| !parent.is_empty());
         let parent = parent.and_then(scope);
-        let is_edge = self.identity.capabilities.is_some_and(|its| its.iot_edge);
+        let is_edge = self
+            .identity
+            .capabilities
+            .is_some_and(|entry| entry.iot_edge);
         // An Edge device has a scope of its own, which its children name; a leaf device has its parent's.
         let (device_scope, parent_scopes) = if is_edge {
             (scope(id), parent.into_iter().collect())
@@ -223,9 +230,9 @@ impl Device<'_> {
             parent_scopes,
             ..Line::new(id, &self.identity, &self.twin)
         };
-        let modules = self.modules.iter().map(|(module, its)| Line {
+        let modules = self.modules.iter().map(|(module, entry)| Line {
             module_id: Some(module),
-            ..Line::new(id, &its.identity, &its.twin)
+            ..Line::new(id, &entry.identity, &entry.twin)
         });
         let lines = std::iter::once(device).chain(modules);
         lines.map(|line| line.write()).collect()

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::super::json::{NotJson, undoubled};
+use super::super::json::{NotJson, unquote_cell};
 use super::super::paste::is_blank;
 use super::Unreadable;
 
@@ -97,7 +97,7 @@ const ENROLLMENT_COLUMNS: &[Column] = &[
     ),
 ];
 
-/// What the documents of a text describe.
+/// The kind of record that the input contains.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Subject {
     #[default]
@@ -137,22 +137,22 @@ impl Table {
         let Some((_, names)) = cells(header, delimiter, true) else {
             return Ok(None);
         };
-        let place = |name: &String| {
+        let find_column = |name: &String| {
             subject
                 .columns()
                 .iter()
-                .find(|(known, _)| same(known, name))
+                .find(|(known, _)| names_match(known, name))
         };
         if !names
             .iter()
-            .filter_map(place)
-            .any(|(_, place)| matches!(*place, ["id" | "registrationId" | "enrollmentGroupId"]))
+            .filter_map(find_column)
+            .any(|(_, path)| matches!(*path, ["id" | "registrationId" | "enrollmentGroupId"]))
         {
             return Ok(None);
         }
         let mut columns: Vec<Option<&'static [&'static str]>> = Vec::new();
         for name in &names {
-            let column = place(name).map(|(_, place)| *place);
+            let column = find_column(name).map(|(_, path)| *path);
             if column.is_none() && !name.is_empty() {
                 return Err(Unreadable::Column { name: name.clone() });
             }
@@ -181,7 +181,7 @@ impl Table {
         for (at, cell) in cells.into_iter().enumerate() {
             match self.columns.get(at) {
                 _ if cell.is_empty() => {}
-                Some(Some(place)) => put(&mut document, place, cell),
+                Some(Some(path)) => put(&mut document, path, cell),
                 Some(None) => return Some((bytes, Err(NotJson::UnnamedColumn))),
                 None => return Some((bytes, Err(NotJson::MoreCells))),
             }
@@ -191,22 +191,22 @@ impl Table {
 }
 
 /// Compares column names loosely: `Device ID` and `device_id` match `deviceId`.
-fn same(known: &str, name: &str) -> bool {
+fn names_match(known: &str, name: &str) -> bool {
     let plain = name.chars().filter(|c| !matches!(c, ' ' | '_' | '-'));
     plain
         .map(|c| c.to_ascii_lowercase())
         .eq(known.chars().map(|c| c.to_ascii_lowercase()))
 }
 
-fn put(document: &mut Map<String, Value>, place: &[&str], cell: String) {
-    match place {
+fn put(document: &mut Map<String, Value>, path: &[&str], cell: String) {
+    match path {
         [] => {}
         ["iotEdge"] => drop(document.insert("iotEdge".to_owned(), boolean(cell))),
         [name] => drop(document.insert((*name).to_owned(), cell.into())),
-        [name, below @ ..] => {
+        [name, rest @ ..] => {
             let section = document.entry(*name).or_insert_with(|| Map::new().into());
             if let Some(section) = section.as_object_mut() {
-                put(section, below, cell);
+                put(section, rest, cell);
             }
         }
     }
@@ -228,9 +228,9 @@ fn cells(text: &str, delimiter: char, ended: bool) -> Option<(usize, Vec<String>
     loop {
         let mut cell = String::new();
         rest = rest.trim_start_matches(|c: char| is_blank(c) && c != delimiter && c != '\n');
-        if let Some((quoted, behind)) = undoubled(rest, ended) {
+        if let Some((quoted, after)) = unquote_cell(rest, ended) {
             cell.push_str(&quoted);
-            rest = behind;
+            rest = after;
         } else if rest.starts_with('"') {
             return None;
         }
@@ -239,12 +239,12 @@ fn cells(text: &str, delimiter: char, ended: bool) -> Option<(usize, Vec<String>
             None if ended => rest.len(),
             None => return None,
         };
-        let (plain, behind) = rest.split_at(end);
+        let (plain, after) = rest.split_at(end);
         cell.push_str(plain);
         cells.push(cell.trim_matches(is_blank).to_owned());
-        match behind.strip_prefix(delimiter) {
+        match after.strip_prefix(delimiter) {
             Some(next) => rest = next,
-            None => return Some((text.len() - behind.len(), cells)),
+            None => return Some((text.len() - after.len(), cells)),
         }
     }
 }

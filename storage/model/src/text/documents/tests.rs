@@ -6,16 +6,16 @@ use super::*;
 /// Lines, and the ids of the devices that begin there.
 type Ids = Vec<(u64, String)>;
 
-/// Parses `text` in chunks of `piece` characters, returning the ids with their lines, and the errors.
-fn found(text: &str, piece: usize) -> Result<(Ids, Vec<InvalidDocument>), Unreadable> {
+/// Parses `text` in chunks of `chunk_size` characters, returning the ids with their lines, and the errors.
+fn parse_chunked(text: &str, chunk_size: usize) -> Result<(Ids, Vec<InvalidDocument>), Unreadable> {
     let mut documents = Documents::default();
     let mut ids = Vec::new();
-    let mut faults = Vec::new();
-    let mut pieces = text.chars().collect::<Vec<_>>();
+    let mut errors = Vec::new();
+    let mut chars = text.chars().collect::<Vec<_>>();
     loop {
         while let Some(found) = documents.next_found()? {
             match found {
-                Found::Fault(fault) => faults.push(fault),
+                Found::Fault(fault) => errors.push(fault),
                 Found::Document(document) => {
                     let value: Value = serde_json::from_str(&document.text).unwrap();
                     assert!(!document.text.contains('\n'), "{}", document.text);
@@ -27,21 +27,21 @@ fn found(text: &str, piece: usize) -> Result<(Ids, Vec<InvalidDocument>), Unread
             }
         }
         if documents.ended {
-            return Ok((ids, faults));
+            return Ok((ids, errors));
         }
-        if pieces.is_empty() {
+        if chars.is_empty() {
             documents.end();
             continue;
         }
-        let next: String = pieces.drain(..piece.min(pieces.len())).collect();
+        let next: String = chars.drain(..chunk_size.min(chars.len())).collect();
         documents.push(&next);
     }
 }
 
 fn ids(text: &str) -> Ids {
-    let (ids, faults) = found(text, usize::MAX).unwrap();
-    assert_eq!(faults, [], "{text}");
-    assert_eq!(found(text, 3).unwrap().0, ids, "{text}");
+    let (ids, errors) = parse_chunked(text, usize::MAX).unwrap();
+    assert_eq!(errors, [], "{text}");
+    assert_eq!(parse_chunked(text, 3).unwrap().0, ids, "{text}");
     ids
 }
 
@@ -53,7 +53,7 @@ fn expected(lines: &[(u64, &str)]) -> Ids {
 }
 
 #[test]
-fn documents_are_found_however_they_are_strung_together() {
+fn documents_are_parsed_in_every_layout() {
     let both = |a, b| expected(&[(a, "a"), (b, "b")]);
     for (text, expected) in [
         ("{\"id\":\"a\"}\n{\"id\":\"b\"}", both(1, 2)),
@@ -80,8 +80,8 @@ fn documents_are_found_however_they_are_strung_together() {
 }
 
 #[test]
-fn a_damaged_document_is_one_fault_and_takes_no_other_with_it() {
-    for (text, place, cause) in [
+fn an_invalid_document_yields_one_error_and_parsing_continues() {
+    for (text, position, cause) in [
         ("{\"id\":\"x\"\n", (2, 1), None),
         ("{\"id\":\"x}\n", (1, 10), Some(NotJson::OpenText)),
         ("{'id':'x'}\n", (1, 2), Some(NotJson::SingleQuote)),
@@ -94,18 +94,18 @@ fn a_damaged_document_is_one_fault_and_takes_no_other_with_it() {
         ),
     ] {
         let whole = format!("{{\"id\":\"a\"}}\n{text}{{\"id\":\"b\"}}\n");
-        for piece in [3, usize::MAX] {
-            let (found, faults) = found(&whole, piece).unwrap();
+        for chunk_size in [3, usize::MAX] {
+            let (found, errors) = parse_chunked(&whole, chunk_size).unwrap();
             let found: Vec<&str> = found
                 .iter()
                 .map(|(_, id)| id.as_str())
                 .filter(|id| *id != "x")
                 .collect();
             assert_eq!(found, ["a", "b"], "{text}");
-            let [fault] = &faults[..] else {
-                panic!("{text}: {faults:?}")
+            let [fault] = &errors[..] else {
+                panic!("{text}: {errors:?}")
             };
-            assert_eq!((fault.line - 1, fault.column), place, "{text}: {fault}");
+            assert_eq!((fault.line - 1, fault.column), position, "{text}: {fault}");
             assert!(
                 cause.as_ref().is_none_or(|cause| *cause == fault.cause),
                 "{fault}"
@@ -116,10 +116,10 @@ fn a_damaged_document_is_one_fault_and_takes_no_other_with_it() {
 
 #[test]
 fn an_unterminated_list_is_reported() {
-    let (found, faults) = found("[{\"id\":\"a\"},\n{\"id\":\"b\"}", 5).unwrap();
+    let (found, errors) = parse_chunked("[{\"id\":\"a\"},\n{\"id\":\"b\"}", 5).unwrap();
     assert_eq!(found, expected(&[(1, "a"), (2, "b")]));
-    assert_eq!(faults.len(), 1);
-    assert_eq!((faults[0].line, &faults[0].cause), (1, &NotJson::CutOff));
+    assert_eq!(errors.len(), 1);
+    assert_eq!((errors[0].line, &errors[0].cause), (1, &NotJson::CutOff));
 }
 
 #[test]
@@ -152,13 +152,13 @@ fn a_table_with_a_header_is_a_list_of_devices() {
     let first = json!({"id": "a", "authentication": keys, "statusReason": "lost, \"really\""});
     assert_eq!(next(), first);
     assert_eq!(next(), json!({"id": "b"}));
-    let (_, faults) = found("id,status\na,enabled,more\n", usize::MAX).unwrap();
-    assert_eq!(faults[0].cause, NotJson::MoreCells);
+    let (_, errors) = parse_chunked("id,status\na,enabled,more\n", usize::MAX).unwrap();
+    assert_eq!(errors[0].cause, NotJson::MoreCells);
 }
 
 #[test]
 fn text_that_holds_no_documents_is_refused_once() {
-    for (text, told) in [
+    for (text, expected) in [
         (
             "thermostat-1\nthermostat-2\n",
             "line 1 is neither a JSON document",
@@ -168,8 +168,8 @@ fn text_that_holds_no_documents_is_refused_once() {
         ("id,colour\na,red\n", "\"colour\""),
         ("\"lamp\"\n\"tree\"\n", "line 1 is neither"),
     ] {
-        let refused = found(text, usize::MAX).unwrap_err().to_string();
-        assert!(refused.contains(told), "{refused}");
+        let error = parse_chunked(text, usize::MAX).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -211,7 +211,7 @@ fn an_export_of_a_whole_hub_is_a_list_of_its_devices_and_modules() {
 }
 
 #[test]
-fn devices_that_would_be_misread_or_left_out_are_one_fault() {
+fn input_that_would_be_misread_yields_one_error() {
     let state = "{\"devices\":{\"a\":{\"identity\":{}}}}\n";
     let joined = state.repeat(3);
     for (text, devices, cause) in [
@@ -219,20 +219,20 @@ fn devices_that_would_be_misread_or_left_out_are_one_fault() {
         ("{\"devices\": [{\"id\":\"a\"}]}", 0, NotJson::WrappedList),
         (joined.as_str(), 1, NotJson::MoreBehind),
     ] {
-        for piece in [3, usize::MAX] {
-            let (ids, faults) = found(text, piece).unwrap();
-            assert_eq!((ids.len(), faults.len()), (devices, 1), "{text}");
-            assert_eq!(faults[0].cause, cause, "{text}");
+        for chunk_size in [3, usize::MAX] {
+            let (ids, errors) = parse_chunked(text, chunk_size).unwrap();
+            assert_eq!((ids.len(), errors.len()), (devices, 1), "{text}");
+            assert_eq!(errors[0].cause, cause, "{text}");
         }
     }
 }
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic_or_go_on_for_ever(
+    fn arbitrary_text_never_panics_or_hangs(
         text in "[a{}\\[\\]\",;:\\\\\n ö]{0,40}",
-        piece in 1usize..9,
+        chunk_size in 1usize..9,
     ) {
-        let _ = found(&text, piece);
+        let _ = parse_chunked(&text, chunk_size);
     }
 }

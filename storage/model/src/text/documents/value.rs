@@ -8,21 +8,21 @@ use serde_json::value::RawValue;
 use super::super::json::{InvalidDocument, invalid};
 
 /// An incomplete or invalid value.
-pub(super) enum Broken {
-    Unfinished(InvalidDocument),
-    Wrong(InvalidDocument),
+pub(super) enum ValueError {
+    Incomplete(InvalidDocument),
+    Invalid(InvalidDocument),
 }
 
 /// Returns the raw JSON value at the start of `text`.
-pub(super) fn value(text: &str, line: u64, ended: bool) -> Result<&str, Broken> {
+pub(super) fn value(text: &str, line: u64, ended: bool) -> Result<&str, ValueError> {
     let mut parser = serde_json::Deserializer::from_str(text);
     match <&RawValue>::deserialize(&mut parser) {
         Ok(value) => Ok(value.get()),
         Err(error) => {
             let broken = if error.is_eof() && !ended {
-                Broken::Unfinished
+                ValueError::Incomplete
             } else {
-                Broken::Wrong
+                ValueError::Invalid
             };
             Err(broken(invalid(text, line, &error)))
         }

@@ -18,7 +18,7 @@ pub struct TwinDocument<'a> {
     pub status: Status,
     /// Whether a session is attached.
     pub connected: bool,
-    /// Messages that wait in its queue.
+    /// The number of queued cloud-to-device messages.
     pub cloud_to_device_messages: u32,
 }
 
@@ -34,9 +34,9 @@ impl<'a> TwinDocument<'a> {
     /// Adds the field `configurations`, unless it is empty. `Refused` becomes `Targeted`, because the C# SDK cannot read
     /// a twin with a status that IoT Hub does not have.
     pub fn with_configurations(self, mut statuses: serde_json::Value) -> impl Serialize + 'a {
-        for (_, one) in statuses.as_object_mut().into_iter().flatten() {
-            if one["status"] == "Refused" {
-                one["status"] = "Targeted".into();
+        for (_, entry) in statuses.as_object_mut().into_iter().flatten() {
+            if entry["status"] == "Refused" {
+                entry["status"] = "Targeted".into();
             }
         }
         let has_any = statuses.as_object().is_some_and(|all| !all.is_empty());
@@ -61,14 +61,14 @@ impl Serialize for TwinDocument<'_> {
         if let Some(reason) = &record.status_reason {
             map.serialize_entry("statusReason", reason)?;
         }
-        map.serialize_entry("statusUpdateTime", &moment(record.status_updated_at))?;
+        map.serialize_entry("statusUpdateTime", &format_time(record.status_updated_at))?;
         let state = if self.connected {
             "Connected"
         } else {
             "Disconnected"
         };
         map.serialize_entry("connectionState", state)?;
-        map.serialize_entry("lastActivityTime", &moment(record.last_activity_at))?;
+        map.serialize_entry("lastActivityTime", &format_time(record.last_activity_at))?;
         map.serialize_entry("cloudToDeviceMessageCount", &self.cloud_to_device_messages)?;
         map.serialize_entry("authenticationType", record.authentication.type_name())?;
         map.serialize_entry("x509Thumbprint", &Thumbprints(&record.authentication))?;
@@ -88,7 +88,7 @@ impl Serialize for TwinDocument<'_> {
 }
 
 /// Formats a timestamp. Unlike identities, twins print "never" with a time zone.
-fn moment(at: Timestamp) -> String {
+fn format_time(at: Timestamp) -> String {
     if at.is_never() {
         super::NEVER.to_owned()
     } else {

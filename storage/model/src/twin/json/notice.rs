@@ -93,7 +93,7 @@ impl Serialize for Changed<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         put_properties(&mut map, self.patch)?;
-        let metadata = Touched {
+        let metadata = PatchMetadata {
             stamp: self.stamp,
             inner: Some(self.patch),
         };
@@ -104,12 +104,12 @@ impl Serialize for Changed<'_> {
 }
 
 /// `$metadata` of the properties that a patch sets, all with one timestamp. Removed properties have none.
-struct Touched<'a> {
+struct PatchMetadata<'a> {
     stamp: Stamp,
     inner: Option<ObjectRef<'a>>,
 }
 
-impl Serialize for Touched<'_> {
+impl Serialize for PatchMetadata<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         let metadata = Metadata {
@@ -124,7 +124,7 @@ impl Serialize for Touched<'_> {
                 _ => None,
             };
             let stamp = self.stamp;
-            map.serialize_entry(entry.key, &Touched { stamp, inner })?;
+            map.serialize_entry(entry.key, &PatchMetadata { stamp, inner })?;
         }
         map.end()
     }

@@ -9,7 +9,7 @@ fn text(length: usize) -> Value {
     Value::Text("x".repeat(length))
 }
 
-fn with(key: &str, value: Value) -> Result<(), TwinViolation> {
+fn check_property(key: &str, value: Value) -> Result<(), TwinViolation> {
     check(&Object::from([(key, value)]), &Limits::default())
 }
 
@@ -22,26 +22,26 @@ fn nested(depth: usize) -> Object {
 
 #[test]
 fn a_key_may_have_1024_bytes_and_no_more() {
-    assert_eq!(with(&"k".repeat(1024), Value::Null), Ok(()));
-    let refused = with(&"k".repeat(1025), Value::Null).unwrap_err();
+    assert_eq!(check_property(&"k".repeat(1024), Value::Null), Ok(()));
+    let result = check_property(&"k".repeat(1025), Value::Null).unwrap_err();
     assert!(matches!(
-        refused,
+        result,
         TwinViolation::KeyTooLong { limit: 1024, .. }
     ));
     // 341 characters of three bytes are 1023, one more is too much.
-    assert!(with(&"€".repeat(341), Value::Null).is_ok());
-    assert!(with(&"€".repeat(342), Value::Null).is_err());
+    assert!(check_property(&"€".repeat(341), Value::Null).is_ok());
+    assert!(check_property(&"€".repeat(342), Value::Null).is_err());
 }
 
 #[test]
-fn a_key_holds_neither_controls_nor_what_paths_are_made_of() {
+fn a_key_must_not_contain_control_or_path_characters() {
     for key in ["a", "Ä-1_~", "a/b", "#", "日本"] {
-        assert_eq!(with(key, Value::Null), Ok(()), "{key:?}");
+        assert_eq!(check_property(key, Value::Null), Ok(()), "{key:?}");
     }
     for key in ["", "a.b", "$a", "a$", "a b", "a\u{1f}", "\u{7f}", "\u{9f}b"] {
-        let refused = with(key, Value::Null);
+        let result = check_property(key, Value::Null);
         assert!(
-            matches!(refused, Err(TwinViolation::InvalidKey { .. })),
+            matches!(result, Err(TwinViolation::InvalidKey { .. })),
             "{key:?}"
         );
     }
@@ -49,10 +49,10 @@ fn a_key_holds_neither_controls_nor_what_paths_are_made_of() {
 
 #[test]
 fn a_text_may_have_4096_bytes_and_no_more() {
-    assert_eq!(with("a", text(4096)), Ok(()));
-    let refused = with("a", text(4097)).unwrap_err();
+    assert_eq!(check_property("a", text(4096)), Ok(()));
+    let result = check_property("a", text(4097)).unwrap_err();
     assert_eq!(
-        refused.to_string(),
+        result.to_string(),
         "the value of `a` is longer than 4096 bytes"
     );
 }
@@ -60,9 +60,9 @@ fn a_text_may_have_4096_bytes_and_no_more() {
 #[test]
 fn an_array_may_have_4096_bytes_in_all_and_no_more() {
     let array = |length| Value::Array(vec![text(2000), text(length), Value::Integer(1)]);
-    assert_eq!(with("a", array(2088)), Ok(()));
+    assert_eq!(check_property("a", array(2088)), Ok(()));
     assert!(matches!(
-        with("a", array(2089)),
+        check_property("a", array(2089)),
         Err(TwinViolation::ValueTooLong { limit: 4096, .. })
     ));
 }
@@ -70,7 +70,7 @@ fn an_array_may_have_4096_bytes_in_all_and_no_more() {
 #[test]
 fn objects_are_exempt_from_the_value_size_limit() {
     let large = Object::from([("a", text(4096)), ("b", text(4096))]);
-    assert_eq!(with("o", Value::Object(large)), Ok(()));
+    assert_eq!(check_property("o", Value::Object(large)), Ok(()));
 }
 
 #[test]
@@ -79,9 +79,9 @@ fn integers_have_53_bits_and_other_numbers_are_not_limited() {
         assert_eq!(check_json(&format!(r#"{{"a":{number}}}"#)), Ok(()));
     }
     for number in ["4503599627370496", "-4503599627370497"] {
-        let refused = check_json(&format!(r#"{{"a":{{"b":[{number}]}}}}"#)).unwrap_err();
+        let result = check_json(&format!(r#"{{"a":{{"b":[{number}]}}}}"#)).unwrap_err();
         assert_eq!(
-            refused,
+            result,
             TwinViolation::IntegerOutOfRange { path: "a.b".into() }
         );
     }
@@ -112,7 +112,7 @@ fn an_array_that_is_a_property_does_not_count_as_nesting_and_arrays_in_arrays_do
 }
 
 #[test]
-fn null_removes_a_property_but_stands_in_no_array() {
+fn null_is_allowed_except_in_arrays() {
     assert_eq!(check_json(r#"{"a":null,"b":{"c":null}}"#), Ok(()));
     for text in [
         r#"{"a":[null]}"#,
@@ -127,7 +127,7 @@ fn null_removes_a_property_but_stands_in_no_array() {
 }
 
 #[test]
-fn limits_can_be_set_otherwise() {
+fn limits_are_configurable() {
     let limits = Limits {
         max_twin_depth: 1,
         max_twin_key_bytes: 2,

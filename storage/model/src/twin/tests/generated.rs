@@ -59,15 +59,15 @@ fn update(change: SectionChange) -> TwinUpdate {
 proptest! {
     #[test]
     fn a_document_reads_back(document in object(false)) {
-        let bytes = after(&[update(SectionChange::Replace(encoded(&document)))]);
+        let bytes = twin_after(&[update(SectionChange::Replace(encoded(&document)))]);
         let twin = TwinRef::parse(&bytes).unwrap();
         prop_assert_eq!(twin.check(), Ok(()));
         prop_assert_eq!(Object::from(twin.desired), document);
     }
 
     #[test]
-    fn merging_is_what_the_rfc_says(document in object(false), change in object(true)) {
-        let bytes = after(&[
+    fn merging_matches_rfc_7396(document in object(false), change in object(true)) {
+        let bytes = twin_after(&[
             update(SectionChange::Replace(encoded(&document))),
             update(SectionChange::Merge(encoded(&change))),
         ]);
@@ -78,11 +78,11 @@ proptest! {
     }
 
     #[test]
-    fn merging_twice_is_merging_once(document in object(false), change in object(true)) {
+    fn merging_is_idempotent(document in object(false), change in object(true)) {
         let merge = update(SectionChange::Merge(encoded(&change)));
         let first = update(SectionChange::Replace(encoded(&document)));
-        let once = after(&[first.clone(), merge.clone()]);
-        let twice = after(&[first, merge.clone(), merge]);
+        let once = twin_after(&[first.clone(), merge.clone()]);
+        let twice = twin_after(&[first, merge.clone(), merge]);
         let of = |bytes: &[u8]| Object::from(TwinRef::parse(bytes).unwrap().desired);
         prop_assert_eq!(of(&once), of(&twice));
     }
@@ -91,7 +91,7 @@ proptest! {
     fn a_client_that_applies_notifications_stays_in_sync(
         changes in prop::collection::vec((0u8..3, object(true)), 1..5)
     ) {
-        // A device that knew nothing and replaces when the back end replaces.
+        // The simulated device starts empty, and discards its state when the back end replaces the section.
         let (mut bytes, mut device): (Option<Vec<u8>>, _) = (None, Value::Object(Object::default()));
         for (kind, object) in changes {
             let change = match kind {
@@ -102,11 +102,11 @@ proptest! {
             let update = update(change);
             let old = bytes.as_deref().map_or(TwinRef::NEW, |bytes| TwinRef::parse(bytes).unwrap());
             let updated = update.apply(&old, AT, TwinLimits::default()).unwrap();
-            let told = Value::Object(Object::from(updated.desired.unwrap().view()));
+            let notification = Value::Object(Object::from(updated.desired.unwrap().view()));
             if kind == 1 {
                 device = Value::Object(Object::default());
             }
-            device = reference(device, told);
+            device = reference(device, notification);
             bytes = Some(updated.bytes);
         }
         let bytes = bytes.unwrap();
@@ -116,7 +116,7 @@ proptest! {
 
     #[test]
     fn every_path_is_found(document in object(false)) {
-        let bytes = after(&[update(SectionChange::Replace(encoded(&document)))]);
+        let bytes = twin_after(&[update(SectionChange::Replace(encoded(&document)))]);
         let twin = TwinRef::parse(&bytes).unwrap();
         for (key, value) in &document.0 {
             let found = twin.lookup(TwinSection::Desired, [key.as_str()]);
@@ -151,7 +151,7 @@ proptest! {
 
     #[test]
     fn a_flipped_byte_never_panics(document in object(false), at: usize, flip in 1u8..) {
-        let mut bytes = after(&[update(SectionChange::Replace(encoded(&document)))]);
+        let mut bytes = twin_after(&[update(SectionChange::Replace(encoded(&document)))]);
         let at = at % bytes.len();
         bytes[at] ^= flip;
         if let Ok(twin) = TwinRef::parse(&bytes) {

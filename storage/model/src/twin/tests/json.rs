@@ -37,7 +37,7 @@ fn document<'a>(twin: TwinRef<'a>, record: &'a IdentityRecord) -> TwinDocument<'
 }
 
 #[test]
-fn a_new_twin_looks_as_the_services_do() {
+fn a_new_twin_matches_the_json_of_iot_hub() {
     let record = record();
     let json = serde_json::to_string(&document(TwinRef::NEW, &record)).unwrap();
     let never = "0001-01-01T00:00:00Z";
@@ -60,7 +60,7 @@ fn a_new_twin_looks_as_the_services_do() {
 
 #[test]
 fn metadata_mirrors_the_properties() {
-    let bytes = after(&[
+    let bytes = twin_after(&[
         TwinUpdate {
             desired: merge(r#"{"o":{"a":1},"l":[{"x":1}]}"#),
             reported: merge(r#"{"o":{"a":1}}"#),
@@ -132,9 +132,9 @@ fn a_change_event_holds_the_patch_with_its_nulls_and_the_new_metadata() {
 
 #[test]
 fn a_desired_notification_is_the_patch_and_its_version() {
-    let told = patch(r#"{"a":null,"b":{"c":[1]}}"#);
+    let notification = patch(r#"{"a":null,"b":{"c":[1]}}"#);
     let notice = DesiredNotice {
-        patch: told.view(),
+        patch: notification.view(),
         version: 4,
     };
     assert_eq!(

@@ -46,7 +46,7 @@ fn changed() -> Vec<u8> {
 }
 
 #[test]
-fn a_section_is_restored_with_its_version_and_the_moments_of_its_changes() {
+fn a_section_is_restored_with_its_version_and_timestamps() {
     let bytes = changed();
     let text = exported(&TwinRef::parse(&bytes).unwrap());
     let section = read(&text).unwrap();
@@ -57,13 +57,13 @@ fn a_section_is_restored_with_its_version_and_the_moments_of_its_changes() {
     let twin = TwinRef::parse(&restored.bytes).unwrap();
     twin.check().unwrap();
     assert_eq!(exported(&twin), text);
-    let told = restored.desired.unwrap();
-    let told = serde_json::to_string(&*told).unwrap();
-    assert_eq!(told, r#"{"a":{"b":2,"c":[1,2]},"d":"x","e":true}"#);
+    let notification = restored.desired.unwrap();
+    let notification = serde_json::to_string(&*notification).unwrap();
+    assert_eq!(notification, r#"{"a":{"b":2,"c":[1,2]},"d":"x","e":true}"#);
 }
 
 #[test]
-fn the_version_of_a_twin_that_is_there_never_goes_back() {
+fn a_restore_never_lowers_the_version() {
     let bytes = changed();
     let old = TwinRef::parse(&bytes).unwrap();
     let json = |version: u64| {
@@ -86,15 +86,15 @@ fn the_version_of_a_twin_that_is_there_never_goes_back() {
 }
 
 #[test]
-fn a_change_of_a_twin_that_nobody_has_written_counts() {
+fn restoring_into_an_existing_empty_twin_increments_its_version() {
     let json = r#"{"a":1,"$version":1,"$metadata":{"$lastUpdated":"2020-01-01T00:00:00Z"}}"#;
     let restore = desired(SectionChange::Restore(read(json).unwrap()));
     let version =
         |updated: UpdatedTwin<'_>| TwinRef::parse(&updated.bytes).unwrap().desired_version;
     let limits = TwinLimits::default();
     assert_eq!(version(restore.create(AT, limits).unwrap()), 1);
-    let there = restore.apply(&TwinRef::NEW, AT, limits).unwrap();
-    assert_eq!(version(there), 2);
+    let existing = restore.apply(&TwinRef::NEW, AT, limits).unwrap();
+    assert_eq!(version(existing), 2);
 }
 
 /// Returns the update that an import makes of an exported twin.
@@ -190,7 +190,7 @@ fn a_section_that_was_never_written_is_restored_as_such() {
 }
 
 #[test]
-fn rules_and_sizes_hold_for_what_is_restored() {
+fn rules_and_size_limits_apply_to_restored_sections() {
     let metadata = r#""$version":3,"$metadata":{"$lastUpdated":"2020-01-01T00:00:00Z"}"#;
     let object = serde_json::from_str(&format!(r#"{{"a.b":1,{metadata}}}"#)).unwrap();
     assert!(StoredSection::read(object, true, &Limits::default()).is_err());

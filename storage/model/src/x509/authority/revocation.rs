@@ -23,7 +23,7 @@ pub enum InvalidRevocationList {
     Malformed,
     #[error("a revocation list has at most {MAX_CRL_BYTES} bytes, this one has {0}")]
     TooLarge(usize),
-    #[error("the revocation list is another authority's")]
+    #[error("the revocation list was issued by another CA")]
     OtherIssuer,
     #[error("the revocation list is not signed by the authority")]
     NotSigned,
@@ -54,7 +54,7 @@ impl RevocationList {
     /// Checks a list in DER against the CA that it is uploaded for and against the list that is in force.
     ///
     /// # Errors
-    /// [`InvalidRevocationList`].
+    /// Fails if the list is malformed, unsupported, too large, not current or not signed by the CA.
     pub fn accept(
         der: &[u8],
         authority: &CertificateAuthority,
@@ -67,7 +67,7 @@ impl RevocationList {
             return Err(InvalidRevocationList::Malformed);
         };
         check_signer(&crl, authority)?;
-        if is_special(&crl) {
+        if has_critical_extension(&crl) {
             return Err(InvalidRevocationList::Unsupported);
         }
         let list = Self::read(&crl);
@@ -169,7 +169,7 @@ fn check_signer(
 
 /// Extensions that change the meaning of a list are marked critical: delta lists, lists of one distribution
 /// point, entries of other issuers (RFC 5280 §5.2.4, 5.2.5, 5.3.3).
-fn is_special(crl: &CertificateRevocationList<'_>) -> bool {
+fn has_critical_extension(crl: &CertificateRevocationList<'_>) -> bool {
     crl.extensions().iter().any(|extension| extension.critical)
         || crl.iter_revoked_certificates().any(|entry| {
             entry
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_serial_numbers_are_stored_like_their_own() {
+    fn the_arc_around_serials_does_not_affect_the_encoding() {
         let serials = vec![vec![7], vec![1, 44]];
         let list = RevocationList {
             issuer: [3; 16],
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_the_authority_is_accepted_and_knows_who_is_revoked() {
+    fn a_crl_from_the_ca_is_accepted_and_revokes_its_serials() {
         let ca = Ca::new("root");
         let authority = authority(&ca);
         let list = RevocationList::accept(&ca.crl(1, &[7, 300], NOW), &authority, NOW).unwrap();
@@ -283,7 +283,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
             let ca = Ca::new("root");
             let _ = RevocationList::accept(&bytes, &authority(&ca), NOW);
         }

@@ -37,10 +37,10 @@ fn a_certificate_of_a_verified_authority_with_the_right_name_is_trusted() {
 }
 
 #[test]
-fn the_common_name_is_the_identity_in_its_own_case() {
+fn the_common_name_must_equal_the_identity_exactly() {
     let ca = Ca::new("root");
     let store = store(&ca);
-    for (common_name, identity, fits) in [
+    for (common_name, identity, is_accepted) in [
         ("dev1", "dev1", true),
         ("dev1/mod1", "dev1/mod1", true),
         ("dev1", "dev2", false),
@@ -49,7 +49,11 @@ fn the_common_name_is_the_identity_in_its_own_case() {
         ("", "dev1", false),
     ] {
         let verified = store.verify(&ca.chain(ca.issue(common_name)), identity, NOW);
-        assert_eq!(verified.is_ok(), fits, "{common_name} for {identity}");
+        assert_eq!(
+            verified.is_ok(),
+            is_accepted,
+            "{common_name} for {identity}"
+        );
     }
 }
 
@@ -60,12 +64,12 @@ fn a_chain_through_presented_intermediates_is_trusted() {
     let leaf = deeper.issue("dev1");
     let trusted = store(&ca).verify(&deeper.chain(leaf.clone()), "dev1", NOW);
     assert_eq!(trusted.unwrap().grant.path.len(), 3);
-    let alone = CertificateChain::from_der(vec![leaf]).unwrap();
+    let leaf_only = CertificateChain::from_der(vec![leaf]).unwrap();
     assert!(matches!(
-        store(&ca).verify(&alone, "dev1", NOW),
+        store(&ca).verify(&leaf_only, "dev1", NOW),
         Err(CertificateError::UnknownAuthority(_))
     ));
-    // The intermediate itself may be what was registered.
+    // The intermediate itself may be the registered CA.
     let chain = deeper.chain(deeper.issue("dev1"));
     let trusted = store(&deeper).verify(&chain, "dev1", NOW).unwrap();
     assert_eq!(trusted.grant.path.len(), 1);
@@ -115,9 +119,9 @@ fn a_certificate_of_version_1_is_held_to_the_same_rules() {
 fn a_version_1_certificate_with_a_bad_signature_is_refused() {
     let ca = Ca::new("root");
     let other = Ca::new("root");
-    let strange = ca.chain(other.issue_version_1("dev1"));
+    let wrong_signer = ca.chain(other.issue_version_1("dev1"));
     assert!(matches!(
-        store(&ca).verify(&strange, "dev1", NOW),
+        store(&ca).verify(&wrong_signer, "dev1", NOW),
         Err(CertificateError::Path(_))
     ));
     // Tamper with a signed byte.
@@ -150,8 +154,8 @@ fn an_unregistered_or_unverified_ca_is_not_trusted() {
     let ca = Ca::new("root");
     let other = Ca::new("root");
     let chain = other.chain(other.issue("dev1"));
-    let refused = store(&ca).verify(&chain, "dev1", NOW).unwrap_err();
-    assert!(!refused.to_string().contains("revoked"), "{refused}");
+    let error = store(&ca).verify(&chain, "dev1", NOW).unwrap_err();
+    assert!(!error.to_string().contains("revoked"), "{error}");
     let unverified = CertificateAuthority {
         verified: false,
         ..registered("mine", &other)
@@ -175,11 +179,11 @@ fn every_certificate_of_the_path_must_be_valid_now() {
         store(&ca).verify(&ca.chain(old), "dev1", NOW),
         Err(CertificateError::Expired(_))
     ));
-    let young = ca.issue_with("dev1", |params| {
+    let not_yet_valid = ca.issue_with("dev1", |params| {
         params.not_before = date_time_ymd(2027, 6, 1)
     });
     assert!(matches!(
-        store(&ca).verify(&ca.chain(young), "dev1", NOW),
+        store(&ca).verify(&ca.chain(not_yet_valid), "dev1", NOW),
         Err(CertificateError::NotYetValid(_))
     ));
     // The CA expires before the device's certificate.
@@ -194,7 +198,7 @@ fn every_certificate_of_the_path_must_be_valid_now() {
 }
 
 #[test]
-fn constraints_and_usage_are_kept() {
+fn constraints_and_key_usage_are_enforced() {
     let ca = Ca::with("root", |params| {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     });
@@ -215,14 +219,10 @@ fn constraints_and_usage_are_kept() {
         store(&ca).verify(&ca.chain(server_only), "dev1", NOW),
         Err(CertificateError::Path(_))
     ));
-    let no_device = ca.issue_with("dev1", |params| {
+    let ca_leaf = ca.issue_with("dev1", |params| {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     });
-    assert!(
-        store(&ca)
-            .verify(&ca.chain(no_device), "dev1", NOW)
-            .is_err()
-    );
+    assert!(store(&ca).verify(&ca.chain(ca_leaf), "dev1", NOW).is_err());
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn a_grant_is_valid_while_its_ca_is_trusted() {
 }
 
 #[test]
-fn the_path_that_works_is_found_among_authorities_of_one_name() {
+fn the_valid_path_is_found_among_cas_with_the_same_name() {
     let old = Ca::new("root");
     let new = Ca::new("root");
     let store = TrustStore::new([&registered("old", &old), &registered("new", &new)]);
@@ -317,11 +317,11 @@ fn a_stored_intermediate_counts_only_until_it_expires() {
     let verify = |sent: &CertificateChain, now: Timestamp| {
         store(&ca).verify(&sent.with_intermediates(&stored).unwrap(), "dev1", now)
     };
-    let alone = CertificateChain::from_der(vec![leaf]).unwrap();
+    let leaf_only = CertificateChain::from_der(vec![leaf]).unwrap();
     let later = NOW.saturating_add(YEAR / 2);
-    assert!(verify(&alone, NOW).unwrap().expires_at < later);
-    assert!(verify(&alone, later).is_err());
-    // It does not keep out a device that sends a renewed chain.
+    assert!(verify(&leaf_only, NOW).unwrap().expires_at < later);
+    assert!(verify(&leaf_only, later).is_err());
+    // The expired intermediate does not block a device that sends a renewed chain.
     let renewed = ca.intermediate("line");
     verify(&renewed.chain(renewed.issue("dev1")), later).unwrap();
 }
