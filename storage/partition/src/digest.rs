@@ -147,7 +147,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn splitting_the_input_does_not_change_the_checksum(bytes: Vec<u8>, cuts in prop::collection::vec(0usize..100, 0..5)) {
+        fn split_input_has_the_same_checksum(bytes: Vec<u8>, cuts in prop::collection::vec(0usize..100, 0..5)) {
             let mut digest = Digest::default();
             let mut rest = &bytes[..];
             for cut in cuts {
