@@ -12,13 +12,13 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::node::{Context, offload};
-use crate::wire::encoding::{decode_answer, encode_request};
+use crate::wire::encoding::{decode_response, encode_request};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{Answer, Request};
 
 /// Timeout for a request that a node only has to queue or look up.
-pub(crate) const NODE_DEADLINE: Duration = Duration::from_secs(5);
+pub(crate) const NODE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between attempts to find a leader.
 const RETRY_BACKOFF: Duration = Duration::from_millis(15);
 /// Response bytes that count as one item when deciding whether to offload decoding.
@@ -29,12 +29,12 @@ pub(crate) async fn node<R: Request<Address = ()>>(
     context: &Arc<Context>,
     node: NodeId,
     request: R,
-    deadline: Duration,
+    timeout: Duration,
 ) -> Answer<R> {
-    send_request(context, node, (), request, Instant::now() + deadline).await
+    send_request(context, node, (), request, Instant::now() + timeout).await
 }
 
-/// Sends a request to a partition's leader, following leader changes until `deadline` has passed.
+/// Sends a request to a partition's leader, following leader changes until `timeout` has passed.
 ///
 /// A request that a node refused because it does not lead was not started, so it is sent again.
 /// After a timeout or a broken link, the request's retry rule decides.
@@ -42,16 +42,16 @@ pub(crate) async fn leader<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
     request: R,
-    deadline: Duration,
+    timeout: Duration,
 ) -> Result<R::Answer, HubError> {
-    let give_up = Instant::now() + deadline;
+    let deadline = Instant::now() + timeout;
     loop {
-        let refused = match leader_once(context, partition, request.clone(), give_up).await {
-            Ok(answer) => return Ok(answer),
+        let refused = match leader_once(context, partition, request.clone(), deadline).await {
+            Ok(response) => return Ok(response),
             Err(refused) => refused,
         };
         context.check_not_deleted()?;
-        if !matches!(refused, Refused::NotLeader(_)) || Instant::now() >= give_up {
+        if !matches!(refused, Refused::NotLeader(_)) || Instant::now() >= deadline {
             return Err(refused.into());
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
@@ -63,19 +63,19 @@ pub(crate) async fn leader_once<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
     request: R,
-    give_up: Instant,
+    deadline: Instant,
 ) -> Answer<R> {
     let node = context
         .hub
         .route(partition)
         .ok_or(Refused::NotLeader(None))?;
-    let answer = send_request(context, node, partition, request, give_up).await;
-    if let Err(Refused::NotLeader(leader)) = &answer
+    let response = send_request(context, node, partition, request, deadline).await;
+    if let Err(Refused::NotLeader(leader)) = &response
         && node != context.cluster.me()
     {
         context.hub.misrouted(partition, node, *leader);
     }
-    answer
+    response
 }
 
 async fn send_request<R: Request>(
@@ -83,45 +83,45 @@ async fn send_request<R: Request>(
     node: NodeId,
     address: R::Address,
     request: R,
-    give_up: Instant,
+    deadline: Instant,
 ) -> Answer<R> {
     let may_repeat = request.may_repeat();
     if node == context.cluster.me() {
-        let (send, answer) = oneshot::channel();
-        let reply = ReplyPort::new(move |answer| drop(send.send(answer)));
+        let (send, response) = oneshot::channel();
+        let reply = ReplyPort::new(move |response| drop(send.send(response)));
         context
             .dispatcher
             .dispatch(context, request.into_call(address, reply));
         // Without a timeout, a leader that has lost its majority would wait forever.
-        return match tokio::time::timeout_at(give_up, answer).await {
-            Ok(answer) => answer.unwrap_or(Err(Refused::Unknown)),
-            Err(_) => Err(unanswered(&CallError::TimedOut, may_repeat)),
+        return match tokio::time::timeout_at(deadline, response).await {
+            Ok(response) => response.unwrap_or(Err(Refused::Unknown)),
+            Err(_) => Err(refusal_for(&CallError::TimedOut, may_repeat)),
         };
     }
     if R::LEVEL > Level::FIRST {
         check_level(node, context.cluster.network().newest_level(node), R::LEVEL)?;
     }
-    let deadline = give_up
+    let timeout = deadline
         .saturating_duration_since(Instant::now())
         .max(Duration::from_millis(1));
     let payload = encode_request(address, &request);
     drop(request);
-    let called = context.hub.call(node, payload, deadline).await;
-    let bytes = called.map_err(|error| unanswered(&error, may_repeat))?;
+    let result = context.hub.call(node, payload, timeout).await;
+    let bytes = result.map_err(|error| refusal_for(&error, may_repeat))?;
     let decoded = offload::run(bytes.len() / BYTES_PER_ITEM, move || {
-        decode_answer::<R>(&bytes)
+        decode_response::<R>(&bytes)
     });
     decoded.await.unwrap_or(Err(Refused::Unknown))
 }
 
-/// Refuses a request that the node's release does not support. `known` is `None` if there is no link to the node.
-fn check_level(node: NodeId, known: Option<Level>, needed: Level) -> Result<(), Refused> {
-    match known {
-        Some(known) if known >= needed => Ok(()),
+/// Refuses a request that the node's release does not support. `supported` is `None` if there is no link to the node.
+fn check_level(node: NodeId, supported: Option<Level>, required: Level) -> Result<(), Refused> {
+    match supported {
+        Some(supported) if supported >= required => Ok(()),
         Some(_) => Err(Refused::rejected(
             ErrorCode::GenericConflict,
             format!(
-                "node {node} runs an older release that does not know the request: upgrade it first"
+                "node {node} runs an older release that does not support the request: upgrade it first"
             ),
         )),
         None => Err(Refused::NotLeader(None)),
@@ -129,7 +129,7 @@ fn check_level(node: NodeId, known: Option<Level>, needed: Level) -> Result<(), 
 }
 
 /// Turns a failed call into a refusal, by the request's retry rule.
-fn unanswered(error: &CallError, may_repeat: bool) -> Refused {
+fn refusal_for(error: &CallError, may_repeat: bool) -> Refused {
     match error {
         // A retry would be just as large.
         CallError::TooLarge(_)
@@ -149,8 +149,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_goes_only_to_a_node_whose_release_knows_it() {
-        let check = |known| check_level(NodeId(2), known, Level::ROUTES);
+    fn a_request_is_sent_only_to_a_node_that_supports_it() {
+        let check = |supported| check_level(NodeId(2), supported, Level::ROUTES);
         assert_eq!(check(Some(Level::ROUTES)), Ok(()));
         assert!(matches!(
             check(Some(Level::MOVES)),
@@ -162,21 +162,21 @@ mod tests {
     #[test]
     fn only_unstarted_or_idempotent_requests_are_sent_again() {
         let refused = |code| CallError::from(rpc::Refused::new(code, "no"));
-        let again = Refused::NotLeader(None);
+        let retryable = Refused::NotLeader(None);
         for may_repeat in [true, false] {
-            assert_eq!(unanswered(&CallError::Unreachable, may_repeat), again);
+            assert_eq!(refusal_for(&CallError::Unreachable, may_repeat), retryable);
             let overloaded = refused(rpc::Refused::OVERLOADED);
-            assert_eq!(unanswered(&overloaded, may_repeat), again);
+            assert_eq!(refusal_for(&overloaded, may_repeat), retryable);
             let too_large = [
                 CallError::TooLarge(1),
                 refused(rpc::Refused::ANSWER_TOO_LARGE),
             ];
             for error in too_large {
-                let refusal = unanswered(&error, may_repeat);
+                let refusal = refusal_for(&error, may_repeat);
                 assert!(matches!(refusal, Refused::Rejected { .. }), "{error}");
             }
         }
-        assert_eq!(unanswered(&CallError::TimedOut, true), again);
-        assert_eq!(unanswered(&CallError::TimedOut, false), Refused::Unknown);
+        assert_eq!(refusal_for(&CallError::TimedOut, true), retryable);
+        assert_eq!(refusal_for(&CallError::TimedOut, false), Refused::Unknown);
     }
 }

@@ -89,7 +89,7 @@ pub use roost_partition::{DeadLetterView, PutMode, WaitingMessage, WhichKey};
 pub use routing::EndpointHealth;
 pub use twin::TwinView;
 
-/// How long a call looks for a leader before it gives up.
+/// Timeout for a request, including the wait for a leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A handle to the hub's service side. Cheap to clone.

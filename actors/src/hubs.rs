@@ -1,4 +1,4 @@
-//! The hubs of a node: one [`ActorSystem`] for each, started and stopped as the meta state says.
+//! The hubs of a node: one [`ActorSystem`] for each, started and stopped to match the meta state.
 
 mod file_health;
 
@@ -36,7 +36,7 @@ struct Inner {
     timings: Timings,
     node: Arc<NodeResources>,
     first: ActorSystem,
-    further: RwLock<BTreeMap<UnitId, ActorSystem>>,
+    additional: RwLock<BTreeMap<UnitId, ActorSystem>>,
 }
 
 impl Hubs {
@@ -68,7 +68,7 @@ impl Hubs {
             timings,
             node,
             first,
-            further: RwLock::default(),
+            additional: RwLock::default(),
         });
         if let Some(storage) = inner.node.file_storage.clone() {
             let hubs = Arc::downgrade(&inner);
@@ -93,13 +93,13 @@ impl Hubs {
             return Some(self.first());
         }
         let hub = self.cluster().hub(id)?;
-        if let Some(system) = inner.further.read().get(&id) {
+        if let Some(system) = inner.additional.read().get(&id) {
             return Some(system.clone());
         }
         // The caller may be on a thread of an edge.
         let _entered = inner.runtime.enter();
-        let mut further = inner.further.write();
-        let system = further.entry(id).or_insert_with(|| {
+        let mut additional = inner.additional.write();
+        let system = additional.entry(id).or_insert_with(|| {
             let system = ActorSystem::for_hub(hub, inner.timings.clone(), Arc::clone(&inner.node));
             tokio::spawn(self.clone().remove_when_deleted(system.clone()));
             system
@@ -133,7 +133,7 @@ impl Hubs {
     async fn close_sessions_when_disk_hangs(self) {
         let mut hung_disk = self.cluster().hung_disk();
         while hung_disk.changed().await.is_ok() {
-            // A node that leads alone has nowhere to send them.
+            // In a single-node cluster, devices have no other node to reconnect to.
             if hung_disk.borrow().is_some() && self.cluster().meta().borrow().nodes.len() > 1 {
                 self.close_sessions();
             }
@@ -153,7 +153,7 @@ impl Hubs {
 
     async fn remove_when_deleted(self, system: ActorSystem) {
         system.unit().deleted().await;
-        self.inner.further.write().remove(&system.unit().id());
+        self.inner.additional.write().remove(&system.unit().id());
         system
             .sessions()
             .close_all(CloseReason::Revoked(ErrorCode::IotHubNotFound));
@@ -176,9 +176,9 @@ impl Hubs {
                 labels.insert(label);
             }
             self.inner.node.sessions.store(sessions, Ordering::Relaxed);
-            // The recorder cannot remove a series, so those of names that are gone are set to zero.
-            for gone in published.difference(&labels) {
-                Gauges::default().publish(gone);
+            // The recorder cannot remove a series, so the series of deleted or renamed hubs are set to zero.
+            for stale_label in published.difference(&labels) {
+                Gauges::default().publish(stale_label);
             }
             published = labels;
         }

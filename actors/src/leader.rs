@@ -1,4 +1,4 @@
-//! A partition's leader: it serves requests, proposes commands and performs its duties, for one term.
+//! A partition's leader: it serves requests, proposes commands and runs background tasks (duties), for one term.
 //!
 //! ```text
 //!  request ─┬─► a task of its own ──────────────────┬─► read barrier ─► tables
@@ -59,7 +59,7 @@ use device::Device;
 use partition::PartitionMessage;
 use query::indexing::Indexing;
 use readers::TermLeases;
-use routing::LaneTable;
+use routing::RouteWorkerTable;
 
 /// One term of leading one partition. Writes under it fail once the term is over.
 #[derive(Debug, Clone)]
@@ -77,11 +77,11 @@ struct TermState {
     actor: OnceLock<ActorRef<PartitionMessage>>,
     leases: TermLeases,
     indexing: Indexing,
-    lanes: LaneTable,
+    lanes: RouteWorkerTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
     alarm_counts: alarms::RuleCounts,
-    /// When a fetch of each issuer's key set last failed to find the key that it was made for.
+    /// For each issuer, the time of the last key set fetch that did not contain the requested key.
     key_misses: IssuerLocks<Option<tokio::time::Instant>>,
     /// Held while sessions are revalidated.
     revalidation: tokio::sync::Mutex<()>,
@@ -105,7 +105,7 @@ impl Leadership {
             actor: OnceLock::new(),
             leases: TermLeases::new(&context, term),
             indexing: Indexing::default(),
-            lanes: LaneTable::default(),
+            lanes: RouteWorkerTable::default(),
             copy_failure: Default::default(),
             jobs: Default::default(),
             alarm_counts: Default::default(),
@@ -138,8 +138,8 @@ impl Leadership {
         work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
     ) -> Result<T, Refused> {
         let reader = self.reader().clone();
-        let done = blocking::run(move || work(&reader)).await;
-        done.map_err(|_| Refused::Unknown)?.map_err(damaged)
+        let result = blocking::run(move || work(&reader)).await;
+        result.map_err(|_| Refused::Unknown)?.map_err(damaged)
     }
 
     pub(crate) fn now(&self) -> Timestamp {
@@ -198,7 +198,7 @@ impl Leadership {
         found.map_err(damaged)
     }
 
-    /// An identity's record; 404001 or 404010 if there is none.
+    /// Returns an identity's record, or fails with 404001 or 404010.
     fn registered(&self, identity: &Identity) -> Result<IdentityRecord, Refused> {
         self.identity(identity)?.ok_or_else(|| not_found(identity))
     }

@@ -63,7 +63,7 @@ use files::{FileStorage, Files};
 use identity_quota::IdentityCounts;
 use link::LinkHandle;
 use method::{Invocations, MethodRequest};
-use metrics::Population;
+use metrics::InstanceCounter;
 use query::IndexUseReports;
 use readers::ReaderTable;
 use session::EdgeSession;
@@ -74,14 +74,14 @@ use sink::Connector;
 use timings::Timings;
 use trouble::Troubles;
 
-/// Shared by the actors, the links and the clients of one hub on one node.
+/// The state shared by the actors, the links and the clients of one hub on one node.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) cluster: Cluster,
     pub(crate) hub: Hub,
     pub(crate) node: Arc<NodeResources>,
-    pub(crate) device_actors: Population,
-    pub(crate) pumps: Population,
+    pub(crate) device_actors: InstanceCounter,
+    pub(crate) pumps: InstanceCounter,
     /// The runtime for all tasks; callers may be on an edge's threads.
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) handoff: Handoff,
@@ -98,7 +98,7 @@ pub(crate) struct Context {
     /// Readers of the event stream whose links this node holds.
     pub(crate) readers: ReaderTable,
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
-    pub(crate) feedback_turn: AtomicU16,
+    pub(crate) feedback_cursor: AtomicU16,
 
     /// One permit for each query over devices' events that may run at once.
     history_permits: tokio::sync::Semaphore,
@@ -139,7 +139,7 @@ impl NodeResources {
         connector: Option<Arc<dyn Connector>>,
         file_storage: Option<FileStorage>,
     ) -> NodeResources {
-        // Two at least, so that a long query leaves room for another.
+        // Use at least two, so that one long query does not block all others.
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
         NodeResources {
             query_permits: SharedPool::new(processors),
@@ -215,8 +215,8 @@ impl Context {
             node,
             timings,
             dispatcher,
-            device_actors: Population::default(),
-            pumps: Population::default(),
+            device_actors: InstanceCounter::default(),
+            pumps: InstanceCounter::default(),
             sessions: Sessions::default(),
             trust: TrustCache::default(),
             access_cache: Default::default(),
@@ -224,7 +224,7 @@ impl Context {
             invocations: Invocations::new(first_number),
             streams: DeviceStreams::default(),
             readers: ReaderTable::new(first_number),
-            feedback_turn: AtomicU16::new(0),
+            feedback_cursor: AtomicU16::new(0),
             history_permits: tokio::sync::Semaphore::new(history::MAX_RUNNING_QUERIES),
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),
@@ -246,22 +246,22 @@ impl Context {
         self.meta.borrow().nodes.keys().copied().collect()
     }
 
-    /// Where nodes listen, floating IPs included, each as `host:port`.
+    /// Returns the nodes' addresses and the floating IPs, each as `host:port`.
     pub(crate) fn node_addresses(&self) -> Vec<String> {
         let meta = self.meta.borrow();
         let floating = meta.addresses.keys();
         let floating = floating.map(|address| SocketAddr::new(*address, 0).to_string());
-        let own = meta.nodes.values().map(|node| node.address.clone());
-        own.chain(floating).collect()
+        let fixed = meta.nodes.values().map(|node| node.address.clone());
+        fixed.chain(floating).collect()
     }
 
     /// Whether a node is this one, or has a link to it.
-    pub(crate) fn reaches(&self, node: NodeId) -> bool {
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         node == self.cluster.me() || self.cluster.network().is_up(node)
     }
 
     /// Returns this node's replica of a partition and its term, if it is the leader.
-    pub(crate) fn led_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
+    pub(crate) fn leader_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
         let replica = self.hub.partition(partition)?;
         let Role::Leader { term } = *replica.role().borrow() else {
             return None;
@@ -320,10 +320,11 @@ impl Context {
         self.meta.borrow().level >= Level::DOCUMENTS
     }
 
-    /// Fails with 409000 below [`Level::DOCUMENTS`]. `what` describes the feature in the error message.
-    pub(crate) fn require_documents(&self, what: &str) -> Result<(), HubError> {
-        let reason =
-            || format!("the hub {what} once all nodes are upgraded: run `roost cluster upgrade`");
+    /// Fails with 409000 below [`Level::DOCUMENTS`]. `feature` describes the feature in the error message.
+    pub(crate) fn require_documents(&self, feature: &str) -> Result<(), HubError> {
+        let reason = || {
+            format!("the hub {feature} once all nodes are upgraded: run `roost cluster upgrade`")
+        };
         let refusal = || HubError::new(ErrorCode::GenericConflict, reason());
         self.has_documents().then_some(()).ok_or_else(refusal)
     }
@@ -347,7 +348,7 @@ impl Context {
     }
 
     /// Returns the error for a hub that is not in the meta state, because it is starting or deleted.
-    pub(crate) fn absent(&self) -> HubError {
+    pub(crate) fn missing_hub_error(&self) -> HubError {
         if !self.hub.is_deleted() {
             HubError::unavailable("the hub is starting")
         } else {
@@ -363,9 +364,10 @@ impl Context {
         Ok(())
     }
 
-    /// The partition that an identity lives in.
+    /// Returns the partition that stores an identity.
     pub(crate) fn home(&self, identity: &Identity) -> Result<PartitionId, HubError> {
-        self.partition_of(identity).ok_or_else(|| self.absent())
+        self.partition_of(identity)
+            .ok_or_else(|| self.missing_hub_error())
     }
 
     /// Returns the hub's current limits, or the defaults if the hub does not exist, in which case nothing is served.
@@ -377,8 +379,8 @@ impl Context {
         })
     }
 
-    pub(crate) fn next_feedback_turn(&self) -> u16 {
-        self.feedback_turn.fetch_add(1, Ordering::Relaxed)
+    pub(crate) fn next_feedback_cursor(&self) -> u16 {
+        self.feedback_cursor.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Returns whether `host` is a name or alias of the hub.

@@ -95,13 +95,13 @@ impl Replica {
         tokio::select! {
             biased;
             () = async { while role.changed().await.is_ok() {} } => {}
-            () = self.follow_rows() => {}
+            () = self.maintain() => {}
             () = repair::scrub(&self) => {}
         }
     }
 
     /// Alternates garbage collection and repair in one task, so that a repair cannot restore content being freed.
-    async fn follow_rows(&self) {
+    async fn maintain(&self) {
         let mut repair = Repair::default();
         let mut collector = Collector::default();
         let mut is_failing = false;

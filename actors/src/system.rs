@@ -78,7 +78,7 @@ impl ActorSystem {
             readers: context.readers.count(),
             device_actors: context.device_actors.count(),
             pumps: context.pumps.count(),
-            newcomers: context.admission.waiting.count(),
+            connecting: context.admission.waiting.count(),
             queues: led
                 .map(|leadership| leadership.reader().queue_statistics())
                 .collect(),

@@ -9,7 +9,7 @@
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
 //! tag (the next are 34 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
-//! whose release knows its level. No message names its hub: the cluster layer carries that.
+//! whose release supports its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod alarms;
 pub(crate) mod credential;
@@ -58,7 +58,7 @@ use roost_partition::{DeadLetterView, EpochBlock, FileOutcome, SessionBucket, Wa
 
 use error::{ItemFailure, Refused};
 use request::Retry::{Always, If, IfNotStarted};
-use session::{CloseReason, EdgeAnswer};
+use session::{CloseReason, EdgeResponse};
 
 request::requests! {
     session {
@@ -72,7 +72,7 @@ request::requests! {
         ConfirmEpochs [33, 1] -> [0] Vec<EpochBlock>, AtLeader, Always, 7;
         CompareDesired [33, 2] -> [0] BTreeSet<SessionBucket>, AtLeader, Always, 7;
         CloseSessions [13] -> [0] Vec<bool>, AtNode, Always, 6;
-        CloseSession [1] -> [] EdgeAnswer, AtNode, Always, 1;
+        CloseSession [1] -> [] EdgeResponse, AtNode, Always, 1;
         PromptConfirmation [8] -> [0] (), AtNode, Always, 1;
         CheckSessionsHeld [9] -> [19] Vec<bool>, AtNode, Always, 1;
     }
@@ -85,7 +85,7 @@ request::requests! {
         FetchOwnTwin [19, 2] -> [15, 1] Option<Vec<u8>>, AtLeader, Always, 1;
         ReportProperties [19, 3] -> [15, 2] Vec<Result<u64, Refused>>, AtLeader, IfNotStarted, 1;
         ReadMissedDesired [19, 4] -> [15, 3] Vec<twin::MissedChanges>, AtLeader, Always, 1;
-        DeliverDesired [2] -> [] EdgeAnswer, AtNode, Always, 1;
+        DeliverDesired [2] -> [] EdgeResponse, AtNode, Always, 1;
     }
     queue {
         SendMessage [17, 0] -> [13, 0] queue::EnqueuedMessage, AtDeviceActor, IfNotStarted, 1;
@@ -100,11 +100,11 @@ request::requests! {
         ReceiveFeedback [17, 1, 4]
             -> [13, 5] Option<(LockToken, FeedbackBatch)>, AtLeader, IfNotStarted, 1;
         SettleFeedbackBatch [17, 1, 5] -> [0] (), AtLeader, IfNotStarted, 1;
-        DeliverMessages [2] -> [] EdgeAnswer, AtNode, Always, 1;
+        DeliverMessages [2] -> [] EdgeResponse, AtNode, Always, 1;
     }
     method {
         InvokeMethod [16] -> [0] (), AtDeviceActor, IfNotStarted, 1;
-        DeliverMethod [2] -> [] EdgeAnswer, AtNode, IfNotStarted, 1;
+        DeliverMethod [2] -> [] EdgeResponse, AtNode, IfNotStarted, 1;
         ReturnMethodResult [3] -> [0] (), AtNode, Always, 1;
         IsResultAwaited [10] -> [19, 1] bool, AtNode, Always, 1;
     }
@@ -180,7 +180,7 @@ request::requests! {
         RevalidateStreams [12, 5] -> [0] (), AtNode, Always, 6;
     }
     jobs {
-        ChangeCatalog [28, 0] -> [0] jobs::CatalogAnswer, AtLeader, Always, 6;
+        ChangeCatalog [28, 0] -> [0] jobs::CatalogResponse, AtLeader, Always, 6;
         ReadJob [28, 1] -> [0] Option<jobs::JobView>, AtLeader, Always, 6;
         ListJobs [28, 2] -> [0] Vec<jobs::JobView>, AtLeader, Always, 6;
         ListTransfers [28, 3] -> [0] Vec<TransferJob>, AtLeader, Always, 6;

@@ -21,29 +21,29 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reads and caches Edge devices. Every method fails with 503001 if a device's partition has no leader.
 pub(crate) struct Gateways<'a> {
     context: &'a Arc<Context>,
-    read: HashMap<DeviceId, Option<GatewayView>>,
+    cache: HashMap<DeviceId, Option<GatewayView>>,
 }
 
 impl<'a> Gateways<'a> {
     pub(crate) fn new(context: &'a Arc<Context>) -> Self {
         Self {
             context,
-            read: HashMap::new(),
+            cache: HashMap::new(),
         }
     }
 
     /// Returns the device if it is an enabled Edge device.
     pub(crate) async fn get(&mut self, id: &DeviceId) -> Result<Option<&GatewayView>, HubError> {
-        if !self.read.contains_key(id) {
+        if !self.cache.contains_key(id) {
             let home = self.context.home(&Identity::device(id.clone()))?;
             let view =
                 super::leader(self.context, home, ReadGateway(id.clone()), READ_TIMEOUT).await?;
-            self.read.insert(id.clone(), view);
+            self.cache.insert(id.clone(), view);
         }
-        Ok(self.read.get(id).and_then(Option::as_ref))
+        Ok(self.cache.get(id).and_then(Option::as_ref))
     }
 
-    async fn with_scope(&mut self, scope: &str) -> Result<Option<&GatewayView>, HubError> {
+    async fn get_by_scope(&mut self, scope: &str) -> Result<Option<&GatewayView>, HubError> {
         let Ok(parsed) = EdgeScope::parse(scope) else {
             return Ok(None);
         };
@@ -67,7 +67,7 @@ impl<'a> Gateways<'a> {
         };
         let mut scopes = Vec::new();
         while let Some(scope) = next.filter(|_| scopes.len() < MAX_GATEWAYS) {
-            let Some(view) = self.with_scope(&scope).await? else {
+            let Some(view) = self.get_by_scope(&scope).await? else {
                 break;
             };
             scopes.push(scope);
@@ -76,20 +76,20 @@ impl<'a> Gateways<'a> {
             }
             next = view.device.parent_scopes.first().cloned();
         }
-        Err(not_below(&device.identity, gateway))
+        Err(not_descendant_error(&device.identity, gateway))
     }
 
     /// Returns whether the grant's chain of gateways is intact and the top gateway's proof is still valid.
-    pub(crate) async fn uphold(&mut self, grant: &GatewayGrant) -> Result<bool, HubError> {
+    pub(crate) async fn is_grant_valid(&mut self, grant: &GatewayGrant) -> Result<bool, HubError> {
         for (level, scope) in grant.scopes.iter().enumerate() {
-            let Some(view) = self.with_scope(scope).await? else {
+            let Some(view) = self.get_by_scope(scope).await? else {
                 return Ok(false);
             };
-            let holds = match grant.scopes.get(level + 1) {
+            let is_valid = match grant.scopes.get(level + 1) {
                 Some(above) => view.device.parent_scopes.first() == Some(above),
                 None => has_proof(view, grant.proof),
             };
-            if !holds {
+            if !is_valid {
                 return Ok(false);
             }
         }
@@ -108,7 +108,7 @@ fn has_proof(view: &GatewayView, proof: GatewayProof) -> bool {
 }
 
 /// Returns the error for an identity that is not below `gateway`. It does not reveal whether the identity exists.
-pub(crate) fn not_below(identity: &Identity, gateway: &DeviceId) -> HubError {
+pub(crate) fn not_descendant_error(identity: &Identity, gateway: &DeviceId) -> HubError {
     let reason = format!(
         "{} is not a device below the gateway {gateway}, through enabled Edge devices",
         identity.device
@@ -122,9 +122,9 @@ pub(crate) fn check_chain(
     target: &Identity,
     scopes: &[String],
 ) -> Result<(), HubError> {
-    let tidy =
+    let normalize =
         |chain: &str| Vec::from_iter(chain.split(';').filter(|part| !part.is_empty())).join(";");
-    let claimed = tidy(claimed.unwrap_or_default());
+    let claimed = normalize(claimed.unwrap_or_default());
     let above = scopes
         .iter()
         .filter_map(|scope| EdgeScope::parse(scope).ok());
@@ -138,7 +138,7 @@ pub(crate) fn check_chain(
         format!("{device}{above}"),
         format!("{target};{device}{above}"),
     ];
-    if claimed.is_empty() || forms.iter().any(|form| tidy(form) == claimed) {
+    if claimed.is_empty() || forms.iter().any(|form| normalize(form) == claimed) {
         return Ok(());
     }
     let reason = format!("the auth chain {claimed:.300?} is not that of {target}");
@@ -152,15 +152,18 @@ mod tests {
     #[test]
     fn a_chain_names_each_device_from_the_target_up_to_the_caller() {
         let scopes = ["child", "top"].map(|id| format!("ms-azure-iot-edge://{id}-1"));
-        let fits = |chain, target: &str, scopes| {
+        let is_accepted = |chain, target: &str, scopes| {
             check_chain(Some(chain), &target.parse().unwrap(), scopes).is_ok()
         };
-        assert!(fits("leaf;child;top", "leaf", &scopes) && fits(";", "leaf", &scopes));
         assert!(
-            fits("top/filter;top", "top/filter", &scopes[1..]) && fits("top", "top", &scopes[1..])
+            is_accepted("leaf;child;top", "leaf", &scopes) && is_accepted(";", "leaf", &scopes)
+        );
+        assert!(
+            is_accepted("top/filter;top", "top/filter", &scopes[1..])
+                && is_accepted("top", "top", &scopes[1..])
         );
         for wrong in ["leaf;top", "other;child;top", "leaf;child;top;leaf", "leaf"] {
-            assert!(!fits(wrong, "leaf", &scopes), "{wrong}");
+            assert!(!is_accepted(wrong, "leaf", &scopes), "{wrong}");
         }
     }
 }

@@ -13,9 +13,9 @@ use super::HubClient;
 use crate::wire::alarms::{CountAlarms, ReadLastMessages};
 use crate::wire::error::HubError;
 
-/// The alarms in one request to a leader.
-const READ_ALARMS: usize = 1000;
-/// The alarms that are read for one page, including those of other rules.
+/// The maximum number of alarms requested from a leader at once.
+const ALARMS_PER_REQUEST: usize = 1000;
+/// The maximum number of alarms scanned for one page, including those of other rules.
 const MAX_SCANNED_ALARMS: usize = 50_000;
 
 impl HubClient {
@@ -35,7 +35,7 @@ impl HubClient {
     pub fn alarm_rule(&self, name: &str) -> Result<AlarmRule, HubError> {
         self.alarm_rules()?
             .remove(name)
-            .ok_or_else(|| no_rule(name))
+            .ok_or_else(|| rule_not_found(name))
     }
 
     /// Creates or replaces an alarm rule.
@@ -74,7 +74,7 @@ impl HubClient {
             .unwrap_or_default()
             .by_name
             .remove(name)
-            .ok_or_else(|| no_rule(name))
+            .ok_or_else(|| rule_not_found(name))
     }
 
     /// Deletes an alarm rule. The leaders then clear its alarms.
@@ -84,7 +84,10 @@ impl HubClient {
     pub async fn delete_alarm_rule(&self, name: &str) -> Result<(), HubError> {
         let change = |rules: Option<AlarmRules>| {
             let mut rules = rules.unwrap_or_default();
-            rules.by_name.remove(name).ok_or_else(|| no_rule(name))?;
+            rules
+                .by_name
+                .remove(name)
+                .ok_or_else(|| rule_not_found(name))?;
             Ok(Some(rules))
         };
         self.update_document("", Precondition::None, change)
@@ -92,8 +95,8 @@ impl HubClient {
             .map(drop)
     }
 
-    /// Returns the counts of the alarm rules, by their creation times. A partition contributes once its leader has
-    /// examined all its devices.
+    /// Returns the counts of each alarm rule, keyed by the rule's creation time. A partition contributes once its
+    /// leader has examined all its devices.
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
@@ -154,7 +157,7 @@ impl HubClient {
                         Keyspace::Alarm,
                         &prefix,
                         last_key.as_deref(),
-                        READ_ALARMS,
+                        ALARMS_PER_REQUEST,
                     )
                     .await?;
                 for entry in &entries {
@@ -216,7 +219,7 @@ impl HubClient {
     }
 }
 
-fn no_rule(name: &str) -> HubError {
+fn rule_not_found(name: &str) -> HubError {
     HubError::new(
         ErrorCode::GenericNotFound,
         format!("there is no alarm rule {name:.64}"),

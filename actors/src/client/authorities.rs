@@ -44,7 +44,7 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<CertificateAuthority, HubError> {
         let certificate = certificate_from(upload).map_err(invalid)?;
-        self.check_not_for_nodes(&certificate)?;
+        self.check_not_cluster_ca(&certificate)?;
         let authority =
             CertificateAuthority::new(name, certificate, self.now()).map_err(invalid)?;
         let change = AccessCommand::PutAuthority {
@@ -103,7 +103,7 @@ impl HubClient {
     ) -> Result<CertificateAuthority, HubError> {
         let authority = self.authority(name)?;
         // Earlier releases did not check this at registration.
-        self.check_not_for_nodes(&authority.certificate)?;
+        self.check_not_cluster_ca(&authority.certificate)?;
         let upload = upload.to_vec();
         let now = self.now();
         let code = authority.verification_code.clone().unwrap_or_default();
@@ -153,7 +153,7 @@ impl HubClient {
         self.authority(name)
     }
 
-    fn check_not_for_nodes(&self, certificate: &[u8]) -> Result<(), HubError> {
+    fn check_not_cluster_ca(&self, certificate: &[u8]) -> Result<(), HubError> {
         if !self.context.cluster.trusts_authority(certificate) {
             return Ok(());
         }
@@ -173,8 +173,8 @@ impl HubClient {
 async fn read_upload<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, HubError> + Send + 'static,
 ) -> Result<T, HubError> {
-    let done = blocking::run(read).await;
-    done.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?
+    let result = blocking::run(read).await;
+    result.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?
 }
 
 fn invalid(error: impl std::fmt::Display) -> HubError {

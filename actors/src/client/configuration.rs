@@ -20,7 +20,7 @@ impl HubClient {
         let settings = self
             .context
             .settings()
-            .ok_or_else(|| self.context.absent())?;
+            .ok_or_else(|| self.context.missing_hub_error())?;
         Ok((settings.configuration.clone(), settings.etag))
     }
 
@@ -43,12 +43,15 @@ impl HubClient {
             let configuration = before
                 .changed(changes)
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
-            let newer = [
+            let newer_sources = [
                 MessageSource::DeviceJobLifecycle,
                 MessageSource::DeviceStream,
                 MessageSource::DigitalTwinChange,
             ];
-            if let Some(source) = configuration.events.iter().find(|one| newer.contains(one))
+            if let Some(source) = configuration
+                .events
+                .iter()
+                .find(|one| newer_sources.contains(one))
                 && self.context.meta.borrow().level < Level::DOCUMENTS
             {
                 let reason = format!(

@@ -27,7 +27,8 @@ impl HubClient {
         self.context.access().least_privilege || !permissions.rights().allows(action)
     }
 
-    /// Makes an upload end with the device's credential. Call it before handing out the URL. Does nothing below level 7.
+    /// Binds an upload to the device's credential, so that revoking the credential also revokes the upload. Call it
+    /// before handing out the URL. Does nothing below level 7.
     ///
     /// # Errors
     /// 401003 if the credential is no longer valid.

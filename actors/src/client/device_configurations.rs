@@ -70,6 +70,8 @@ impl HubClient {
         versions.filter_map(move |(id, _)| hub.device_configuration(&id).ok())
     }
 
+    /// Returns the configuration with this id.
+    ///
     /// # Errors
     /// 404301 if the configuration does not exist.
     pub fn device_configuration(&self, id: &str) -> Result<ConfigurationView, HubError> {
@@ -97,12 +99,12 @@ impl HubClient {
         if precondition != Precondition::None {
             self.device_configuration(id)?;
         }
-        let instance = random::draw()?;
+        let instance = random::next_u64()?;
         let change = |before: Option<DeviceConfiguration>| {
             let limit = self.context.stored::<JobSettings>().max_configurations as usize;
             match &before {
                 // An earlier attempt succeeded, but its response was lost.
-                Some(own) if own.instance == instance => return Ok(before),
+                Some(existing) if existing.instance == instance => return Ok(before),
                 Some(_) if precondition == Precondition::None => {
                     let reason = format!(
                         "a configuration with the id {id} exists already: give If-Match to update it"
@@ -116,7 +118,7 @@ impl HubClient {
                 }
                 _ => {}
             }
-            self.complete_configuration(id, draft, before, instance)
+            self.build_configuration(id, draft, before, instance)
                 .map(Some)
         };
         self.update_document(id, precondition, change).await?;
@@ -138,10 +140,11 @@ impl HubClient {
         super::documents::check_precondition(precondition, Some(view.etag), "the configuration")?;
         let instance = view.configuration.instance;
         if removes_settings {
-            let note = |all: Option<ConfigurationRemovals>| {
+            let add_removal = |all: Option<ConfigurationRemovals>| {
                 Ok(Some(all.unwrap_or_default().with(instance)))
             };
-            self.update_document("", Precondition::None, note).await?;
+            self.update_document("", Precondition::None, add_removal)
+                .await?;
         }
         let delete = |_: Option<DeviceConfiguration>| Ok(None);
         self.update_document(id, precondition, delete)
@@ -164,7 +167,7 @@ impl HubClient {
             .document(id)?
             .map(|(before, _)| before)
             .filter(|_| draft.content.is_none());
-        let configuration = self.complete_configuration(id, draft, before, 0)?;
+        let configuration = self.build_configuration(id, draft, before, 0)?;
         let Some(condition) = configuration.condition().map_err(invalid)? else {
             return Ok(Preview::default());
         };
@@ -265,10 +268,10 @@ impl HubClient {
         let explained = blocking::run(move || {
             let matching = matches
                 .iter()
-                .filter(|one| !one.is_deployment)
-                .filter_map(|one| {
-                    let view = hub.device_configuration(&one.id).ok()?;
-                    (view.configuration.instance == one.instance)
+                .filter(|config| !config.is_deployment)
+                .filter_map(|config| {
+                    let view = hub.device_configuration(&config.id).ok()?;
+                    (view.configuration.instance == config.instance)
                         .then_some((view.id, view.configuration))
                 });
             let layering = Layering::new(matching.collect(), Vec::new());
@@ -302,14 +305,14 @@ impl HubClient {
         if let Some(module) = &identity.module {
             let device = Identity::device(identity.device.clone());
             let (mut deployed, _) = self.ask(home, ReadAppliedConfigurations(device)).await?;
-            deployed.retain(|one| one.is_deployed_to(module.as_str()));
+            deployed.retain(|config| config.is_deployed_to(module.as_str()));
             all.extend(deployed);
         }
         Ok(all)
     }
 
     /// Merges `draft` with the stored configuration, if any, and validates the result.
-    fn complete_configuration(
+    fn build_configuration(
         &self,
         id: &str,
         draft: &ConfigurationDraft,
@@ -323,14 +326,18 @@ impl HubClient {
             kind.check_size(content, &self.limits()).map_err(invalid)?;
         }
         let (instance, created_at, (kind, content)) = match (before, &draft.content) {
-            (Some(one), Some((kind, content)))
-                if *kind != one.kind || !is_same_json(content, &one.content) =>
+            (Some(config), Some((kind, content)))
+                if *kind != config.kind || !is_same_json(content, &config.content) =>
             {
                 return Err(invalid(
                     "the content of a configuration cannot be changed: create another one",
                 ));
             }
-            (Some(one), _) => (one.instance, one.created_at, (one.kind, one.content)),
+            (Some(config), _) => (
+                config.instance,
+                config.created_at,
+                (config.kind, config.content),
+            ),
             (None, Some(content)) => (instance, now, content.clone()),
             (None, None) => {
                 return Err(invalid(

@@ -31,7 +31,7 @@ impl HubClient {
         streams
     }
 
-    /// Closes both ends of a stream; false if there is no such stream.
+    /// Closes both ends of a stream. Returns `false` if there is no such stream.
     pub async fn close_stream(&self, id: StreamId) -> bool {
         let closed = self.ask_stream_hosts(CloseStream { id }).await;
         closed.contains(&true)
@@ -55,7 +55,7 @@ impl HubClient {
     async fn ask_stream_hosts<R: Request<Address = ()>>(&self, request: R) -> Vec<R::Answer> {
         let nodes = self.context.nodes().into_iter();
         let ask_node = |node: NodeId| ask::node(&self.context, node, request.clone(), NODE_TIMEOUT);
-        let answers = join_all(nodes.map(ask_node)).await;
-        answers.into_iter().flatten().collect()
+        let responses = join_all(nodes.map(ask_node)).await;
+        responses.into_iter().flatten().collect()
     }
 }

@@ -7,7 +7,7 @@ use roost_model::document::{Document, DocumentKey, StoredDocument};
 use roost_model::{ETag, ErrorCode, Precondition, codec};
 
 use super::HubClient;
-use crate::node::revocation::CATCH_UP;
+use crate::node::revocation::REVISION_TIMEOUT;
 use crate::wire::error::HubError;
 
 impl HubClient {
@@ -118,9 +118,12 @@ impl HubClient {
                 outcome => return outcome.map(|()| result),
             }
             let changed = meta.wait_for(|meta| version(meta) != read);
-            if !matches!(tokio::time::timeout(CATCH_UP, changed).await, Ok(Ok(_))) {
+            if !matches!(
+                tokio::time::timeout(REVISION_TIMEOUT, changed).await,
+                Ok(Ok(_))
+            ) {
                 return Err(HubError::unavailable(
-                    "this node does not hear from the others",
+                    "this node is not receiving updates from the cluster",
                 ));
             }
         }
@@ -131,12 +134,12 @@ impl HubClient {
 pub(super) fn check_precondition(
     precondition: Precondition,
     version: Option<ETag>,
-    what: &str,
+    resource: &str,
 ) -> Result<(), HubError> {
     let failed = || {
         HubError::new(
             ErrorCode::PreconditionFailed,
-            format!("{what} has changed since it was read"),
+            format!("{resource} has changed since it was read"),
         )
     };
     precondition

@@ -29,12 +29,12 @@ impl HubClient {
         })
     }
 
-    /// Whether this node leads a partition, as far as it knows.
+    /// Returns whether this node leads a partition. The result may be stale.
     pub fn leads(&self, partition: PartitionId) -> bool {
-        self.context.led_replica(partition).is_some()
+        self.context.leader_replica(partition).is_some()
     }
 
-    /// The entry of each key, in order.
+    /// Returns the entry for each key, in order.
     pub async fn read_entries(
         &self,
         partition: PartitionId,
@@ -94,7 +94,7 @@ impl HubClient {
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
         self.context.require_documents("stores this")?;
-        let _counted = Box::pin(self.check_bounds(&transaction)).await?;
+        let _quota_guard = Box::pin(self.check_bounds(&transaction)).await?;
         let written = self
             .write_entries(partition, EntryCommand::Commit(transaction))
             .await;

@@ -50,7 +50,7 @@ impl EventPage {
 }
 
 impl HubClient {
-    /// The bounds of a partition.
+    /// Returns the range of events that a partition stores.
     ///
     /// # Errors
     /// 503003 when there is no such partition.
@@ -76,7 +76,7 @@ impl HubClient {
         let info = self.partition_info(partition).await?;
         from.check(partition, &info)?;
         let end = info.next_sequence;
-        let from = match from.place(&info) {
+        let from = match from.resolve(&info) {
             Ok(next) if next >= end && wait.is_zero() => {
                 return Ok(EventPage {
                     events: Vec::new(),
@@ -84,7 +84,7 @@ impl HubClient {
                     info,
                 });
             }
-            Ok(place) => ReadFrom::Sequence(place),
+            Ok(position) => ReadFrom::Sequence(position),
             Err(_) => from,
         };
         self.read_page(partition, from, end, max_events, wait).await
@@ -146,9 +146,9 @@ impl HubClient {
             applied,
             lenient: false,
         };
-        let give_up = Instant::now() + REQUEST_TIMEOUT + wait;
-        let read = read_any_replica(&self.context, partition, request, give_up).await?;
-        unpack(read, max_events)
+        let deadline = Instant::now() + REQUEST_TIMEOUT + wait;
+        let read = read_any_replica(&self.context, partition, request, deadline).await?;
+        decode_page(read, max_events)
     }
 
     /// Returns a consumer group's checkpoint in a partition, or `None` if it has none.
@@ -195,7 +195,7 @@ impl HubClient {
 }
 
 /// Decodes at most `max_events` events of the batches.
-fn unpack(read: ReplicaPage, max_events: usize) -> Result<EventPage, HubError> {
+fn decode_page(read: ReplicaPage, max_events: usize) -> Result<EventPage, HubError> {
     let mut page = EventPage {
         events: Vec::new(),
         next: read.next,

@@ -27,7 +27,7 @@ pub struct ExportedIdentity {
 #[derive(Debug)]
 pub struct Exporter {
     hub: HubClient,
-    left: VecDeque<PartitionId>,
+    remaining: VecDeque<PartitionId>,
     pages: Option<ExportPages>,
     /// The last identity read from the current partition.
     last: Option<Identity>,
@@ -39,13 +39,13 @@ impl HubClient {
     /// # Errors
     /// 503001 before the cluster is formed.
     pub fn exporter(&self) -> Result<Exporter, HubError> {
-        let left: VecDeque<_> = self.all_partitions().collect();
-        if left.is_empty() {
-            return Err(self.context.absent());
+        let remaining: VecDeque<_> = self.all_partitions().collect();
+        if remaining.is_empty() {
+            return Err(self.context.missing_hub_error());
         }
         Ok(Exporter {
             hub: self.clone(),
-            left,
+            remaining,
             pages: None,
             last: None,
         })
@@ -60,8 +60,8 @@ impl Exporter {
     /// # Errors
     /// 503001 when a partition has no leader for a while, 500001 for damaged rows.
     pub async fn next(&mut self) -> Result<Option<Vec<ExportedIdentity>>, HubError> {
-        let mut give_up = None;
-        while let Some(partition) = self.left.front().copied() {
+        let mut deadline = None;
+        while let Some(partition) = self.remaining.front().copied() {
             self.hub.context.check_not_deleted()?;
             if self.pages.is_none() {
                 self.pages = open_export(&self.hub.context, partition, self.last.as_ref()).await;
@@ -72,15 +72,15 @@ impl Exporter {
             };
             let Some(page) = page else {
                 self.pages = None;
-                let give_up = *give_up.get_or_insert_with(|| Instant::now() + LEADER_TIMEOUT);
-                if Instant::now() >= give_up {
+                let deadline = *deadline.get_or_insert_with(|| Instant::now() + LEADER_TIMEOUT);
+                if Instant::now() >= deadline {
                     return Err(no_leader(partition));
                 }
                 tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             };
             if page.rows.is_empty() {
-                self.left.pop_front();
+                self.remaining.pop_front();
                 self.pages = None;
                 self.last = None;
                 continue;
@@ -88,16 +88,16 @@ impl Exporter {
             let identities: Vec<ExportedIdentity> = page
                 .rows
                 .into_iter()
-                .map(exported)
+                .map(decode_row)
                 .collect::<Result<_, _>>()?;
-            self.last = identities.last().map(|one| one.record.identity.clone());
+            self.last = identities.last().map(|entry| entry.record.identity.clone());
             return Ok(Some(identities));
         }
         Ok(None)
     }
 }
 
-fn exported(row: ExportRow) -> Result<ExportedIdentity, HubError> {
+fn decode_row(row: ExportRow) -> Result<ExportedIdentity, HubError> {
     let damaged =
         |error: codec::CodecError| HubError::new(ErrorCode::ServerError, error.to_string());
     let record = IdentityRecord::read(&row.record).map_err(damaged)?;

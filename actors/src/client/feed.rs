@@ -41,7 +41,13 @@ impl HubClient {
             after,
             wait_ms: wait.as_millis() as u32,
         };
-        Ok(ask::node(&self.context, node, request, wait + ask::NODE_DEADLINE).await?)
+        Ok(ask::node(
+            &self.context,
+            node,
+            request,
+            wait + ask::NODE_REQUEST_TIMEOUT,
+        )
+        .await?)
     }
 
     /// Reads why an identity's recent connections were closed. Empty until all nodes are upgraded.

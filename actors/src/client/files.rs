@@ -1,4 +1,4 @@
-//! The hub's files, for back ends: reading, listing, storing and deleting. [`upload`] has the devices' side.
+//! The hub's files, for back ends: reading, listing, storing and deleting. Device uploads are in [`upload`].
 
 mod backup;
 mod error;
@@ -29,7 +29,8 @@ use super::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::files::{ChangeFiles, ListFiles, ReadFile};
 
-/// Clients of Blob storage back off for long after a 5xx, so a request waits this long for a leader and a majority.
+/// Clients of Blob storage back off for a long time after a 5xx, so a request waits this long for a leader and a
+/// majority.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Keeps a page within one message between nodes, even with the longest names and headers.
@@ -74,12 +75,12 @@ impl HubClient {
             most: most as u32,
         };
         let count = self.partition_count().max(1);
-        let only = prefix
+        let folder_partition = prefix
             .split_once('/')
             .map(|(folder, _)| FileName::partition_of_folder(folder, count));
         let partitions = self
             .all_partitions()
-            .filter(|id| only.is_none_or(|only| only == *id));
+            .filter(|id| folder_partition.is_none_or(|folder_partition| folder_partition == *id));
         let pages = try_join_all(partitions.map(|id| self.ask(id, request.clone()))).await?;
         let mut files = pages.concat();
         files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
@@ -152,33 +153,33 @@ impl HubClient {
         let store = store.map_err(|failure| unreadable(&failure.reason))?;
         if store.url(&object.key) != object.url {
             return Err(unreadable(&format!(
-                "the endpoint {} leads elsewhere now",
+                "the endpoint {} now points to another location",
                 object.endpoint
             )));
         }
-        let pieces = futures::stream::try_unfold(range, move |range| {
+        let chunks = futures::stream::try_unfold(range, move |range| {
             let store = store.clone();
             let key = object.key.clone();
             async move {
                 if range.is_empty() {
                     return Ok(None);
                 }
-                let piece = store.read(&key, range.clone()).await?;
-                let rest = range.start + piece.len() as u64..range.end;
-                Ok::<_, Failure>(Some((piece, rest)))
+                let chunk = store.read(&key, range.clone()).await?;
+                let rest = range.start + chunk.len() as u64..range.end;
+                Ok::<_, Failure>(Some((chunk, rest)))
             }
         });
-        let mut pieces = pieces
+        let mut chunks = chunks
             .map_err(move |failure| unreadable(&failure.reason))
             .boxed()
             .fuse();
-        let first = futures::stream::iter(pieces.try_next().await?.map(Ok));
-        Ok(first.chain(pieces).map_err(io::Error::other).boxed())
+        let first = futures::stream::iter(chunks.try_next().await?.map(Ok));
+        Ok(first.chain(chunks).map_err(io::Error::other).boxed())
     }
 
     fn partition_of_file(&self, name: &FileName) -> Result<PartitionId, HubError> {
         match self.partition_count() {
-            0 => Err(self.context.absent()),
+            0 => Err(self.context.missing_hub_error()),
             count => Ok(name.partition(count)),
         }
     }
@@ -190,12 +191,12 @@ impl HubClient {
         command: FileCommand,
     ) -> Result<FileOutcome, FileError> {
         self.context.require_documents("stores files")?;
-        let give_up = Instant::now() + ELECTION_TIMEOUT;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         let may_repeat = command.is_idempotent();
         loop {
             match self.ask(partition, ChangeFiles(command.clone())).await {
                 Ok(FileOutcome::Refused(refusal)) => return Err(refusal.into()),
-                Err(error) if error.is_transient() && may_repeat && Instant::now() < give_up => {
+                Err(error) if error.is_transient() && may_repeat && Instant::now() < deadline => {
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
                 outcome => return Ok(outcome?),

@@ -5,7 +5,7 @@ use futures::future::try_join_all;
 use roost_model::{DeviceId, ErrorCode, Identity};
 
 use super::HubClient;
-use crate::ask::gateway::{Gateways, check_chain, not_below};
+use crate::ask::gateway::{Gateways, check_chain, not_descendant_error};
 use crate::wire::error::HubError;
 use crate::wire::gateway::{ApplyContent, CountChildren, ListChildren};
 use crate::wire::registry::{IdentityDraft, IdentityView};
@@ -30,7 +30,7 @@ impl HubClient {
             .await
         {
             Err(error) if error.code() == ErrorCode::DeviceNotFound => {
-                return Err(not_below(target, gateway));
+                return Err(not_descendant_error(target, gateway));
             }
             found => found?.record,
         };
@@ -58,11 +58,11 @@ impl HubClient {
             after: after.cloned(),
             most: most.try_into().unwrap_or(u32::MAX),
         };
-        let asked = Vec::from_iter(
+        let requests = Vec::from_iter(
             self.all_partitions()
                 .map(|partition| self.ask(partition, request.clone())),
         );
-        let mut all = try_join_all(asked).await?.concat();
+        let mut all = try_join_all(requests).await?.concat();
         all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
         all.truncate(most);
         Ok(all)
@@ -77,12 +77,12 @@ impl HubClient {
         let scope = self
             .scope_of(gateway)
             .await?
-            .ok_or_else(|| not_below(&child, gateway))?;
-        let asked = Vec::from_iter(
+            .ok_or_else(|| not_descendant_error(&child, gateway))?;
+        let requests = Vec::from_iter(
             self.all_partitions()
                 .map(|partition| self.ask(partition, CountChildren(scope.clone()))),
         );
-        let count = try_join_all(asked).await?.into_iter().sum::<u64>();
+        let count = try_join_all(requests).await?.into_iter().sum::<u64>();
         let most = self.mqtt_settings().max_children;
         if count >= most.into() {
             let reason = format!("{gateway} has {count} children, and mqtt.max_children is {most}");

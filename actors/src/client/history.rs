@@ -135,8 +135,8 @@ impl HubClient {
         let Collector::Series(series) = scanned.collector else {
             return Err(wrong_response());
         };
-        if let Some(fitting) = &scanned.summary.within_budget {
-            return Err(over_budget(&budget, fitting));
+        if let Some(allowed_range) = &scanned.summary.within_budget {
+            return Err(over_budget(&budget, allowed_range));
         }
         if series.has_too_many_points() {
             let reason = format!(
@@ -198,13 +198,13 @@ impl HubClient {
     }
 }
 
-fn over_budget(budget: &HistorySettings, fitting: &Range<Timestamp>) -> HubError {
-    let advice = if fitting.is_empty() {
+fn over_budget(budget: &HistorySettings, allowed_range: &Range<Timestamp>) -> HubError {
+    let advice = if allowed_range.is_empty() {
         "raise the limit, because the newest events alone exceed it".to_owned()
     } else {
         format!(
             "a range that fits is from={}&to={}",
-            fitting.start, fitting.end
+            allowed_range.start, allowed_range.end
         )
     };
     let reason = format!(

@@ -33,7 +33,7 @@ const GROUP_OPERATIONS: usize = 256;
 /// A group is also sent once it has this many bytes, as estimated by the caller.
 const GROUP_BYTES: usize = 128 << 10;
 /// Groups queued per partition, in addition to the one in flight.
-const LANE_GROUPS: usize = 1;
+const MAX_QUEUED_GROUPS: usize = 1;
 /// Limit on groups in flight over all partitions. All queues fill together, and applying groups delays other clients.
 const GROUPS_IN_FLIGHT: usize = 4;
 
@@ -41,7 +41,7 @@ const GROUPS_IN_FLIGHT: usize = 4;
 #[derive(Debug)]
 pub struct Importer {
     hub: HubClient,
-    lanes: Vec<Lane>,
+    workers: Vec<PartitionWorker>,
     budget: BackgroundBudget,
     tracker: Arc<Tracker>,
 }
@@ -59,7 +59,7 @@ pub struct ImportFailure {
 pub type FailureHook = Arc<dyn Fn(ImportFailure) + Send + Sync>;
 
 #[derive(Debug)]
-struct Lane {
+struct PartitionWorker {
     group: Group,
     queue: mpsc::Sender<Group>,
     task: JoinHandle<()>,
@@ -81,10 +81,10 @@ impl HubClient {
     pub fn importer(&self, on_failure: FailureHook) -> Result<Importer, HubError> {
         let tracker = Arc::new(Tracker::default());
         let in_flight = Arc::new(Semaphore::new(GROUPS_IN_FLIGHT));
-        let lanes: Vec<Lane> = self
+        let workers: Vec<PartitionWorker> = self
             .all_partitions()
             .map(|partition| {
-                let (queue, groups) = mpsc::channel(LANE_GROUPS);
+                let (queue, groups) = mpsc::channel(MAX_QUEUED_GROUPS);
                 let run = lane::run(
                     self.clone(),
                     partition,
@@ -93,20 +93,20 @@ impl HubClient {
                     Arc::clone(&in_flight),
                     Arc::clone(&on_failure),
                 );
-                Lane {
+                PartitionWorker {
                     group: Group::default(),
                     queue,
                     task: self.context.runtime.spawn(run),
                 }
             })
             .collect();
-        if lanes.is_empty() {
-            return Err(self.context.absent());
+        if workers.is_empty() {
+            return Err(self.context.missing_hub_error());
         }
         let budget = self.context.cluster.budget().clone();
         Ok(Importer {
             hub: self.clone(),
-            lanes,
+            workers,
             budget,
             tracker,
         })
@@ -122,16 +122,16 @@ impl Importer {
         let is_revocation = matches!(operation, BulkOperation::Delete { .. });
         if !is_revocation && !self.hub.context.try_pace(OperationClass::Registry) {
             // At a low rate, a group would take minutes to fill.
-            for lane in &mut self.lanes {
+            for lane in &mut self.workers {
                 lane.send().await;
             }
             self.hub.pace(OperationClass::Registry).await;
         }
         let identity: &Identity = operation.identity();
-        // Use the lane count, not the hub's partition count, so that a deleted hub still reports each line as failed.
-        let home = usize::from(partition_of(&identity.device, self.lanes.len() as u16).get());
-        let lane = &mut self.lanes[home];
-        self.tracker.taken(home, line);
+        // Use the worker count, not the hub's partition count, so that a deleted hub still reports each line as failed.
+        let home = usize::from(partition_of(&identity.device, self.workers.len() as u16).get());
+        let lane = &mut self.workers[home];
+        self.tracker.record_queued(home, line);
         lane.group.lines.push(line);
         lane.group.operations.push(operation);
         lane.group.bytes += bytes;
@@ -144,12 +144,12 @@ impl Importer {
 
     /// Records an empty line as processed.
     pub fn skip(&self, line: u64) {
-        self.tracker.passed(line, 0);
+        self.tracker.record_skipped(line, 0);
     }
 
     /// Records an invalid line as failed.
     pub fn refuse(&self, line: u64) {
-        self.tracker.passed(line, 1);
+        self.tracker.record_skipped(line, 1);
     }
 
     /// Returns the progress so far.
@@ -159,15 +159,15 @@ impl Importer {
 
     /// Sends the buffered operations, and waits until all are done.
     pub async fn finish(mut self) -> ImportProgress {
-        join_all(self.lanes.iter_mut().map(Lane::send)).await;
-        let tasks = self.lanes.drain(..).map(|lane| lane.task);
-        // A lane that panicked did not count its lines as done.
+        join_all(self.workers.iter_mut().map(PartitionWorker::send)).await;
+        let tasks = self.workers.drain(..).map(|lane| lane.task);
+        // A worker that panicked did not count its lines as done.
         join_all(tasks).await;
         self.tracker.progress()
     }
 }
 
-impl Lane {
+impl PartitionWorker {
     async fn send(&mut self) {
         let group = std::mem::take(&mut self.group);
         if !group.lines.is_empty() {

@@ -22,7 +22,7 @@ use super::{HubClient, REQUEST_TIMEOUT};
 use crate::node::jobs::{CATALOG, share_spec};
 use crate::wire::error::{HubError, Refused};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobs, Preview,
+    CatalogResponse, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobs, Preview,
     PreviewTargets, PreviewWindow, ReadJob, SyncShares,
 };
 
@@ -41,7 +41,7 @@ impl HubClient {
         // The leader fills in a missing start time: this node's clock may be ahead, which would delay the job.
         let mut spec = JobSpec {
             start_at,
-            ..self.specify(draft).await?
+            ..self.build_spec(draft).await?
         };
         let create = CatalogCommand::Create {
             id,
@@ -76,7 +76,7 @@ impl HubClient {
     ) -> Result<(Preview, JobSpec), HubError> {
         self.context
             .require_documents("has jobs and configurations")?;
-        let spec = self.specify(draft).await?;
+        let spec = self.build_spec(draft).await?;
         if self.context.has_rollout_rules() {
             self.ask(CATALOG, CheckJobQuota).await?;
         }
@@ -187,15 +187,15 @@ impl HubClient {
         // Include the spec, so that an older directive still in flight cannot start the job in a partition.
         let job = &view.job;
         let count = self.partition_count();
-        let directed = self.all_partitions().filter_map(|partition| {
+        let requests = self.all_partitions().filter_map(|partition| {
             let spec = Box::new(share_spec(job, &view.spec, partition, count));
-            let direct = DirectShare {
+            let share_command = DirectShare {
                 spec: Some(spec),
-                ..direct(job, partition)?
+                ..share_command(job, partition)?
             };
-            Some(self.ask(partition, SyncShares(vec![direct])))
+            Some(self.ask(partition, SyncShares(vec![share_command])))
         });
-        let reports = try_join_all(Vec::from_iter(directed)).await?;
+        let reports = try_join_all(Vec::from_iter(requests)).await?;
         if !reports.is_empty() {
             view.job.counts = reports
                 .iter()
@@ -218,7 +218,7 @@ impl HubClient {
                 partition,
                 SyncShares(
                     jobs.iter()
-                        .filter_map(|job| direct(job, partition))
+                        .filter_map(|job| share_command(job, partition))
                         .collect(),
                 ),
             )
@@ -249,7 +249,7 @@ impl HubClient {
         [tags, desired]: [Option<Patch>; 2],
         window: Option<&Window>,
     ) -> Result<Preview, HubError> {
-        let of_partition = |partition| {
+        let preview_partition = |partition| {
             let mut request = PreviewTargets {
                 targets: targets.in_partition(partition, self.partition_count()),
                 source,
@@ -276,35 +276,35 @@ impl HubClient {
             }
         };
         let mut sum = Preview::default();
-        try_join_all(Vec::from_iter(self.all_partitions().map(of_partition)))
+        try_join_all(Vec::from_iter(self.all_partitions().map(preview_partition)))
             .await?
             .into_iter()
-            .for_each(|one| sum.add(one));
+            .for_each(|partial| sum.add(partial));
         Ok(sum)
     }
 
     async fn change_job(&self, command: CatalogCommand) -> Result<Job, HubError> {
         match self.change_catalog(command).await? {
-            CatalogAnswer::Job(job) => Ok(*job),
+            CatalogResponse::Job(job) => Ok(*job),
             _ => Err(Refused::Unknown.into()),
         }
     }
 
     /// Proposes a catalog command, retrying transient errors until the deadline.
-    async fn change_catalog(&self, command: CatalogCommand) -> Result<CatalogAnswer, HubError> {
-        let give_up = Instant::now() + REQUEST_TIMEOUT;
+    async fn change_catalog(&self, command: CatalogCommand) -> Result<CatalogResponse, HubError> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match self.ask(CATALOG, ChangeCatalog(command.clone())).await {
-                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                Err(error) if error.is_transient() && Instant::now() < deadline => {
                     tokio::time::sleep(RETRY_BACKOFF).await
                 }
-                answer => return answer,
+                response => return response,
             }
         }
     }
 }
 
-fn direct(job: &Job, partition: PartitionId) -> Option<DirectShare> {
+fn share_command(job: &Job, partition: PartitionId) -> Option<DirectShare> {
     Some(DirectShare {
         id: job.id.clone(),
         number: job.number,

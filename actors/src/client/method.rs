@@ -17,7 +17,7 @@ const RESULT_MARGIN: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MethodCall {
     pub name: String,
-    /// JSON.
+    /// The request body, as JSON.
     pub payload: Vec<u8>,
     /// How long to wait for a device that is not online; whole milliseconds.
     pub connect_timeout: Duration,
@@ -47,16 +47,16 @@ impl HubClient {
         identity: &Identity,
         call: MethodCall,
     ) -> Result<MethodAnswer, HubError> {
-        let begun = Instant::now();
-        let answer = self.try_invoke(identity, call).await;
-        match &answer {
+        let started_at = Instant::now();
+        let response = self.try_invoke(identity, call).await;
+        match &response {
             Ok(_) => {
-                method_answered(&self.context.hub, begun.elapsed());
+                method_answered(&self.context.hub, started_at.elapsed());
                 method_finished(&self.context.hub, "Answered");
             }
             Err(error) => method_finished(&self.context.hub, error.code().name()),
         }
-        answer
+        response
     }
 
     async fn try_invoke(
@@ -65,11 +65,11 @@ impl HubClient {
         call: MethodCall,
     ) -> Result<MethodAnswer, HubError> {
         let home = self.home(identity)?;
-        let mut waiting = self.context.invocations.begin();
-        let limit = call.connect_timeout + call.response_timeout + RESULT_MARGIN;
+        let mut pending = self.context.invocations.begin();
+        let timeout = call.connect_timeout + call.response_timeout + RESULT_MARGIN;
         let invocation = Invocation {
             caller: self.context.cluster.me(),
-            number: waiting.number,
+            number: pending.number,
             name: call.name,
             payload: call.payload,
             connect_ms: milliseconds(call.connect_timeout),
@@ -82,17 +82,17 @@ impl HubClient {
         self.ask(home, request).await?;
         let result = tokio::select! {
             biased;
-            result = &mut waiting.result => result.unwrap_or(InvocationResult::TimedOut),
-            () = tokio::time::sleep(limit) => InvocationResult::TimedOut,
+            result = &mut pending.result => result.unwrap_or(InvocationResult::TimedOut),
+            () = tokio::time::sleep(timeout) => InvocationResult::TimedOut,
             () = self.context.hub.deleted() => return Err(HubError::deleted()),
         };
-        let answer = answer_or_error(identity, result)?;
-        let largest = self.context.limits().max_method_payload_bytes;
-        if answer.payload.len() > largest {
-            let reason = format!("the answer of {identity} has more than {largest} bytes");
+        let response = into_response(identity, result)?;
+        let max_bytes = self.context.limits().max_method_payload_bytes;
+        if response.payload.len() > max_bytes {
+            let reason = format!("the answer of {identity} has more than {max_bytes} bytes");
             return Err(HubError::new(ErrorCode::GenericBadGateway, reason));
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -100,10 +100,7 @@ fn milliseconds(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
 
-fn answer_or_error(
-    identity: &Identity,
-    result: InvocationResult,
-) -> Result<MethodAnswer, HubError> {
+fn into_response(identity: &Identity, result: InvocationResult) -> Result<MethodAnswer, HubError> {
     let (code, reason) = match result {
         InvocationResult::Answered { status, payload } => {
             return Ok(MethodAnswer { status, payload });

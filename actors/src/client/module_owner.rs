@@ -25,9 +25,9 @@ impl HubClient {
             credential: credential.clone(),
             session: None,
         };
-        let answer = self.ask(self.home(&identity)?, request).await;
+        let response = self.ask(self.home(&identity)?, request).await;
         let refused = |error| conceal_identity(&self.context, &identity, &credential, error);
-        let proved = answer.map_err(refused)?;
+        let proved = response.map_err(refused)?;
         if proved.auth.scope != AuthScope::Device {
             let reason =
                 "a device manages its modules with its own credential, not with a policy's";

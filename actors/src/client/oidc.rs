@@ -16,11 +16,11 @@ use crate::node::sink::ProviderRequest;
 use crate::wire::error::HubError;
 use crate::wire::oidc::{FindSigningKey, KEY_SET_PARTITION};
 
-/// How long a node does not ask the leader for an issuer's keys after a request that did not yield its key.
-const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
+/// Backoff before an issuer's keys are requested again, after a lookup that did not find the key.
+const LOOKUP_BACKOFF: Duration = Duration::from_secs(1);
 
 impl HubClient {
-    /// Returns the hub's issuers from this node's meta state. The address changes only when they do.
+    /// Returns the hub's issuers from this node's meta state. The same `Arc` is returned until they change.
     pub fn user_directory(&self) -> Arc<UserDirectory> {
         self.context.user_directory()
     }
@@ -55,7 +55,7 @@ impl HubClient {
         })
     }
 
-    /// Fetches a provider's metadata and keys, creates or replaces the issuer `name`, and returns what it fetched.
+    /// Fetches a provider's metadata and keys, creates or replaces the issuer `name`, and returns the fetched data.
     ///
     /// # Errors
     /// 400004 for invalid settings or an unusable provider; otherwise as [`HubClient::update_document`].
@@ -82,21 +82,21 @@ impl HubClient {
         Ok(issuer.provider)
     }
 
-    /// Has the leader look for a key at an issuer's provider, and waits until this node has the result. The key may
-    /// still be unknown afterwards.
+    /// Requests that the leader fetch a key from an issuer's provider, and waits until this node has the result. The
+    /// key may still be unknown afterwards.
     ///
     /// # Errors
     /// 503001 if the leader cannot be reached.
     pub async fn find_signing_key(&self, issuer: &str, key_id: &str) -> Result<(), HubError> {
         let context = &self.context;
-        let Some(mut failed) = context.oidc.lookups.lock(context, issuer).await else {
+        let Some(mut last_failure) = context.oidc.lookups.lock(context, issuer).await else {
             return Ok(());
         };
         if context.has_signing_key(issuer, key_id) {
             return Ok(());
         }
-        if let Some(last) = &*failed
-            && last.at.elapsed() < LOOKUP_PAUSE
+        if let Some(last) = &*last_failure
+            && last.at.elapsed() < LOOKUP_BACKOFF
         {
             return last.result.clone();
         }
@@ -106,7 +106,7 @@ impl HubClient {
         };
         let result = self.request_signing_key(request).await;
         if !context.has_signing_key(issuer, key_id) {
-            *failed = Some(FailedLookup {
+            *last_failure = Some(FailedLookup {
                 at: Instant::now(),
                 result: result.clone(),
             });
@@ -115,8 +115,8 @@ impl HubClient {
     }
 
     async fn request_signing_key(&self, request: FindSigningKey) -> Result<(), HubError> {
-        let deadline = REQUEST_TIMEOUT + PROVIDER_TIMEOUT;
-        let revision = ask::leader(&self.context, KEY_SET_PARTITION, request, deadline).await?;
+        let timeout = REQUEST_TIMEOUT + PROVIDER_TIMEOUT;
+        let revision = ask::leader(&self.context, KEY_SET_PARTITION, request, timeout).await?;
         if await_revision(&self.context, revision).await {
             return Ok(());
         }

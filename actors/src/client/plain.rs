@@ -25,11 +25,13 @@ impl HubClient {
         self.context.section().unwrap_or_default()
     }
 
-    /// The limits in that section on messages, filters and connections.
+    /// Returns the MQTT limits on messages, filters and connections.
     pub fn mqtt_limits(&self) -> MqttLimits {
         self.context.section().unwrap_or_default()
     }
 
+    /// Returns a device's login.
+    ///
     /// # Errors
     /// 404001 when there is no such device.
     pub async fn login(&self, device: &DeviceId) -> Result<LoginView, HubError> {
@@ -55,27 +57,29 @@ impl HubClient {
         logins: Vec<(DeviceId, Login, Precondition)>,
     ) -> Vec<Result<(), HubError>> {
         let mut results = vec![self.context.require_documents("serves plain MQTT"); logins.len()];
-        let mut homes: BTreeMap<PartitionId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
-        for (place, login) in logins
+        let mut by_partition: BTreeMap<PartitionId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
+        for (position, login) in logins
             .into_iter()
             .enumerate()
-            .filter(|(place, _)| results[*place].is_ok())
+            .filter(|(position, _)| results[*position].is_ok())
         {
-            let home = homes
+            let home = by_partition
                 .entry(self.partition_of_name(login.0.as_str()))
                 .or_default();
-            home.0.push(place);
+            home.0.push(position);
             home.1.push(login);
         }
-        let asked = homes
+        let requests = by_partition
             .into_iter()
-            .map(|(home, (places, logins))| async move {
-                (places, self.ask(home, SetLogins(logins)).await)
+            .map(|(home, (positions, logins))| async move {
+                (positions, self.ask(home, SetLogins(logins)).await)
             });
-        for (places, answer) in join_all(Vec::from_iter(asked)).await {
-            for (index, place) in places.into_iter().enumerate() {
-                let failure = answer.as_ref().map(|all| all.get(index).cloned().flatten());
-                results[place] = match failure {
+        for (positions, response) in join_all(Vec::from_iter(requests)).await {
+            for (index, position) in positions.into_iter().enumerate() {
+                let failure = response
+                    .as_ref()
+                    .map(|all| all.get(index).cloned().flatten());
+                results[position] = match failure {
                     Ok(failure) => failure.map_or(Ok(()), |failure| Err(failure.into())),
                     Err(error) => Err(error.clone()),
                 };
@@ -94,12 +98,12 @@ impl HubClient {
         let entries = self
             .list_entries(partition, Keyspace::Login, &[], after, PAGE_ENTRIES)
             .await?;
-        let each = entries.iter().map(|entry| {
+        let logins = entries.iter().map(|entry| {
             let device =
                 DeviceId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(unreadable)?;
             Ok((device, decode(entry)?))
         });
-        each.collect()
+        logins.collect()
     }
 
     /// Counts the devices that use `profile`.

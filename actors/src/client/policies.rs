@@ -51,7 +51,7 @@ impl HubClient {
             (Some(before), Precondition::None | Precondition::Any) => {
                 Precondition::Matches(before.etag())
             }
-            (_, asked) => asked,
+            (_, requested) => requested,
         };
         let (primary, secondary) = match before {
             Some(before) => (Some(before.primary), Some(before.secondary)),
@@ -60,8 +60,8 @@ impl HubClient {
         let policy = SharedAccessPolicy {
             name: draft.name,
             permissions: draft.permissions,
-            primary: given_or_new(draft.primary.or(primary))?,
-            secondary: given_or_new(draft.secondary.or(secondary))?,
+            primary: key_or_random(draft.primary.or(primary))?,
+            secondary: key_or_random(draft.secondary.or(secondary))?,
         };
         policy
             .validate()
@@ -119,7 +119,7 @@ impl HubClient {
     }
 }
 
-fn given_or_new(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
+fn key_or_random(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
     match key {
         Some(key) => Ok(key),
         None => Ok(random::symmetric_key()?),

@@ -1,8 +1,8 @@
 //! Runs a query over the whole hub: sends it to the partitions' leaders and merges their results.
 //!
 //! ```text
-//!  text ─► Program ─► slices to the leaders ─► Rows     in the order of partitions and keys; few of them
-//!                                                       are found at this node's own replicas
+//!  text ─► Program ─► slices to the leaders ─► Rows     in the order of partitions and keys; small results
+//!                                                       are read from this node's own replicas
 //!            ▲                                 Ordered  merged by sort key
 //!  continuation: a position, not a cursor      Groups   parts of aggregates merged
 //! ```
@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 
 use super::HubClient;
 use crate::wire::error::HubError;
-use crate::wire::query::wanted::Interest;
+use crate::wire::query::wanted::CancelOnDrop;
 use continuation::{Continuation, Position};
 
 /// Timeout for one page over all partitions. The Java SDK waits 24 seconds for a response.
@@ -33,7 +33,7 @@ const PAGE_BYTES: u32 = 4 << 20;
 
 /// The rows or groups of one page.
 #[derive(Debug)]
-struct Gathered {
+struct ResultPage {
     rows: Vec<Vec<u8>>,
     /// The position after the last row, or `None` on the last page.
     next: Option<Position>,
@@ -62,7 +62,7 @@ pub struct QueryExplanation {
 }
 
 /// A query in progress.
-struct Running<'a> {
+struct RunningQuery<'a> {
     client: &'a HubClient,
     text: &'a str,
     program: Program,
@@ -70,9 +70,9 @@ struct Running<'a> {
     /// The maximum number of rows in this page.
     limit: usize,
     /// Dropped when the caller stops waiting, which cancels local work.
-    interest: Interest,
+    cancel_guard: CancelOnDrop,
     /// Limits concurrent slices, other than the first of each partition.
-    further: Semaphore,
+    follow_up_permits: Semaphore,
     explanation: parking_lot::Mutex<QueryExplanation>,
 }
 
@@ -90,8 +90,8 @@ impl HubClient {
         limit: u32,
         continuation: Option<&str>,
     ) -> Result<QueryPage, HubError> {
-        // Normalize names, because leaders of earlier releases accept only one spelling.
-        let (query, spelled) = Query::parse_and_spell(text)
+        // Normalize names, because leaders of earlier releases accept only their canonical form.
+        let (query, normalized) = Query::parse_and_spell(text)
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
         let program = Program::compile(&query);
         let scope = continuation::scope(self.context.hub.id(), text);
@@ -100,39 +100,39 @@ impl HubClient {
             .transpose()?;
         let (delivered, position) =
             from.map_or((0, None), |from| (from.delivered, Some(from.position)));
-        let left = program
+        let remaining = program
             .top
             .map_or(u64::MAX, |top| top.saturating_sub(delivered));
-        let limit = u64::from(limit.max(1)).min(left) as usize;
+        let limit = u64::from(limit.max(1)).min(remaining) as usize;
         let twins = program.output == Output::Twins && program.source != Source::Jobs;
-        let partitions = self.asked(&program)?;
-        let running = Running {
+        let partitions = self.target_partitions(&program)?;
+        let running = RunningQuery {
             client: self,
-            text: &spelled,
+            text: &normalized,
             program,
             limit,
-            interest: Interest::default(),
-            further: Semaphore::new(self.further_at_once(&partitions)),
+            cancel_guard: CancelOnDrop::default(),
+            follow_up_permits: Semaphore::new(self.follow_up_concurrency(&partitions)),
             partitions,
             explanation: parking_lot::Mutex::default(),
         };
-        let gathered = match (limit, &running.program.output) {
-            (0, _) => Gathered {
+        let result = match (limit, &running.program.output) {
+            (0, _) => ResultPage {
                 rows: Vec::new(),
                 next: None,
             },
             (_, Output::Groups { columns, .. }) => {
-                in_time(running.groups(columns, position)).await?
+                with_page_timeout(running.groups(columns, position)).await?
             }
             _ if running.program.order.is_empty() => running.rows(position).await?,
-            _ => in_time(running.ordered(position)).await?,
+            _ => with_page_timeout(running.ordered(position)).await?,
         };
-        let delivered = delivered.saturating_add(gathered.rows.len() as u64);
-        let over = running.program.top.is_some_and(|top| delivered >= top);
-        let next = gathered.next.filter(|_| !over);
+        let delivered = delivered.saturating_add(result.rows.len() as u64);
+        let is_complete = running.program.top.is_some_and(|top| delivered >= top);
+        let next = result.next.filter(|_| !is_complete);
         Ok(QueryPage {
             twins,
-            rows: gathered.rows,
+            rows: result.rows,
             continuation: next.map(|position| {
                 Continuation {
                     delivered,
@@ -145,28 +145,28 @@ impl HubClient {
     }
 
     /// Returns the partitions that may hold matching rows, in ascending order.
-    fn asked(&self, program: &Program) -> Result<Vec<PartitionId>, HubError> {
+    fn target_partitions(&self, program: &Program) -> Result<Vec<PartitionId>, HubError> {
         if self.partition_count() == 0 {
-            return Err(self.context.absent());
+            return Err(self.context.missing_hub_error());
         }
         let Some(devices) = program.named_devices() else {
             return Ok(self.all_partitions().collect());
         };
-        let mut homes = devices
+        let mut partitions = devices
             .into_iter()
             .map(|device| self.home(&Identity::device(device)))
             .collect::<Result<Vec<_>, _>>()?;
-        homes.sort_unstable();
-        homes.dedup();
-        Ok(homes)
+        partitions.sort_unstable();
+        partitions.dedup();
+        Ok(partitions)
     }
 }
 
 /// Limits the time for a page that needs a scan of all rows. A retry would take as long, so the
 /// error is not transient.
-async fn in_time(
-    page: impl Future<Output = Result<Gathered, HubError>>,
-) -> Result<Gathered, HubError> {
+async fn with_page_timeout(
+    page: impl Future<Output = Result<ResultPage, HubError>>,
+) -> Result<ResultPage, HubError> {
     tokio::time::timeout(PAGE_TIMEOUT, page)
         .await
         .unwrap_or_else(|_| {
@@ -187,13 +187,13 @@ mod tests {
     async fn a_full_scan_times_out_with_a_permanent_error() {
         let page = |seconds| async move {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
-            Ok(Gathered {
+            Ok(ResultPage {
                 rows: Vec::new(),
                 next: None,
             })
         };
-        assert!(in_time(page(19)).await.is_ok());
-        let error = in_time(page(21)).await.unwrap_err();
+        assert!(with_page_timeout(page(19)).await.is_ok());
+        let error = with_page_timeout(page(21)).await.unwrap_err();
         assert_eq!(error.code(), ErrorCode::RequestTimedOut);
         assert!(!error.code().is_transient());
         assert!(error.to_string().contains("narrow it"), "{error}");

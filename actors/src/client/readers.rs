@@ -35,7 +35,7 @@ use crate::wire::readers::{AcquireLease, LeaseStamp};
 /// Timeout for finding a leader.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Delay before the single retry of a denied lease. The release of another lease may be in flight.
-const DENIAL_RETRY: Duration = Duration::from_millis(150);
+const DENIAL_BACKOFF: Duration = Duration::from_millis(150);
 
 /// A reader's lease on a partition; released when dropped.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub struct ReaderLease {
 }
 
 impl HubClient {
-    /// Acquires a lease to read a partition, and evicts other readers if the owner level says so.
+    /// Acquires a lease to read a partition, and evicts other readers as the owner level requires.
     /// `name` identifies the holder to operators and other readers.
     ///
     /// # Errors
@@ -69,7 +69,7 @@ impl HubClient {
         };
         let granted = match lease.acquire().await {
             Err(denied) if is_denial(&denied) => {
-                sleep(DENIAL_RETRY).await;
+                sleep(DENIAL_BACKOFF).await;
                 lease.acquire().await?
             }
             other => other?,
@@ -95,7 +95,7 @@ impl ReaderLease {
         async move {
             tokio::select! {
                 biased;
-                why = evicted => why,
+                reason = evicted => reason,
                 () = hub.deleted() => Some(HubError::deleted()),
             }
         }

@@ -87,11 +87,15 @@ impl HubClient {
     ) -> Result<Vec<IdentityView>, HubError> {
         self.context.check_not_deleted()?;
         let limit = top as u32;
-        let asked = self.all_partitions().map(|partition| {
+        let requests = self.all_partitions().map(|partition| {
             let after = after.clone();
             self.ask(partition, ListDevices { after, limit })
         });
-        let mut all: Vec<_> = try_join_all(asked).await?.into_iter().flatten().collect();
+        let mut all: Vec<_> = try_join_all(requests)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect();
         let count = all.len();
         let first = move || {
             all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
@@ -127,11 +131,11 @@ impl HubClient {
     /// 503001 when a partition has no leader.
     pub async fn statistics(&self) -> Result<RegistryStatistics, HubError> {
         self.context.check_not_deleted()?;
-        let asked = self
+        let requests = self
             .all_partitions()
             .map(|partition| self.ask(partition, ReadStatistics));
         let mut sum = RegistryStatistics::default();
-        for part in try_join_all(asked).await? {
+        for part in try_join_all(requests).await? {
             sum.total_devices += part.total_devices;
             sum.enabled_devices += part.enabled_devices;
             sum.disabled_devices += part.disabled_devices;

@@ -43,9 +43,10 @@ impl HubClient {
     /// Returns the samples of all nodes that answer, the oldest first.
     pub async fn samples(&self) -> Vec<HubSample> {
         let nodes = self.nodes().into_iter();
-        let asked = nodes.map(|node| ask::node(&self.context, node, ReadHubSamples, NODE_TIMEOUT));
-        let answers = join_all(asked).await.into_iter();
-        let mut samples: Vec<_> = answers.flat_map(Result::unwrap_or_default).collect();
+        let requests =
+            nodes.map(|node| ask::node(&self.context, node, ReadHubSamples, NODE_TIMEOUT));
+        let responses = join_all(requests).await.into_iter();
+        let mut samples: Vec<_> = responses.flat_map(Result::unwrap_or_default).collect();
         downsample(&mut samples, self.context.cluster.clock().now().as_millis());
         samples
     }
@@ -55,12 +56,12 @@ impl HubClient {
         &self,
         identities: Vec<Identity>,
     ) -> Vec<(Identity, SubscriptionList)> {
-        let asked = self.nodes().into_iter().map(|node| {
+        let requests = self.nodes().into_iter().map(|node| {
             let request = ReadSubscriptions(identities.clone());
             ask::node(&self.context, node, request, NODE_TIMEOUT)
         });
         let mut found = Vec::new();
-        for lists in join_all(asked).await.into_iter().flatten() {
+        for lists in join_all(requests).await.into_iter().flatten() {
             let pairs = identities.iter().zip(lists);
             found.extend(pairs.filter_map(|(identity, list)| Some((identity.clone(), list?))));
         }

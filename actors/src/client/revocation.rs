@@ -15,8 +15,9 @@ use crate::wire::revocation::{AwaitRevision, RevalidateSessions};
 
 /// How long a node may take to apply a change before it counts as unreachable.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(4);
-const LEADER_DEADLINE: Duration = Duration::from_secs(2);
-/// This plus one more request stays below the clients' one-minute timeout.
+const LEADER_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for revalidating a partition. Together with one more request, it stays below the clients' one-minute
+/// timeout.
 const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(45);
 
 impl HubClient {
@@ -46,11 +47,11 @@ impl HubClient {
 
     /// Revalidates a partition's sessions. Closing many can outlast one request, so retries while the leader responds.
     async fn revalidate(&self, partition: PartitionId, revision: u64) -> Result<(), HubError> {
-        let give_up = Instant::now() + REVALIDATION_TIMEOUT;
-        while Instant::now() < give_up {
+        let deadline = Instant::now() + REVALIDATION_TIMEOUT;
+        while Instant::now() < deadline {
             match self.ask(partition, RevalidateSessions { revision }).await {
                 Err(error) if error.is_transient() && self.has_leader(partition).await => {}
-                answer => return answer,
+                response => return response,
             }
         }
         Err(HubError::unavailable(
@@ -61,7 +62,7 @@ impl HubClient {
     async fn has_leader(&self, partition: PartitionId) -> bool {
         let read = ReadEntries(Vec::new());
         self.context.has_documents()
-            && ask::leader(&self.context, partition, read, LEADER_DEADLINE)
+            && ask::leader(&self.context, partition, read, LEADER_PROBE_TIMEOUT)
                 .await
                 .is_ok()
     }
@@ -87,7 +88,7 @@ impl HubClient {
         }
     }
 
-    /// Waits until every reachable node knows the settings of a revision.
+    /// Waits until every reachable node has applied `revision` of the settings.
     pub(super) async fn await_revision_everywhere(&self, revision: u64) {
         let nodes = self.context.nodes().into_iter();
         join_all(nodes.map(|node| self.await_revision_at(node, revision))).await;

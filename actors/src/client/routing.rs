@@ -27,7 +27,7 @@ pub struct EndpointHealth {
 }
 
 impl HubClient {
-    /// The routing with its version.
+    /// Returns the routing configuration and its version.
     pub fn routing(&self) -> Arc<HubRouting> {
         self.context.routing().unwrap_or_default()
     }
@@ -59,7 +59,7 @@ impl HubClient {
         {
             self.require_alarms()?;
         }
-        if writes_own_files(&document) {
+        if has_hub_endpoint(&document) {
             self.context.require_documents("stores files")?;
         }
         let level = self.context.meta.borrow().level;
@@ -97,14 +97,16 @@ impl HubClient {
             try_join_all(partitions.map(|partition| self.ask(partition, ReadLanes))).await?;
         let now = self.context.cluster.clock().now();
         let all = routing.document.endpoints.iter().map(|(kind, endpoint)| {
-            let start = routed.iter().find(|(.., one)| one.name == endpoint.name);
+            let start = routed
+                .iter()
+                .find(|(.., candidate)| candidate.name == endpoint.name);
             let lanes: Vec<LaneReport> = start.map_or_else(Vec::new, |(start, ..)| {
-                let own = |lanes: &Vec<LaneReport>| {
+                let find_report = |lanes: &Vec<LaneReport>| {
                     lanes.iter().find(|lane| lane.id == start.id).cloned()
                 };
                 reports
                     .iter()
-                    .map(|lanes| own(lanes).unwrap_or_default())
+                    .map(|lanes| find_report(lanes).unwrap_or_default())
                     .collect()
             });
             let records: Vec<_> = lanes.iter().map(|lane| &lane.record).collect();
@@ -121,12 +123,12 @@ impl HubClient {
 
     fn check_endpoints(&self, document: &Routing) -> Result<(), InvalidRouting> {
         document.endpoints.iter().try_for_each(|(kind, endpoint)| {
-            let is_own = endpoint
+            let is_hub_url = endpoint
                 .url
                 .as_deref()
                 .is_some_and(|url| url.starts_with("hub:"));
             let checked = match &self.context.node.connector {
-                _ if is_own && !self.context.has_documents() => {
+                _ if is_hub_url && !self.context.has_documents() => {
                     Err("hub:// needs all nodes upgraded: run `roost cluster upgrade`".to_owned())
                 }
                 Some(connector) => connector.check(kind, endpoint),
@@ -137,14 +139,14 @@ impl HubClient {
     }
 }
 
-/// Whether an endpoint is `hub://`, which older nodes do not know.
-fn writes_own_files(document: &Routing) -> bool {
+/// Whether an endpoint is `hub://`, which older nodes do not support.
+fn has_hub_endpoint(document: &Routing) -> bool {
     let endpoints = document.endpoints.iter();
     let mut urls = endpoints.flat_map(|(_, endpoint)| endpoint.urls().unwrap_or_default());
     urls.any(|url| url.scheme() == "hub")
 }
 
-/// Whether a topic or subject contains `{topic}`, which nodes of level 6 do not know.
+/// Whether a topic or subject contains `{topic}`, which nodes of level 6 do not support.
 fn uses_topic_placeholder(document: &Routing) -> bool {
     let endpoints = document.endpoints.iter();
     let mut templates =

@@ -20,7 +20,7 @@ impl HubClient {
         partition: PartitionId,
         sequence: SequenceNumber,
     ) -> Result<(), HubError> {
-        let lane = self.lane_of(endpoint, Some(partition)).await?;
+        let lane = self.route_worker_id(endpoint, Some(partition)).await?;
         self.ask(partition, SkipEvent { lane, sequence }).await
     }
 
@@ -33,7 +33,7 @@ impl HubClient {
         endpoint: &str,
         (first, mut from): (PartitionId, SequenceNumber),
     ) -> Result<Option<(PartitionId, Vec<SetAside>)>, HubError> {
-        let lane = self.lane_of(endpoint, Some(first)).await?;
+        let lane = self.route_worker_id(endpoint, Some(first)).await?;
         for partition in self
             .all_partitions()
             .filter(|partition| *partition >= first)
@@ -60,32 +60,32 @@ impl HubClient {
         event: Option<(PartitionId, SequenceNumber)>,
     ) -> Result<bool, HubError> {
         let (partition, only) = event.unzip();
-        let lane = self.lane_of(endpoint, partition).await?;
+        let lane = self.route_worker_id(endpoint, partition).await?;
         let partitions = self
             .all_partitions()
-            .filter(|one| partition.is_none_or(|wanted| wanted == *one));
-        let asked =
+            .filter(|candidate| partition.is_none_or(|wanted| wanted == *candidate));
+        let requests =
             partitions.map(|partition| self.ask(partition, ResendLaneDeadLetters { lane, only }));
-        Ok(try_join_all(asked).await?.contains(&true))
+        Ok(try_join_all(requests).await?.contains(&true))
     }
 
-    async fn lane_of(
+    async fn route_worker_id(
         &self,
         endpoint: &str,
         partition: Option<PartitionId>,
     ) -> Result<LaneId, HubError> {
-        let absent = |reason: String| HubError::new(ErrorCode::ArgumentInvalid, reason);
+        let invalid = |reason: String| HubError::new(ErrorCode::ArgumentInvalid, reason);
         if let Some(partition) =
             partition.filter(|partition| partition.get() >= self.partition_count())
         {
-            return Err(absent(format!("the hub has no partition {partition}")));
+            return Err(invalid(format!("the hub has no partition {partition}")));
         }
         let routing = self.routing();
         let found = routing
             .routed_endpoints()
-            .find(|(.., one)| one.name.eq_ignore_ascii_case(endpoint));
+            .find(|(.., candidate)| candidate.name.eq_ignore_ascii_case(endpoint));
         let (start, ..) = found.ok_or_else(|| {
-            absent(format!(
+            invalid(format!(
                 "no enabled route leads to an endpoint {endpoint:.64}"
             ))
         })?;

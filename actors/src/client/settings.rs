@@ -68,7 +68,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         let section = hub.context.uncapped_section::<S>()?;
         let excess = hub.ceilings()?.excess_of(&section).into_iter();
         Ok(excess
-            .map(|(key, most)| (key[S::NAME.len() + 1..].to_owned(), most))
+            .map(|(key, ceiling)| (key[S::NAME.len() + 1..].to_owned(), ceiling))
             .collect())
     }
 
@@ -76,14 +76,15 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         let before = hub.section::<S>()?;
         let after = before.changed(changes).map_err(invalid)?;
         let is_changed = after != before;
-        if let Some((key, most)) = hub
+        if let Some((key, ceiling)) = hub
             .ceilings()?
             .excess_of(&after)
             .pop()
             .filter(|_| is_changed)
         {
-            let problem =
-                format!("must be at most {most}, the ceiling that the cluster's operator has set");
+            let problem = format!(
+                "must be at most {ceiling}, the ceiling that the cluster's operator has set"
+            );
             return Err(invalid(InvalidConfiguration::Setting { key, problem }));
         }
         if is_changed && hub.context.meta.borrow().level < after.required_level() {
@@ -114,7 +115,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
 }
 
 impl HubClient {
-    /// One section of the settings.
+    /// Returns one section of the settings.
     ///
     /// # Errors
     /// 500001 when the stored document cannot be read.
@@ -153,7 +154,7 @@ impl HubClient {
     /// Changes settings of any section. All changes are checked before the first is stored.
     ///
     /// # Errors
-    /// As [`HubClient::configure`]; 409000 for a section that not all nodes know yet. After 503001, a part of the
+    /// As [`HubClient::configure`]; 409000 for a section that not all nodes support yet. After 503001, a part of the
     /// changes may be stored.
     pub async fn change_settings(
         &self,
@@ -196,13 +197,13 @@ impl HubClient {
         {
             return Ok(changes.remove(name));
         }
-        let Some(Value::Object(members)) = changes.get_mut(name) else {
+        let Some(Value::Object(fields)) = changes.get_mut(name) else {
             return Ok(None);
         };
         let (values, _) = SECTIONS[index].read(self)?;
         let names = values.as_object().into_iter().flat_map(Map::keys);
-        let own = names.filter_map(|name| members.remove_entry(name.as_str()));
-        Ok(Some(Value::Object(own.collect())))
+        let section_changes = names.filter_map(|name| fields.remove_entry(name.as_str()));
+        Ok(Some(Value::Object(section_changes.collect())))
     }
 }
 

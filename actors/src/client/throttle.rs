@@ -23,7 +23,7 @@ impl HubClient {
         Ok(self.context.try_throttle(Demand::one(class, None))?)
     }
 
-    /// Like [`Self::throttle`], for a device. It gets only the part of the rate that back ends leave.
+    /// Like [`Self::throttle`], for a device. Devices share the capacity that back ends do not use.
     ///
     /// # Errors
     /// 429001 above the limit.
@@ -42,7 +42,8 @@ impl HubClient {
         self.context.throttle_limits()
     }
 
-    /// Waits until the hub's limit admits one operation of accepted work. Back ends' requests have priority.
+    /// Waits until the hub's limit admits one operation of background work, such as an import. Back ends' requests have
+    /// priority.
     pub async fn pace(&self, class: OperationClass) {
         self.context.pace(class).await;
     }

@@ -11,7 +11,7 @@ use crate::node::trouble::merge_troubles;
 use crate::wire::error::HubError;
 use crate::wire::trouble::{ReadTroubles, Trouble};
 
-/// How long a node may take to answer.
+/// Timeout for the request to each node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl HubClient {
@@ -23,12 +23,12 @@ impl HubClient {
     /// 404001 or 404010 when there is no such identity.
     pub async fn troubles(&self, identity: &Identity) -> Result<Vec<Trouble>, HubError> {
         let context = &self.context;
-        let asked = context.nodes().into_iter().map(|node| {
+        let requests = context.nodes().into_iter().map(|node| {
             let identity = identity.clone();
             ask::node(context, node, ReadTroubles { identity }, NODE_TIMEOUT)
         });
         let mut all = merge_troubles(
-            join_all(asked)
+            join_all(requests)
                 .await
                 .into_iter()
                 .flat_map(Result::unwrap_or_default),

@@ -15,7 +15,7 @@ impl ServeAtNode for OfferStream {
         let Some(session) = context.session(&self.identity, self.epoch) else {
             return reply.send(OfferResult::NoSession);
         };
-        let (sender, answer) = oneshot::channel();
+        let (sender, response) = oneshot::channel();
         let offer = Delivery::Stream(Box::new(StreamOffer {
             name: self.name,
             path: self.path,
@@ -28,8 +28,8 @@ impl ServeAtNode for OfferStream {
         }
         let timeout = Duration::from_millis(self.response_ms.into());
         context.spawn(async move {
-            reply.send(match tokio::time::timeout(timeout, answer).await {
-                Ok(answer) => answer.unwrap_or(OfferResult::ConnectionLost),
+            reply.send(match tokio::time::timeout(timeout, response).await {
+                Ok(response) => response.unwrap_or(OfferResult::ConnectionLost),
                 Err(_) => OfferResult::TimedOut,
             });
         });

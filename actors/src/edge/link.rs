@@ -34,36 +34,36 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::twin::desired::catch_up_all;
 use crate::node::link::{LinkHandle, LinkMessage, Submission};
-use crate::node::metrics::Population;
+use crate::node::metrics::InstanceCounter;
 use crate::node::{Context, metrics};
 use crate::wire::session::CloseReason;
 use crate::wire::telemetry::append_frame;
 use confirm::{confirm_all, confirm_sessions};
 use frames::LinkRecord;
 use machine::{AttachFailure, LinkAction, LinkEffect, LinkEvent, LinkMachine};
-use pipe::{Pipe, PipeEnd};
+use pipe::{Pipe, PipeClosed};
 
 /// Capacity of the record queue. Sessions wait while it is full.
 const QUEUE_CAPACITY: usize = 8192;
 /// A frame has at most this many records.
-const FRAME_RECORDS: usize = 512;
+const MAX_FRAME_RECORDS: usize = 512;
 /// Up to this many sessions are confirmed before records are sent; more are confirmed in the background.
-const FEW_SESSIONS: usize = 256;
+const MAX_INLINE_CONFIRMATIONS: usize = 256;
 const RECONNECT_DELAY: Duration = Duration::from_millis(10);
 /// The interval at which a link that waits for a leader's answer checks whether that node still leads.
-const ROUTE_POLL: Duration = Duration::from_millis(50);
+const ROUTE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct LinkTask {
     context: Arc<Context>,
     partition: PartitionId,
     queue: mpsc::Receiver<LinkMessage>,
-    confirming: Population,
-    connected: Population,
+    confirming: InstanceCounter,
+    connected: InstanceCounter,
     pipe: Option<Pipe>,
     /// When each unanswered frame was sent through the current pipe.
     sent_at: VecDeque<Instant>,
     /// The background task that confirms and catches up sessions for the current pipe.
-    pass: Option<AbortOnDropHandle<()>>,
+    confirm_task: Option<AbortOnDropHandle<()>>,
 }
 
 // === impl LinkHandle ===
@@ -75,18 +75,18 @@ impl LinkHandle {
             .links
             .entry(partition)
             .or_insert_with(|| {
-                let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
-                let confirming = Population::default();
-                let connected = Population::default();
+                let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
+                let confirming = InstanceCounter::default();
+                let connected = InstanceCounter::default();
                 let link = LinkTask {
                     context: Arc::clone(context),
                     partition,
-                    queue: waiting,
+                    queue: receiver,
                     confirming: confirming.clone(),
                     connected: connected.clone(),
                     pipe: None,
                     sent_at: VecDeque::new(),
-                    pass: None,
+                    confirm_task: None,
                 };
                 context.spawn(link.run());
                 LinkHandle {
@@ -160,16 +160,19 @@ impl LinkTask {
                 submission.fail(reason.unwrap_or(CloseReason::Unreachable));
             }
             LinkEffect::CountRetry => metrics::link_retried(&self.context.hub),
-            LinkEffect::ReportDisorder => {
+            LinkEffect::ReportOutOfOrder => {
                 tracing::warn!(%partition, "events arrived out of order; resending")
             }
-            LinkEffect::ReportRecovery { took, unanswered } => {
-                metrics::link_recovered(&self.context.hub, took);
+            LinkEffect::ReportRecovery {
+                elapsed,
+                unanswered,
+            } => {
+                metrics::link_recovered(&self.context.hub, elapsed);
                 let leader = self.pipe.as_ref().map(Pipe::leader);
                 tracing::info!(
                     %partition,
                     leader = leader.map(tracing::field::display),
-                    took_ms = took.as_millis() as u64,
+                    took_ms = elapsed.as_millis() as u64,
                     unanswered,
                     "found the partition's leader again"
                 );
@@ -201,13 +204,13 @@ impl LinkTask {
             }
             LinkAction::Exchange {
                 send_from,
-                has_room,
+                has_capacity,
             } => {
-                let exchanged = self.exchange_frames(machine.frames_from(send_from), has_room);
+                let exchanged = self.exchange_frames(machine.frames_from(send_from), has_capacity);
                 exchanged.await.unwrap_or(Some(LinkEvent::PipeEnded))?
             }
             LinkAction::Disconnect => {
-                (self.pipe, self.pass) = (None, None);
+                (self.pipe, self.confirm_task) = (None, None);
                 self.sent_at.clear();
                 tokio::time::sleep(RECONNECT_DELAY).await;
                 self.ready_event()
@@ -219,9 +222,9 @@ impl LinkTask {
     async fn exchange_frames(
         &mut self,
         frames: Iter<'_, Vec<Submission>>,
-        has_room: bool,
-    ) -> Result<Option<LinkEvent<Submission>>, PipeEnd> {
-        let pipe = self.pipe.as_mut().ok_or(PipeEnd)?;
+        has_capacity: bool,
+    ) -> Result<Option<LinkEvent<Submission>>, PipeClosed> {
+        let pipe = self.pipe.as_mut().ok_or(PipeClosed)?;
         for frame in frames {
             let encoded = append_frame(frame.iter().map(|submission| &submission.record));
             self.sent_at.push_back(Instant::now());
@@ -230,18 +233,19 @@ impl LinkTask {
         let mut messages = Vec::new();
         let handoff = &self.context.handoff;
         let queue = &mut self.queue;
-        let queued = poll_fn(|cx| handoff.poll_recv_many(cx, queue, &mut messages, FRAME_RECORDS));
+        let queued =
+            poll_fn(|cx| handoff.poll_recv_many(cx, queue, &mut messages, MAX_FRAME_RECORDS));
         Ok(tokio::select! {
             biased;
-            answer = pipe.next() => {
-                let exceptions = answer?;
+            response = pipe.next() => {
+                let exceptions = response?;
                 if let Some(sent_at) = self.sent_at.pop_front() {
                     let budget = self.context.cluster.budget();
                     budget.record_latency(LatencySource::Edge, sent_at.elapsed());
                 }
                 Some(LinkEvent::Answered(exceptions))
             }
-            count = queued, if has_room => {
+            count = queued, if has_capacity => {
                 (count > 0).then_some(LinkEvent::Queued(messages))
             }
         })
@@ -262,9 +266,11 @@ impl LinkTask {
         let context = &self.context;
         let partition = self.partition;
         let deadline = Instant::now() + timeout;
-        let few = context.sessions.of_few(partition, FEW_SESSIONS);
+        let small_set = context
+            .sessions
+            .of_partition_up_to(partition, MAX_INLINE_CONFIRMATIONS);
         let confirmed = tokio::select! {
-            confirmed = confirm_sessions(context, partition, few.as_deref().unwrap_or_default(), deadline) => confirmed,
+            confirmed = confirm_sessions(context, partition, small_set.as_deref().unwrap_or_default(), deadline) => confirmed,
             () = self.leader_changed(leader) => return LinkEvent::AttachFailed(AttachFailure::NotLeader),
         };
         match confirmed {
@@ -276,20 +282,20 @@ impl LinkTask {
         }
         let context = Arc::clone(context);
         let confirming = self.confirming.clone();
-        let pass = match few {
+        let confirm_task = match small_set {
             Some(sessions) => {
                 tokio::spawn(async move { catch_up_all(&context, partition, &sessions).await })
             }
             None => tokio::spawn(confirm_all(context, partition, confirming.join())),
         };
-        self.pass = Some(AbortOnDropHandle::new(pass));
+        self.confirm_task = Some(AbortOnDropHandle::new(confirm_task));
         LinkEvent::Reattached(leader)
     }
 
     /// Resolves when the partition's route no longer points to `leader`.
     async fn leader_changed(&self, leader: NodeId) {
         while self.context.hub.route(self.partition) == Some(leader) {
-            tokio::time::sleep(ROUTE_POLL).await;
+            tokio::time::sleep(ROUTE_POLL_INTERVAL).await;
         }
     }
 }

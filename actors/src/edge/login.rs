@@ -55,7 +55,7 @@ impl DeviceClient {
         if password.is_none() {
             self.prove(&identity, credential).await?;
         }
-        let wrong = || {
+        let unauthorized = || {
             HubError::new(
                 ErrorCode::IotHubUnauthorized,
                 format!("no device named {device} has this password"),
@@ -66,23 +66,24 @@ impl DeviceClient {
             error
         };
         let partition = context.home(&identity)?;
-        let turn = context.newcomer_turn(partition).await?;
-        let view =
-            match ask::leader(context, partition, ReadLogin(device.clone()), READ_TIMEOUT).await {
-                Err(error) if error.code() == ErrorCode::DeviceNotFound => return Err(wrong()),
-                read => read?,
-            };
-        drop(turn);
+        let permit = context.connect_permit(partition).await?;
+        let view = match ask::leader(context, partition, ReadLogin(device.clone()), READ_TIMEOUT)
+            .await
+        {
+            Err(error) if error.code() == ErrorCode::DeviceNotFound => return Err(unauthorized()),
+            read => read?,
+        };
+        drop(permit);
         let password = match (password, &view.login) {
             (None, _) => None,
-            (Some(_), None) => return Err(refused(wrong())),
+            (Some(_), None) => return Err(refused(unauthorized())),
             (Some(password), Some(login)) => {
                 let found = context
                     .node
                     .passwords
                     .verify(context.hub.id(), device, login, password)
                     .await?;
-                Some(found.ok_or_else(|| refused(wrong()))?)
+                Some(found.ok_or_else(|| refused(unauthorized()))?)
             }
         };
         if !view.is_enabled {

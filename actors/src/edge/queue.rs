@@ -18,7 +18,7 @@ use crate::wire::queue::{
     DeliverMessages, HoldTime, ReceiveMessage, ReceivedMessage, SettleReceived, SettledBy,
 };
 use crate::wire::reply::ReplyPort;
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a settlement is retried while the leader changes; by then the lock has expired.
@@ -43,9 +43,9 @@ impl DeviceClient {
             hold,
         };
         let home = self.context.home(identity)?;
-        let answer = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
+        let response = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
-        answer.map_err(refused)
+        response.map_err(refused)
     }
 
     /// Settles a message that a device received without a session.
@@ -68,9 +68,9 @@ impl DeviceClient {
             how,
         };
         let home = self.context.home(identity)?;
-        let answer = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
+        let response = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
-        answer.map_err(refused)
+        response.map_err(refused)
     }
 
     /// Settles a message that a session received, retrying across leader changes.
@@ -84,7 +84,7 @@ impl DeviceClient {
         lock: LockToken,
         how: Settlement,
     ) -> Result<(), HubError> {
-        let give_up = Instant::now() + SETTLE_RETRY_WINDOW;
+        let deadline = Instant::now() + SETTLE_RETRY_WINDOW;
         loop {
             let request = SettleReceived {
                 identity: session.identity.clone(),
@@ -94,7 +94,7 @@ impl DeviceClient {
                 how,
             };
             match ask::leader(&self.context, session.partition, request, REQUEST_TIMEOUT).await {
-                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                Err(error) if error.is_transient() && Instant::now() < deadline => {
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
                 Err(error) => {
@@ -108,11 +108,11 @@ impl DeviceClient {
     }
 }
 
-/// If the inbox has no room for all messages, the leader sends all again, and the protocol skips those that it has.
+/// If the inbox cannot hold all messages, the leader resends all of them, and the protocol skips the duplicates.
 impl ServeAtNode for DeliverMessages {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let Some(session) = context.session(&self.identity, self.epoch) else {
-            return reply.send(EdgeAnswer::NoSession);
+            return reply.send(EdgeResponse::NoSession);
         };
         let mut deliveries = self
             .messages
@@ -121,9 +121,9 @@ impl ServeAtNode for DeliverMessages {
             .map(Delivery::Message);
         let is_queued = deliveries.all(|delivery| session.inbox.push(delivery).is_ok());
         reply.send(if is_queued {
-            EdgeAnswer::Accepted
+            EdgeResponse::Accepted
         } else {
-            EdgeAnswer::Full
+            EdgeResponse::Full
         });
     }
 }

@@ -1,4 +1,4 @@
-//! Sessions at their edge: attaching, subscribing, and closing by order of the leader.
+//! Sessions at their edge: attaching, subscribing, and closing at the leader's request.
 
 mod detach;
 mod prove;
@@ -11,7 +11,7 @@ use roost_model::network::peer_address;
 use roost_model::{Channel, Channels, Event, Identity};
 
 use super::telemetry::with_model_id;
-use super::twin::desired::forward_due;
+use super::twin::desired::deliver_ready;
 use super::{DeviceClient, close_if_superseded};
 use crate::ask;
 use crate::node::access::close_if_excluded;
@@ -25,15 +25,16 @@ use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::{
-    ATTACH_DEADLINE, AttachSession, CheckSessionsHeld, Claim, CloseSession, CloseSessions,
-    ConnectSession, EdgeAnswer, PromptConfirmation, SetSubscriptions,
+    ATTACH_TIMEOUT, AttachSession, CheckSessionsHeld, Claim, CloseSession, CloseSessions,
+    ConnectSession, EdgeResponse, PromptConfirmation, SetSubscriptions,
 };
 use crate::wire::trouble::TroubleKind;
 
 /// How long a connection may wait for the hub's connect rate limit.
 pub(super) const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
-const SUBSCRIBE_DEADLINE: Duration = Duration::from_secs(8);
-/// A larger will needs room in the day's quota at CONNECT as well, because a takeover publishes it unchecked.
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A will above this size is also checked against the daily quota at CONNECT, because a session takeover publishes it
+/// without a check.
 const SMALL_WILL_BYTES: usize = 1024;
 
 /// The parameters of a device's connection.
@@ -76,7 +77,7 @@ impl DeviceClient {
             .context
             .partition_of(identity)
             .filter(|_| !self.context.is_throttling());
-        self.context.free_newcomer_turn(home?)
+        self.context.try_connect_permit(home?)
     }
 
     /// Waits until the hub's limits and the leader's load let a device connect. Cancelling the wait costs nothing.
@@ -86,7 +87,7 @@ impl DeviceClient {
     pub async fn wait_for_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
         self.context
-            .newcomer_turn(self.context.home(identity)?)
+            .connect_permit(self.context.home(identity)?)
             .await
     }
 
@@ -97,7 +98,7 @@ impl DeviceClient {
     pub async fn wait_for_multiplexed_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
         let partition = self.context.home(identity)?;
-        Ok(self.context.multiplexed_turn(partition).await)
+        Ok(self.context.multiplexed_permit(partition).await)
     }
 
     /// Like [`DeviceClient::wait_for_turn`], for a password login that [`DeviceClient::authenticate`] has counted
@@ -108,11 +109,11 @@ impl DeviceClient {
     pub async fn wait_for_login_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.context.check_quota(&Demand::connect(identity))?;
         self.context
-            .newcomer_turn(self.context.home(identity)?)
+            .connect_permit(self.context.home(identity)?)
             .await
     }
 
-    /// Returns whether the day's quota has room for a will. If not, records that the will is dropped.
+    /// Returns whether the daily quota allows a will. If not, records that the will is dropped.
     fn admits_will(&self, identity: &Identity) -> bool {
         if self.context.is_throttling()
             && let Err(throttled) = self.context.check_quota(&Demand::will(identity))
@@ -134,10 +135,10 @@ impl DeviceClient {
     /// history. Not cancel-safe.
     ///
     /// # Errors
-    /// As [`DeviceClient::attach`]; 409000 for a claim that not all nodes know yet.
+    /// As [`DeviceClient::attach`]; 409000 for a claim that not all nodes support yet.
     pub async fn connect(
         &self,
-        _turn: Turn,
+        _permit: Turn,
         options: AttachOptions,
         peer: &str,
         claim: Claim,
@@ -163,8 +164,8 @@ impl DeviceClient {
             will,
         };
         let is_credential = matches!(claim, Claim::Credential { .. });
-        let answer = if is_credential && !context.has_documents() {
-            ask::leader(context, partition, request, ATTACH_DEADLINE).await
+        let response = if is_credential && !context.has_documents() {
+            ask::leader(context, partition, request, ATTACH_TIMEOUT).await
         } else {
             context.require_documents("serves plain MQTT")?;
             let request = ConnectSession {
@@ -172,7 +173,7 @@ impl DeviceClient {
                 peer: format!("{peer:.64}"),
                 claim,
             };
-            ask::leader(context, partition, request, ATTACH_DEADLINE).await
+            ask::leader(context, partition, request, ATTACH_TIMEOUT).await
         };
         let refused = |error| {
             context.refund_connect();
@@ -183,7 +184,7 @@ impl DeviceClient {
                 error
             }
         };
-        let attached = answer.map_err(refused)?;
+        let attached = response.map_err(refused)?;
         let mut session = EdgeSession::new(identity, partition, options.model_id, attached);
         session.address = peer_address(peer);
         session.has_will = has_will;
@@ -200,7 +201,7 @@ impl DeviceClient {
     /// returns, or a little earlier.
     ///
     /// # Errors
-    /// The reason why the session is over; a transient code when the partition has no leader.
+    /// The close reason if the session has ended; a transient code when the partition has no leader.
     pub async fn subscribe(
         &self,
         session: &Arc<EdgeSession>,
@@ -211,8 +212,8 @@ impl DeviceClient {
         if channels == *current {
             return Ok(channels);
         }
-        let had = current.contains(Channel::DesiredProperties);
-        if !had {
+        let was_subscribed = current.contains(Channel::DesiredProperties);
+        if !was_subscribed {
             // Discard changes that arrived after the previous subscription ended.
             session.desired.lock().unsubscribed();
         }
@@ -221,20 +222,15 @@ impl DeviceClient {
             epoch: session.epoch,
             channels,
         };
-        let _turn = self.context.attached_turn(session.partition).await;
-        let answer = ask::leader(
-            &self.context,
-            session.partition,
-            request,
-            SUBSCRIBE_DEADLINE,
-        )
-        .await;
-        let version = answer.inspect_err(|error| close_if_superseded(session, error))?;
+        let _permit = self.context.session_permit(session.partition).await;
+        let response =
+            ask::leader(&self.context, session.partition, request, SUBSCRIBE_TIMEOUT).await;
+        let version = response.inspect_err(|error| close_if_superseded(session, error))?;
         *current = channels;
         match version {
-            Some(version) if !had => {
+            Some(version) if !was_subscribed => {
                 session.desired.lock().subscribed(version);
-                forward_due(&self.context, session);
+                deliver_ready(&self.context, session);
             }
             Some(_) => {}
             None => session.desired.lock().unsubscribed(),
@@ -251,9 +247,9 @@ impl ServeAtNode for CloseSession {
                 .close(home, &self.identity, self.epoch, self.reason)
         });
         reply.send(if is_closed {
-            EdgeAnswer::Accepted
+            EdgeResponse::Accepted
         } else {
-            EdgeAnswer::NoSession
+            EdgeResponse::NoSession
         });
     }
 }

@@ -28,12 +28,12 @@ use crate::wire::trouble::TroubleKind;
 
 /// How long an event may wait for the hub's rate limit.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(30);
-const SEND_DEADLINE: Duration = Duration::from_secs(10);
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Resolves when an event is durable on a majority.
 pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
 
-/// How an event passes the rate limits.
+/// How rate limits are applied to an event.
 #[derive(Debug, Clone, Copy)]
 enum Throttling {
     Wait,
@@ -47,8 +47,8 @@ impl DeviceClient {
     /// # Errors
     /// As [`DeviceClient::send`].
     pub async fn admit_event(&self, session: &EdgeSession) -> Result<(), SendFailure> {
-        let passed = self.context.throttle(demand(session), THROTTLE_TIMEOUT);
-        passed.await.map_err(SendFailure::Throttled)?;
+        let admitted = self.context.throttle(demand(session), THROTTLE_TIMEOUT);
+        admitted.await.map_err(SendFailure::Throttled)?;
         session
             .close_reason()
             .map(SendFailure::Closed)
@@ -66,7 +66,7 @@ impl DeviceClient {
         publish: Publish,
         extra_bytes: usize,
     ) -> Result<bool, HubError> {
-        tokio::time::timeout(SEND_DEADLINE, session.all_answered())
+        tokio::time::timeout(SEND_TIMEOUT, session.wait_until_flushed())
             .await
             .map_err(|_| HubError::unavailable("earlier messages are not stored yet"))?;
         let device = &session.identity.device;
@@ -75,14 +75,14 @@ impl DeviceClient {
             Key::of_device(Keyspace::RetainedTopic, device, publish.topic.as_bytes()),
             Key::new(Keyspace::Retained, publish.topic.as_str()),
         ]);
-        let entries = ask::leader(&self.context, session.partition, request, SEND_DEADLINE).await?;
+        let entries = ask::leader(&self.context, session.partition, request, SEND_TIMEOUT).await?;
         let mut entries = entries.into_iter();
         let used = decode(entries.next().flatten()).unwrap_or(RetainedLimits {
             topics: 0,
             bytes: 0,
         });
-        let is_own = entries.next().flatten().is_some();
-        let replaced = decode::<Retained>(entries.next().flatten().filter(|_| is_own))
+        let owns_topic = entries.next().flatten().is_some();
+        let replaced = decode::<Retained>(entries.next().flatten().filter(|_| owns_topic))
             .map(|row| row.record.raw().len() as u64);
         let event = with_model_id(publish.into_event(), session.model_id.as_deref());
         let size = record(session, &event, 0).len() + extra_bytes;
@@ -142,7 +142,7 @@ impl DeviceClient {
             return Err(SendFailure::Closed(reason));
         }
         let demand = demand(session);
-        let passed = match throttling {
+        let admitted = match throttling {
             Throttling::Admitted => Ok(()),
             // Boxed, so that the future of a send without limits stays small.
             Throttling::Wait if self.context.is_throttling() => {
@@ -150,7 +150,7 @@ impl DeviceClient {
             }
             Throttling::Wait | Throttling::Refuse => self.context.try_throttle(demand),
         };
-        passed.map_err(SendFailure::Throttled)?;
+        admitted.map_err(SendFailure::Throttled)?;
         let permit = link
             .reserve()
             .await
@@ -159,7 +159,7 @@ impl DeviceClient {
         let (done, receipt) = oneshot::channel();
         let record = record(session, &event, *sequence);
         permit.send(LinkMessage::Append(Submission {
-            session: session.open_record(),
+            session: session.track_record(),
             record,
             caller: Caller::current(),
             done,
@@ -184,12 +184,12 @@ impl DeviceClient {
             credential: credential.clone(),
             events,
         };
-        let answer = ask::leader(&self.context, partition, request, SEND_DEADLINE).await;
+        let response = ask::leader(&self.context, partition, request, SEND_TIMEOUT).await;
         let refused = |error| {
             self.refused(identity, TroubleKind::MessageRefused, &error);
             conceal_identity(&self.context, identity, &credential, error)
         };
-        answer.map_err(refused)
+        response.map_err(refused)
     }
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn with_model_id(mut event: Event, model_id: Option<&str>) -> Event {
     event
 }
 
-/// Decodes an entry. One that is damaged is reported when the partition applies the event.
+/// Decodes an entry. A corrupt entry yields `None`, and is reported when the partition applies the event.
 fn decode<T: bincode::Decode<()>>(entry: Option<Entry>) -> Option<T> {
     let (_, value) = codec::decode(plain::VERSION, &entry?.value).ok()?;
     Some(value)

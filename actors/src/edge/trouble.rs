@@ -9,7 +9,7 @@ use crate::wire::error::HubError;
 use crate::wire::trouble::TroubleKind;
 
 impl DeviceClient {
-    /// Records a refusal by the edge itself, to an authenticated device. `tracking_id` identifies
+    /// Records that the edge refused an authenticated device's request. `tracking_id` identifies
     /// it in the log.
     pub fn note_refusal(
         &self,

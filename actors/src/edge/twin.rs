@@ -17,7 +17,7 @@ use crate::wire::error::HubError;
 use crate::wire::request::Request;
 use crate::wire::twin::{FetchOwnTwin, decode_twin};
 
-const TWIN_DEADLINE: Duration = Duration::from_secs(8);
+const TWIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl DeviceClient {
     /// Reads the session's own twin linearizably.
@@ -26,13 +26,13 @@ impl DeviceClient {
     /// 400027 when the session is over; a transient code when the partition has no leader.
     pub async fn twin(&self, session: &EdgeSession) -> Result<Twin, HubError> {
         self.throttle_twin(session)?;
-        let _turn = self.context.attached_turn(session.partition).await;
+        let _permit = self.context.session_permit(session.partition).await;
         let request = FetchOwnTwin {
             identity: session.identity.clone(),
             epoch: session.epoch,
         };
         let twin = self
-            .ask_for_session(session, request)
+            .send_session_request(session, request)
             .await
             .and_then(decode_twin);
         self.record_twin_operation(session, "readTwin", twin.as_ref().err());
@@ -58,12 +58,12 @@ impl DeviceClient {
         });
     }
 
-    async fn ask_for_session<R: Request<Address = PartitionId>>(
+    async fn send_session_request<R: Request<Address = PartitionId>>(
         &self,
         session: &EdgeSession,
         request: R,
     ) -> Result<R::Answer, HubError> {
-        let answer = ask::leader(&self.context, session.partition, request, TWIN_DEADLINE).await;
-        answer.inspect_err(|error| close_if_superseded(session, error))
+        let response = ask::leader(&self.context, session.partition, request, TWIN_TIMEOUT).await;
+        response.inspect_err(|error| close_if_superseded(session, error))
     }
 }

@@ -22,7 +22,7 @@ impl FileHealth {
         let Some(hubs) = self.hubs.upgrade() else {
             return Vec::new();
         };
-        let others = hubs.further.read();
+        let others = hubs.additional.read();
         others
             .values()
             .chain([&hubs.first])

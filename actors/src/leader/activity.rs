@@ -41,7 +41,7 @@ impl Activity {
     }
 
     /// Returns whether no work has been in flight for at least `after`.
-    pub(crate) fn idle_since(&self, now: Instant, after: Duration) -> bool {
+    pub(crate) fn is_idle_for(&self, now: Instant, after: Duration) -> bool {
         let ended = self.started + Duration::from_millis(self.last_ended.load(Ordering::Acquire));
         self.in_flight.load(Ordering::Acquire) == 0 && now.duration_since(ended) >= after
     }

@@ -73,7 +73,7 @@ async fn check_admission(
         None => verify_with_rules(leadership, &record, credential, rules).await,
     };
     let proof = match verified {
-        Err(refused) => match (credential, agents_device(leadership, identity)?) {
+        Err(refused) => match (credential, device_of_agent(leadership, identity)?) {
             (Credential::Certificate(_), Some(device)) => {
                 verify_credential(leadership, &device, credential).await?
             }
@@ -87,7 +87,7 @@ async fn check_admission(
 
 /// Returns the device of an agent module, which may log in with that device's certificate. `None` for any other
 /// identity, and until all nodes support this.
-pub(super) fn agents_device(
+pub(super) fn device_of_agent(
     leadership: &Leadership,
     identity: &Identity,
 ) -> Result<Option<IdentityRecord>, Refused> {
@@ -142,7 +142,7 @@ async fn verify_with_rules(
     let now = leadership.now();
     let completed = super::intermediates::complete_chain(leadership, record, credential)?;
     let credential = completed.as_ref().unwrap_or(credential);
-    let proved = if credential.is_long_work() {
+    let verified = if credential.is_expensive_to_verify() {
         let record = record.clone();
         let credential = credential.clone();
         let verify = move || {
@@ -154,7 +154,7 @@ async fn verify_with_rules(
         let keys = device_keys.as_ref();
         auth::verify_device(&settings, &trust, record, keys, credential, rules, now)
     };
-    proved.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
+    verified.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
 }
 
 /// The keys of a module's device, which may sign for the module. `None` below level 2, whose nodes
@@ -163,8 +163,8 @@ fn device_keys(
     leadership: &Leadership,
     identity: &Identity,
 ) -> Result<Option<SymmetricKeys>, Refused> {
-    let is_known = leadership.context.meta.borrow().level > Level::FIRST;
-    if !identity.is_module() || !is_known {
+    let is_supported = leadership.context.meta.borrow().level > Level::FIRST;
+    if !identity.is_module() || !is_supported {
         return Ok(None);
     }
     let device = leadership.identity(&Identity::device(identity.device.clone()))?;
@@ -185,7 +185,7 @@ async fn has_device_credential(
         return Ok(true);
     }
     if proof.method.kind == AuthKind::X509 {
-        let Some(device) = agents_device(leadership, identity)? else {
+        let Some(device) = device_of_agent(leadership, identity)? else {
             return Ok(false);
         };
         return Ok(verify_credential(leadership, &device, credential)
@@ -209,14 +209,14 @@ pub(crate) async fn recheck_grant(
 ) -> Result<(), Refused> {
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
-    let holds = match (&proof.grant, credential) {
-        (Grant::Gateway(grant), _) => gateway::upholds(leadership, identity, grant).await?,
+    let is_valid = match (&proof.grant, credential) {
+        (Grant::Gateway(grant), _) => gateway::is_authorized(leadership, identity, grant).await?,
         (_, Some(credential)) => {
             has_device_credential(leadership, identity, credential, proof).await?
         }
         (_, None) => true,
     };
-    if holds && settings.grants(&proof.grant, &trust) {
+    if is_valid && settings.grants(&proof.grant, &trust) {
         return Ok(());
     }
     let detach = Detach {

@@ -4,7 +4,7 @@ use roost_model::device_stream::is_agent;
 use roost_model::{AuthScope, Identity, IdentityRecord, Status};
 
 use super::Leadership;
-use super::admission::{agents_device, verify_credential};
+use super::admission::{device_of_agent, verify_credential};
 use super::registry::create_identity;
 use crate::wire::credential::Credential;
 use crate::wire::error::Refused;
@@ -20,7 +20,7 @@ pub(super) async fn register_agent(
     if !is_agent(identity) || leadership.identity(identity)?.is_some() {
         return Ok(());
     }
-    let device = agents_device(leadership, identity)?;
+    let device = device_of_agent(leadership, identity)?;
     let Some(device) = device.filter(|device| device.status == Status::Enabled) else {
         return Ok(());
     };

@@ -18,7 +18,7 @@ use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
-/// The changes in one log entry.
+/// The maximum number of alarm changes per log entry.
 const BATCH_ALARMS: usize = 512;
 
 /// The counts of each rule, by its creation time.
@@ -65,7 +65,7 @@ impl AlarmDuty {
     }
 
     fn is_current(&self, stored: Option<&StoredDocument>) -> bool {
-        self.stored_rules().map(|one| one.etag) == stored.map(|one| one.etag)
+        self.stored_rules().map(|document| document.etag) == stored.map(|document| document.etag)
     }
 
     /// Applies one version of the rules until it is replaced, or there is nothing left to monitor.
@@ -86,10 +86,10 @@ impl AlarmDuty {
             return Ok(());
         }
         leadership.barrier().await?;
-        let copy = rules.clone();
+        let owned_rules = rules.clone();
         let since = self.available_since;
         let mut monitor = leadership
-            .read(move |reader| AlarmMonitor::new(reader, &copy, since).map(Box::new))
+            .read(move |reader| AlarmMonitor::new(reader, &owned_rules, since).map(Box::new))
             .await?;
         let mut last_step = leadership.now();
         while self.is_current(stored) && !monitor.is_finished() {
@@ -99,12 +99,12 @@ impl AlarmDuty {
                 return Err(Refused::Unknown);
             }
             last_step = now;
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let changes;
             (changes, monitor) = leadership
                 .read(move |_| Ok((monitor.step(now)?, monitor)))
                 .await?;
-            let elapsed = begun.elapsed();
+            let elapsed = started_at.elapsed();
             if let Some(counts) = monitor.counts() {
                 self.publish(&rules, counts);
             }
@@ -124,7 +124,7 @@ impl AlarmDuty {
     async fn propose(&self, changes: &[AlarmChange]) -> Result<(), Refused> {
         let leadership = &self.leadership;
         let settings = leadership.settings().ok_or(Refused::Unknown)?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let command = EntryCommand::ChangeAlarms {
             hub: settings.configuration.name.short().to_owned(),
             changes: changes.to_vec(),
@@ -132,7 +132,7 @@ impl AlarmDuty {
         leadership.propose(command).await?;
         let hub = leadership.context.hub.label();
         tracing::debug!(%hub, partition = %leadership.partition(), count = changes.len(), "changed alarms");
-        leadership.budget().spend(begun.elapsed()).await;
+        leadership.budget().spend(started_at.elapsed()).await;
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Every change of configurations or leader triggers a scan of all twins. Twins that change in between arrive through
 //! the change feed and take priority. A twin is not written if its matching configurations are unchanged;
-//! then only their statuses follow its values.
+//! only their statuses are then updated from its values.
 //!
 //! A removal also deletes the objects that it leaves empty, so it is conditional on the version that was read, and is
 //! computed again after a concurrent write. Other patches merge with such a write, and cannot be starved by it.
@@ -122,7 +122,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         limits: inputs.limits.clone(),
     });
     let mut cursor = Some(Vec::new());
-    let mut is_pass_wanted = false;
+    let mut needs_scan = false;
     let mut conflicts: Vec<Identity> = Vec::new();
     while cursor.is_some() || !conflicts.is_empty() || !inputs.etags.is_empty() {
         if meta.has_changed().unwrap_or(false)
@@ -130,33 +130,35 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         {
             return Ok(true);
         }
-        is_pass_wanted |= feed.take_overflow();
-        if cursor.is_none() && std::mem::take(&mut is_pass_wanted) {
+        needs_scan |= feed.take_overflow();
+        if cursor.is_none() && std::mem::take(&mut needs_scan) {
             cursor = Some(Vec::new());
         }
         // Take two pages, because the feed also reports the twins that the last page updated.
-        let room = (2 * PAGE_TWINS).saturating_sub(conflicts.len());
-        let mut changed = reconciler.with_devices(feed.take_classified(room));
+        let capacity = (2 * PAGE_TWINS).saturating_sub(conflicts.len());
+        let mut changed = reconciler.with_devices(feed.take_classified(capacity));
         changed.extend(conflicts.drain(..).map(|identity| (identity, false)));
-        let begun = Instant::now();
+        let started_at = Instant::now();
         if changed.is_empty() && cursor.is_none() {
             sleep(IDLE_INTERVAL).await;
             continue;
         }
-        let own = Arc::clone(&reconciler);
+        let worker = Arc::clone(&reconciler);
         let after = cursor.take();
         let page;
         (page, cursor) = leadership
-            .read(move |reader| own.find_updates(reader, &changed, after))
+            .read(move |reader| worker.find_updates(reader, &changed, after))
             .await?;
         let updates = page.updates;
         if cursor.is_some() {
-            leadership.budget().spend(begun.elapsed()).await;
+            leadership.budget().spend(started_at.elapsed()).await;
         } else if updates.is_empty() {
             // Let changes accumulate. The budget's longer delays could overflow the feed, which causes another scan.
-            sleep(begun.elapsed()).await;
+            sleep(started_at.elapsed()).await;
         }
-        conflicts = reconciler.log(leadership, revision, updates).await?;
+        conflicts = reconciler
+            .propose_updates(leadership, revision, updates)
+            .await?;
         conflicts.extend(page.deferred);
     }
     Ok(false)
@@ -177,7 +179,7 @@ impl Reconciler {
         if self.tracks_values && !self.layering.deployments.is_empty() {
             let modules = changed
                 .iter()
-                .filter(|(one, is_report)| one.is_module() && !**is_report);
+                .filter(|(one, is_reported_only)| one.is_module() && !**is_reported_only);
             let devices = Vec::from_iter(
                 modules.map(|(one, _)| (Identity::device(one.device.clone()), false)),
             );
@@ -194,9 +196,10 @@ impl Reconciler {
         after: Option<Vec<u8>>,
     ) -> Result<(Page, Option<Vec<u8>>), roost_partition::PartitionError> {
         let page = RefCell::new(Page::default());
-        let examine = |row: &TwinRow<'_>, is_report: bool| {
-            page.borrow_mut()
-                .add(row.identity(), || self.update_of(reader, row, is_report));
+        let examine = |row: &TwinRow<'_>, is_reported_only: bool| {
+            page.borrow_mut().add(row.identity(), || {
+                self.compute_update(reader, row, is_reported_only)
+            });
         };
         let identities = Vec::from_iter(changed.keys().cloned());
         reader.map_twins(&identities, |index, row| {
@@ -208,25 +211,31 @@ impl Reconciler {
         let is_full = !page.borrow().deferred.is_empty();
         let cursor = match after {
             Some(after) if !is_full => {
-                let look = |row: &TwinRow<'_>| {
+                let visit = |row: &TwinRow<'_>| {
                     (!changed.contains_key(row.identity())).then(|| examine(row, false))
                 };
-                reader.scan_twins(&after, PAGE_TWINS, look)?.1
+                reader.scan_twins(&after, PAGE_TWINS, visit)?.1
             }
             unchanged => unchanged,
         };
         Ok((page.into_inner(), cursor))
     }
 
-    /// `is_report` means that no desired properties have changed, so that only the conditions need evaluating.
-    fn update_of(&self, reader: &Reader, row: &TwinRow<'_>, is_report: bool) -> Option<Update> {
+    /// Returns the update that a twin needs, if any. `is_reported_only` means that no desired properties have changed,
+    /// so that only the conditions need evaluating.
+    fn compute_update(
+        &self,
+        reader: &Reader,
+        row: &TwinRow<'_>,
+        is_reported_only: bool,
+    ) -> Option<Update> {
         let before = row.configurations();
         let (deployed, configured): (Vec<_>, Vec<_>) =
             before.iter().cloned().partition(|one| one.is_deployment);
         let mut expected = Vec::new();
-        let (change, mut after) = self.configure(row, configured, is_report, &mut expected);
+        let (change, mut after) = self.configure(row, configured, is_reported_only, &mut expected);
         let (deployment, statuses) =
-            self.deploy(reader, row, deployed, is_report, &mut expected)?;
+            self.deploy(reader, row, deployed, is_reported_only, &mut expected)?;
         after.extend(statuses);
         if change.is_none() && deployment.is_none() && after == before {
             return None;
@@ -261,7 +270,7 @@ impl Reconciler {
         &self,
         row: &TwinRow<'_>,
         mut before: Vec<AppliedConfiguration>,
-        is_report: bool,
+        is_reported_only: bool,
         expected: &mut Vec<(Identity, u64)>,
     ) -> (Option<Patch>, Vec<AppliedConfiguration>) {
         let layers = self.layering.layers.iter();
@@ -269,7 +278,7 @@ impl Reconciler {
             layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
         );
         if Layering::is_settled(&matches, &before) {
-            if self.tracks_values && !is_report {
+            if self.tracks_values && !is_reported_only {
                 Layering::refresh(&matches, &mut before, row.twin().desired);
             }
             return (None, before);
@@ -298,7 +307,7 @@ impl Reconciler {
         reader: &Reader,
         row: &TwinRow<'_>,
         before: Vec<AppliedConfiguration>,
-        is_report: bool,
+        is_reported_only: bool,
         expected: &mut Vec<(Identity, u64)>,
     ) -> Option<(Option<DeployModules>, Vec<AppliedConfiguration>)> {
         let matches = deployments::matching(&self.layering, row);
@@ -310,7 +319,7 @@ impl Reconciler {
                 return Some((None, after));
             }
             let instance = |one: &AppliedConfiguration| one.instance;
-            if is_report && before.iter().map(instance).eq(after.iter().map(instance)) {
+            if is_reported_only && before.iter().map(instance).eq(after.iter().map(instance)) {
                 return Some((None, before));
             }
             Deployment::record_paths(&matches, &before, &mut after);
@@ -348,14 +357,14 @@ impl Reconciler {
             Deployment::record_paths(&matches, &before, &mut after);
         }
         if planned.is_err() {
-            // Their values are still in the twins, and go with the next change that fits.
+            // The withdrawn deployments' values are still in the twins. The next successful change removes them.
             after.extend(withdrawn);
         }
         Some((planned.ok(), after))
     }
 
     /// Proposes the updates. Returns the twins that were skipped because of a concurrent write.
-    async fn log(
+    async fn propose_updates(
         &self,
         leadership: &Leadership,
         revision: u64,
@@ -367,7 +376,7 @@ impl Reconciler {
         let is_admitted = || leadership.context.try_pace(OperationClass::Twin);
         while updates.peek().is_some() {
             leadership.context.pace(OperationClass::Twin).await;
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let max_twins = budget.batch_size(BATCH_TWINS);
             let max_bytes = budget.batch_size(BATCH_BYTES);
             let mut results = Vec::new();
@@ -378,9 +387,9 @@ impl Reconciler {
                 twins.is_empty() || (twins.len() < max_twins && bytes < max_bytes && is_admitted())
             }) {
                 bytes += update.size();
-                let known = results.iter().position(|result| *result == update.result);
-                let result = known.unwrap_or(results.len()) as u32;
-                results.extend(known.is_none().then_some(update.result));
+                let existing = results.iter().position(|result| *result == update.result);
+                let result = existing.unwrap_or(results.len()) as u32;
+                results.extend(existing.is_none().then_some(update.result));
                 expected.push(update.expected);
                 twins.push(ReconciledTwin {
                     identity: update.identity,
@@ -402,16 +411,16 @@ impl Reconciler {
             } else {
                 JobCommand::Reconcile(batch)
             };
-            let taken = leadership.propose_batch(command).await?;
+            let applied = leadership.propose_batch(command).await?;
             let mut count = identities.len();
-            for (identity, is_taken) in identities.into_iter().zip(taken) {
-                if !is_taken {
+            for (identity, is_applied) in identities.into_iter().zip(applied) {
+                if !is_applied {
                     conflicts.push(identity);
                     count -= 1;
                 }
             }
             twins_reconciled(&leadership.context.hub, count);
-            budget.spend(begun.elapsed()).await;
+            budget.spend(started_at.elapsed()).await;
         }
         Ok(conflicts)
     }

@@ -20,7 +20,7 @@ pub(super) fn session_credential(
     session: &SessionState,
 ) -> Result<DeviceCredential, PartitionError> {
     let credential = DeviceCredential::new(session.generation, session.grant.clone(), session.key);
-    complete(
+    with_auth_details(
         reader,
         identity,
         credential,
@@ -38,7 +38,7 @@ pub(super) async fn request_credential(
     let (record, proof) = admit_to_endpoint(leadership, identity, presented).await?;
     let expires_at = proof.expiry();
     let credential = DeviceCredential::new(record.generation, proof.grant, proof.key);
-    complete(
+    with_auth_details(
         leadership.reader(),
         identity,
         credential,
@@ -49,7 +49,7 @@ pub(super) async fn request_credential(
 }
 
 /// Fills in the fields that depend on the method of authentication.
-fn complete(
+fn with_auth_details(
     reader: &Reader,
     identity: &Identity,
     mut credential: DeviceCredential,
@@ -93,10 +93,10 @@ pub(super) async fn revalidate_device(
     let is_valid = match (&credential.grant, registered) {
         (Grant::Own, Authentication::Sas(keys)) => credential.key.is_some_and(|key| keys.have(key)),
         // It is not recorded which of the thumbprints matched.
-        (Grant::Own, Authentication::SelfSigned(now)) => {
-            credential.thumbprints.as_ref().is_some_and(|then| {
-                let mut then = then.primary.iter().chain(&then.secondary);
-                then.all(|thumbprint| now.contains(thumbprint))
+        (Grant::Own, Authentication::SelfSigned(current)) => {
+            credential.thumbprints.as_ref().is_some_and(|recorded| {
+                let mut recorded = recorded.primary.iter().chain(&recorded.secondary);
+                recorded.all(|thumbprint| current.contains(thumbprint))
             })
         }
         (Grant::Password, _) => {
@@ -107,7 +107,7 @@ pub(super) async fn revalidate_device(
             login.is_some_and(|login| login.admits(login.profile.as_deref(), credential.key))
         }
         (Grant::Gateway(grant), _) => {
-            Box::pin(gateway::upholds(leadership, identity, grant)).await?
+            Box::pin(gateway::is_authorized(leadership, identity, grant)).await?
         }
         (Grant::Authority(_), Authentication::CertificateAuthority) | (Grant::Policy { .. }, _) => {
             true

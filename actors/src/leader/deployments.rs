@@ -19,7 +19,11 @@ use crate::wire::request::Answer;
 /// Returns the deployments that target a twin, highest precedence first.
 pub(super) fn matching<'a>(layering: &'a Layering, row: &TwinRow<'_>) -> Vec<&'a Deployment> {
     let matches = |one: &&Deployment| {
-        row.is_edge_device() && one.condition.as_ref().is_some_and(|it| row.matches(it))
+        row.is_edge_device()
+            && one
+                .condition
+                .as_ref()
+                .is_some_and(|condition| row.matches(condition))
     };
     layering.deployments.iter().filter(matches).collect()
 }
@@ -95,7 +99,7 @@ pub(super) fn desired_versions(
 }
 
 /// Builds the command that applies `content` to a device's modules, and removes the values of the `withdrawn`
-/// deployments. The inner error means that it does not fit.
+/// deployments. The inner error means that the result would exceed a limit.
 pub(super) fn plan(
     reader: &Reader,
     (device, generation): (&Identity, Generation),
@@ -111,16 +115,16 @@ pub(super) fn plan(
             .iter()
             .filter_map(|one| one.identity.module.as_ref()),
     );
-    let named = BTreeSet::from_iter(content.modules());
+    let requested = BTreeSet::from_iter(content.modules());
     let before = existing.len();
-    let count = existing.union(&named).count();
-    for &module in existing.union(&named) {
+    let count = existing.union(&requested).count();
+    for &module in existing.union(&requested) {
         let identity = Identity::module(device.device.clone(), module.clone());
         match content.patch_withdrawing(module, withdrawn, &reader.twin(&identity)?.view(), limits)
         {
-            Ok(patch) if patch.is_empty() && !named.contains(module) => {}
+            Ok(patch) if patch.is_empty() && !requested.contains(module) => {}
             Ok(patch) => modules.push((module.clone(), patch)),
-            Err(unfit) => return Ok(Err(unfit)),
+            Err(error) => return Ok(Err(error)),
         }
     }
     let limit = registry.modules_per_device as usize;
@@ -144,8 +148,8 @@ impl ServeAtLeader for ApplyContent {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let registry = remaining_quota(leadership).await;
-        let own = leadership.clone();
-        let planned = leadership.read(move |_| Ok(self.into_command(&own, registry)));
+        let leader = leadership.clone();
+        let planned = leadership.read(move |_| Ok(self.into_command(&leader, registry)));
         let command = JobCommand::Deploy(planned.await??);
         leadership.propose_batch(command).await.map(drop)
     }

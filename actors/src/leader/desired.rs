@@ -10,19 +10,20 @@ use crate::ask;
 use crate::leader::Leadership;
 use crate::wire::encoding::InnerTag;
 use crate::wire::error::Refused;
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 use crate::wire::twin::DeliverDesired;
 
-/// Attempts to deliver a change: the edge may not know the session yet, or be unreachable for a
-/// moment. After a longer outage it has lost its link, and catches up by itself.
+/// The maximum number of delivery attempts. The edge may not have registered the session yet, or may be briefly
+/// unreachable. After a longer outage it has lost its link, and catches up by itself.
 const MAX_ATTEMPTS: u32 = 8;
 const RETRY_BACKOFF: Duration = Duration::from_millis(60);
 
 /// Sends a change to the session's edge in the background, if the session is subscribed.
 pub(crate) fn notify_desired(leadership: &Leadership, identity: Identity, change: DesiredChange) {
     let session = leadership.reader().session(&identity);
-    let wanted = |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
-    if let Some(session) = session.filter(wanted) {
+    let is_subscribed =
+        |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
+    if let Some(session) = session.filter(is_subscribed) {
         let task = deliver_desired(leadership.clone(), identity, session, change);
         leadership.context.runtime.spawn(task);
     }
@@ -52,9 +53,9 @@ async fn deliver_desired(
             patch: patch.clone(),
         };
         let context = &leadership.context;
-        match ask::node(context, session.node, request, ask::NODE_DEADLINE).await {
-            Ok(EdgeAnswer::Accepted | EdgeAnswer::Full) => return,
-            Ok(EdgeAnswer::NoSession) | Err(_) => {}
+        match ask::node(context, session.node, request, ask::NODE_REQUEST_TIMEOUT).await {
+            Ok(EdgeResponse::Accepted | EdgeResponse::Full) => return,
+            Ok(EdgeResponse::NoSession) | Err(_) => {}
         }
         let current = leadership.reader().session(&identity);
         if current.is_none_or(|current| current.epoch != session.epoch) {

@@ -79,7 +79,7 @@ impl Actor for DeviceActor {
     async fn handle(
         &self,
         _myself: ActorRef<Self::Msg>,
-        (job, _work): Self::Msg,
+        (job, _guard): Self::Msg,
         device: &mut Device,
     ) -> Result<(), ActorProcessingErr> {
         job(device);
@@ -90,7 +90,7 @@ impl Actor for DeviceActor {
 impl DeviceRef {
     /// Queues a job, which keeps the actor active until it has run.
     pub(super) fn send_job(&self, job: DeviceJob) {
-        // A failed actor drops the job, and with it the reply port, which then answers.
+        // A failed actor drops the job, and with it the reply port, which responds with an error on drop.
         let _ = self.actor.cast((job, ActivityGuard::begin(&self.activity)));
     }
 
@@ -103,12 +103,12 @@ impl DeviceRef {
 impl Device {
     /// Spawns a task and keeps the actor active until it ends.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let work = ActivityGuard::begin(&self.myself.activity);
-        tokio::spawn(task.map(|()| drop(work)));
+        let guard = ActivityGuard::begin(&self.myself.activity);
+        tokio::spawn(task.map(|()| drop(guard)));
     }
 
-    /// As [`Device::spawn`], and answers with the task's result.
-    pub(super) fn answer_with<A: 'static>(
+    /// Like [`Device::spawn`], and responds with the task's result.
+    pub(super) fn respond_with<A: 'static>(
         &self,
         reply: ReplyPort<A>,
         task: impl Future<Output = Result<A, Refused>> + Send + 'static,
@@ -117,7 +117,7 @@ impl Device {
     }
 
     /// Wakes everything that waits for the device to subscribe.
-    pub(super) fn note_subscribed(&mut self) {
+    pub(super) fn notify_subscribed(&mut self) {
         self.subscribed.notify_waiters();
         self.wake_pump();
     }
@@ -133,14 +133,14 @@ impl Device {
             return;
         }
         let reader = self.leadership.reader();
-        let is_wanted = reader
+        let is_subscribed = reader
             .session(&self.identity)
             .is_some_and(|session| session.channels.wants_messages());
-        let has_some = is_wanted
+        let has_messages = is_subscribed
             && reader
                 .queue_depth(&self.identity)
                 .is_ok_and(|depth| depth > 0);
-        if has_some {
+        if has_messages {
             self.start_pump();
         }
     }

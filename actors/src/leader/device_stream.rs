@@ -31,7 +31,7 @@ impl ServeAtDevice for FindStreamSession {
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
         let leadership = device.leadership.clone();
         let subscribed = Arc::clone(&device.subscribed);
-        device.answer_with(reply, async move {
+        device.respond_with(reply, async move {
             await_session(&leadership, &self, &subscribed).await
         });
     }

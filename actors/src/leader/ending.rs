@@ -1,4 +1,4 @@
-//! Ends sessions in the log, and tells their edges.
+//! Ends sessions in the log, and notifies their edges.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use super::Leadership;
 use crate::ask;
 use crate::node::metrics;
 use crate::wire::error::Refused;
-use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeAnswer};
+use crate::wire::session::{CloseReason, CloseSession, CloseSessions, EdgeResponse};
 
 /// The maximum number of sessions ended per log entry. Applying a full entry takes a few milliseconds.
 pub(super) const BATCH: usize = 512;
 /// Revocation entries in flight at once. With only one, revocation would just keep pace with reconnecting devices.
-const REVOKING_ENTRIES: usize = 4;
-/// Timeout for telling an edge that a session has ended.
-const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
+const CONCURRENT_REVOCATIONS: usize = 4;
+/// Timeout for notifying an edge that a session has ended.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Retries are needed because a session may end before its edge has learned of the grant.
-const CLOSE_TRIES: u32 = 4;
-const CLOSE_RETRY: Duration = Duration::from_millis(60);
+const CLOSE_ATTEMPTS: u32 = 4;
+const CLOSE_BACKOFF: Duration = Duration::from_millis(60);
 
 impl Leadership {
     /// Ends at most [`BATCH`] sessions in one entry. Returns how many of them were still current.
@@ -45,13 +45,13 @@ impl Leadership {
             .count())
     }
 
-    /// Tells edges that sessions are over. Best effort: the sessions are fenced in the log already, so an unreachable
-    /// edge can do no harm with them, and it is asked for its sessions when it is back.
+    /// Notifies edges that sessions have ended. Best effort: the sessions are fenced in the log already, so an
+    /// unreachable edge cannot use them, and must confirm its sessions when it reconnects.
     pub(super) async fn close_sessions(&self, sessions: Vec<EndedSession>, reason: CloseReason) {
         let mut by_edge: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for session in sessions
             .into_iter()
-            .filter(|session| self.context.reaches(session.node))
+            .filter(|session| self.context.is_reachable(session.node))
         {
             by_edge.entry(session.node).or_default().push(session);
         }
@@ -73,9 +73,9 @@ impl Leadership {
                 sessions: names.collect(),
                 reason,
             };
-            let known = ask::node(&self.context, edge, request, CLOSE_DEADLINE).await;
-            let mut known = known.unwrap_or_default().into_iter();
-            sessions.retain(|_| known.next() != Some(true));
+            let closed = ask::node(&self.context, edge, request, CLOSE_TIMEOUT).await;
+            let mut closed = closed.unwrap_or_default().into_iter();
+            sessions.retain(|_| closed.next() != Some(true));
         }
         join_all(
             sessions
@@ -85,7 +85,7 @@ impl Leadership {
         .await;
     }
 
-    /// As [`Leadership::close_sessions`], for one.
+    /// Like [`Leadership::close_sessions`], for a single session.
     pub(super) async fn close_session(&self, session: EndedSession, reason: CloseReason) {
         let EndedSession {
             identity,
@@ -98,13 +98,13 @@ impl Leadership {
             epoch,
             reason,
         };
-        for attempt in (0..CLOSE_TRIES).take_while(|_| self.context.reaches(edge)) {
+        for attempt in (0..CLOSE_ATTEMPTS).take_while(|_| self.context.is_reachable(edge)) {
             if attempt > 0 {
-                tokio::time::sleep(CLOSE_RETRY * attempt).await;
+                tokio::time::sleep(CLOSE_BACKOFF * attempt).await;
             }
-            match ask::node(&self.context, edge, request.clone(), CLOSE_DEADLINE).await {
-                Ok(EdgeAnswer::Accepted) => return,
-                Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) => {}
+            match ask::node(&self.context, edge, request.clone(), CLOSE_TIMEOUT).await {
+                Ok(EdgeResponse::Accepted) => return,
+                Ok(EdgeResponse::NoSession | EdgeResponse::Full) => {}
                 Err(_) => {
                     let identity = &request.identity;
                     return tracing::warn!(%edge, %identity, "cannot notify an edge of a session's end");
@@ -119,7 +119,7 @@ pub(super) async fn revoke_sessions(
     leadership: &Leadership,
     sessions: &[EndedSession],
 ) -> Result<(), Refused> {
-    for round in sessions.chunks(REVOKING_ENTRIES * BATCH) {
+    for round in sessions.chunks(CONCURRENT_REVOCATIONS * BATCH) {
         // Do not cancel the other batches on an error: a detached session must also be closed.
         let batches = round
             .chunks(BATCH)

@@ -25,12 +25,12 @@ impl ServeAtLeader for ChangeFiles {
         // Polling for notifications costs no log entries.
         if let FileCommand::LockNotification(lock) = &self.0 {
             let now = leadership.now();
-            let is_free = |one: &FileNotification| {
-                !one.is_locked(now) && !one.is_spent(now, lock.max_deliveries)
+            let is_available = |notification: &FileNotification| {
+                !notification.is_locked(now) && !notification.is_spent(now, lock.max_deliveries)
             };
             if !leadership
                 .reader()
-                .has_file_notification(is_free)
+                .has_file_notification(is_available)
                 .map_err(damaged)?
             {
                 return Ok(FileOutcome::Done);
@@ -141,7 +141,10 @@ impl ServeAtLeader for ListLostFiles {
 impl ServeAtLeader for ReadAppliedIndex {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        Ok(leadership.reader().position().map_or(0, |at| at.index))
+        Ok(leadership
+            .reader()
+            .position()
+            .map_or(0, |position| position.index))
     }
 }
 
@@ -159,7 +162,7 @@ impl ServeAtLeader for ReadFileUsage {
             totals: leadership.reader().file_totals().map_err(damaged)?,
             is_disk_full: leadership
                 .context
-                .lacks_room_for_files(leadership.partition())
+                .lacks_space_for_files(leadership.partition())
                 .await,
             copy_failure: leadership.state.copy_failure.lock().clone(),
         })

@@ -17,7 +17,7 @@ use roost_model::{
 use super::ending::revoke_sessions;
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
-use crate::ask::gateway::{Gateways, not_below};
+use crate::ask::gateway::{Gateways, not_descendant_error};
 use crate::node::auth::{self, Proof};
 use crate::wire::credential::Credential;
 use crate::wire::error::{Refused, damaged};
@@ -43,7 +43,7 @@ pub(super) async fn verify_token(
         ..
     }) = gateways.get(&gateway).await?
     else {
-        return Err(not_below(identity, &gateway).into());
+        return Err(not_descendant_error(identity, &gateway).into());
     };
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let device_keys = match &device.authentication {
@@ -52,20 +52,26 @@ pub(super) async fn verify_token(
     };
     let trust = leadership.context.trust.of(&settings);
     let rules = auth::TokenRules::for_identity(&leadership.context);
-    let own = auth::verify_device(&settings, &trust, hub, device_keys, credential, rules, now)
-        .map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))?;
-    let proof = GatewayProof::Key(own.key.ok_or_else(|| not_below(identity, &gateway))?);
+    let gateway_proof =
+        auth::verify_device(&settings, &trust, hub, device_keys, credential, rules, now).map_err(
+            |error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)),
+        )?;
+    let proof = GatewayProof::Key(
+        gateway_proof
+            .key
+            .ok_or_else(|| not_descendant_error(identity, &gateway))?,
+    );
     let scopes = gateways
         .scopes_up_to(&device_of(leadership, identity)?, &gateway)
         .await?;
-    Ok(vouched(
+    Ok(delegated_proof(
         identity,
         GatewayGrant {
             gateway,
             scopes,
             proof,
         },
-        own.expires_at,
+        gateway_proof.expires_at,
     ))
 }
 
@@ -82,13 +88,17 @@ pub(super) async fn verify_child(
         proof: GatewayProof::Session(session),
     };
     let is_parent = matches!(&grant.scopes[..], [scope] if is_scope_of(scope, gateway));
-    if !is_parent || !Gateways::new(&leadership.context).uphold(&grant).await? {
-        return Err(not_below(&child.identity, gateway).into());
+    if !is_parent
+        || !Gateways::new(&leadership.context)
+            .is_grant_valid(&grant)
+            .await?
+    {
+        return Err(not_descendant_error(&child.identity, gateway).into());
     }
-    Ok(vouched(&child.identity, grant, Proof::NO_EXPIRY))
+    Ok(delegated_proof(&child.identity, grant, Proof::NO_EXPIRY))
 }
 
-fn vouched(identity: &Identity, grant: GatewayGrant, expires_at: Timestamp) -> Proof {
+fn delegated_proof(identity: &Identity, grant: GatewayGrant, expires_at: Timestamp) -> Proof {
     Proof {
         method: AuthMethod::new(auth::own_scope(identity), AuthKind::Sas),
         grant: Grant::Gateway(Box::new(grant)),
@@ -106,7 +116,7 @@ fn is_scope_of(scope: &str, device: &DeviceId) -> bool {
 }
 
 /// Whether a gateway may still act for an identity.
-pub(super) async fn upholds(
+pub(super) async fn is_authorized(
     leadership: &Leadership,
     identity: &Identity,
     grant: &GatewayGrant,
@@ -114,11 +124,14 @@ pub(super) async fn upholds(
     let device = device_of(leadership, identity)?;
     let is_below =
         grant.gateway == identity.device || device.parent_scopes.first() == grant.scopes.first();
-    Ok(is_below && Gateways::new(&leadership.context).uphold(grant).await?)
+    Ok(is_below
+        && Gateways::new(&leadership.context)
+            .is_grant_valid(grant)
+            .await?)
 }
 
 /// Returns the gateways whose grants a change to `identities` may revoke. Call it before the change, and
-/// [`revoke_below`] after.
+/// [`revoke_descendants`] after.
 pub(super) fn gateways_among<'a>(
     leadership: &Leadership,
     identities: impl IntoIterator<Item = &'a Identity>,
@@ -143,7 +156,7 @@ pub(super) fn gateways_among<'a>(
 }
 
 /// Asks every leader to end the sessions that these gateways no longer authorize.
-pub(super) async fn revoke_below(
+pub(super) async fn revoke_descendants(
     leadership: &Leadership,
     gateways: Vec<DeviceId>,
 ) -> Result<(), Refused> {
@@ -176,13 +189,13 @@ pub(super) async fn revalidate_children(leadership: Leadership) {
 
 async fn revalidate(
     leadership: &Leadership,
-    is_wanted: impl Fn(&GatewayGrant) -> bool,
+    should_check: impl Fn(&GatewayGrant) -> bool,
 ) -> Result<(), Refused> {
     let grants = leadership.read(|reader| Ok(reader.gateway_grants()));
     let mut gateways = Gateways::new(&leadership.context);
     let mut revoked = BTreeSet::new();
     for grant in grants.await? {
-        if is_wanted(&grant) && !gateways.uphold(&grant).await? {
+        if should_check(&grant) && !gateways.is_grant_valid(&grant).await? {
             revoked.insert(grant);
         }
     }

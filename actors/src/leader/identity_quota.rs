@@ -1,6 +1,6 @@
 //! The hub's quota of identities, over all partitions.
 //!
-//! `apply` knows only its own partition's identities. So a leader counts those of the other
+//! `apply` can count only its own partition's identities. So a leader counts those of the other
 //! partitions before it proposes new ones, and puts the remaining quota into the command.
 //! Identities that are created in several partitions at the same moment may exceed the limit by
 //! their number.
@@ -24,34 +24,39 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limits for a command that adds identities to this partition.
 pub(crate) async fn remaining_quota(leadership: &Leadership) -> RegistryLimits {
     let mut limits = RegistryLimits::from(&leadership.context.limits());
-    let elsewhere = count_elsewhere(leadership, limits.identities).await;
-    limits.identities = limits.identities.saturating_sub(elsewhere);
+    let other_count = count_in_other_partitions(leadership, limits.identities).await;
+    limits.identities = limits.identities.saturating_sub(other_count);
     limits
 }
 
-async fn count_elsewhere(leadership: &Leadership, limit: u64) -> u64 {
+async fn count_in_other_partitions(leadership: &Leadership, limit: u64) -> u64 {
     let context = &leadership.context;
-    let me = leadership.partition();
-    let here = leadership.reader().statistics();
-    let here = here.total + here.modules;
+    let own_partition = leadership.partition();
+    let local_count = leadership.reader().statistics();
+    let local_count = local_count.total + local_count.modules;
     let threshold = limit / 100 * CACHE_THRESHOLD_PERCENT;
-    if let Some(known) = context.identity_counts.known(me, Instant::now())
-        && known + here < threshold
+    if let Some(cached) = context
+        .identity_counts
+        .cached(own_partition, Instant::now())
+        && cached + local_count < threshold
     {
-        return known;
+        return cached;
     }
     let others = (0..context.partition_count())
         .map(PartitionId)
-        .filter(|partition| *partition != me);
-    let counting = others.map(|partition| async move {
-        let part = ask::leader(context, partition, ReadStatistics, COUNT_TIMEOUT)
+        .filter(|partition| *partition != own_partition);
+    let requests = others.map(|partition| async move {
+        let statistics = ask::leader(context, partition, ReadStatistics, COUNT_TIMEOUT)
             .await
             .ok()?;
-        Some((partition, part.total_devices + part.total_modules))
+        Some((
+            partition,
+            statistics.total_devices + statistics.total_modules,
+        ))
     });
-    let counted = join_all(counting).await;
+    let counted = join_all(requests).await;
     context
         .identity_counts
         .record(counted.into_iter().flatten(), Instant::now());
-    context.identity_counts.without(me)
+    context.identity_counts.sum_except(own_partition)
 }

@@ -1,4 +1,4 @@
-//! Jobs at a leader: the catalog in partition 0, and every partition's share.
+//! Jobs at a leader: the catalog in partition 0, and each partition's share of a job (the targets in that partition).
 //!
 //! | module | does |
 //! |---|---|
@@ -50,7 +50,7 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
 use crate::wire::error::{HubError, Refused, damaged};
 use crate::wire::jobs::{
-    CatalogAnswer, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobFiles, ListJobs,
+    CatalogResponse, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobFiles, ListJobs,
     ListTransfers, ReadJob, RemoveShare, SyncShares,
 };
 use crate::wire::request::Answer;
@@ -70,7 +70,7 @@ pub(super) struct JobTable {
     /// Changes with every new directive.
     directives: watch::Sender<()>,
     /// Allows one job or configuration batch in flight at a time, so that telemetry is not starved.
-    turn: tokio::sync::Mutex<()>,
+    batch_lock: tokio::sync::Mutex<()>,
     /// Held by a twin job from reading other jobs' records until its own steps are applied. The value is `true` if the
     /// last holder's steps may still be in flight.
     twin_writer: tokio::sync::Mutex<bool>,
@@ -78,14 +78,14 @@ pub(super) struct JobTable {
     runners_started: AtomicU64,
     /// The watchers of rollouts, by job number.
     watchers: tokio::sync::Mutex<BTreeMap<u64, soak::Watcher>>,
-    /// The checks of those rollouts that judge reports, by job number.
+    /// The failure checks of rollouts that evaluate reported properties, by job number.
     failure_checks: Mutex<BTreeMap<u64, Arc<failures::FailureCheck>>>,
 }
 
 impl Leadership {
     /// Proposes a batch and notifies devices of new desired properties. Returns whether each step was applied.
     pub(super) async fn propose_batch(&self, command: JobCommand) -> Result<Vec<bool>, Refused> {
-        let _turn = self.state.jobs.turn.lock().await;
+        let _guard = self.state.jobs.batch_lock.lock().await;
         let job = match &command {
             JobCommand::AddTargets(add) => Some(add.id.clone()),
             JobCommand::Step(step) => Some(step.id.clone()),
@@ -142,14 +142,14 @@ impl Leadership {
         propose_or_fail(share.kind, steps, propose).await
     }
 
-    /// Returns `known`, updated with the jobs that have started since it was read.
-    async fn refresh_conflicts(&self, known: &Arc<Conflicts>) -> Result<Arc<Conflicts>, Refused> {
-        let known = Arc::clone(known);
+    /// Returns `cached`, updated with the jobs that have started since it was read.
+    async fn refresh_conflicts(&self, cached: &Arc<Conflicts>) -> Result<Arc<Conflicts>, Refused> {
+        let cached = Arc::clone(cached);
         let revision = self.state.jobs.runners_started.load(Ordering::SeqCst);
-        if known.revision == Some(revision) || !self.context.has_rollout_rules() {
-            return Ok(known);
+        if cached.revision == Some(revision) || !self.context.has_rollout_rules() {
+            return Ok(cached);
         }
-        self.read(move |reader| known.refreshed(reader, revision).map(Arc::new))
+        self.read(move |reader| cached.refreshed(reader, revision).map(Arc::new))
             .await
     }
 }
@@ -162,10 +162,10 @@ impl ServeAtLeader for ChangeCatalog {
         let outcome = leadership.propose(JobCommand::Catalog(self.0)).await?;
         leadership.state.jobs.catalog_changed.notify_one();
         match outcome {
-            JobOutcome::Job(job) => Ok(CatalogAnswer::Job(job)),
-            JobOutcome::Transfer(job) => Ok(CatalogAnswer::Transfer(job)),
+            JobOutcome::Job(job) => Ok(CatalogResponse::Job(job)),
+            JobOutcome::Transfer(job) => Ok(CatalogResponse::Transfer(job)),
             JobOutcome::Refused(code, reason) => Err(Refused::rejected(code, reason)),
-            _ => Ok(CatalogAnswer::Done),
+            _ => Ok(CatalogResponse::Done),
         }
     }
 }
@@ -177,7 +177,7 @@ impl ServeAtLeader for CheckJobQuota {
     }
 }
 
-/// Refuses a new job while the ended ones fill the quota that follows from the operator's ceiling.
+/// Refuses a new job if the number of ended jobs has reached the quota derived from the operator's ceiling.
 async fn check_history_quota(leadership: &Leadership) -> Result<(), Refused> {
     let Some(limit) = leadership.context.identity_ceiling().map(max_ended_jobs) else {
         return Ok(());
@@ -251,18 +251,18 @@ impl ServeAtLeader for ListTransfers {
 impl ServeAtLeader for ListJobFiles {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let named = leadership.read(|reader| {
-            let mut named = Vec::new();
+        let job_files = leadership.read(|reader| {
+            let mut job_files = Vec::new();
             for job in reader.active_jobs()? {
                 let files = reader
                     .job_spec(&job.id)?
                     .into_iter()
                     .flat_map(|spec| spec.files);
-                named.extend(files.map(|file| (file.name, job.id.clone())));
+                job_files.extend(files.map(|file| (file.name, job.id.clone())));
             }
-            Ok(named)
+            Ok(job_files)
         });
-        named.await
+        job_files.await
     }
 }
 

@@ -10,7 +10,7 @@ use roost_model::{
 use roost_partition::{EntryCommand, SetLogin};
 
 use super::admission::{enabled_record, verify_credential};
-use super::gateway::{gateways_among, revoke_below};
+use super::gateway::{gateways_among, revoke_descendants};
 use super::{Leadership, ServeAtLeader};
 use crate::node::auth::{Proof, own_scope};
 use crate::wire::credential::Credential;
@@ -79,14 +79,14 @@ pub(super) fn check_has_topic(
 
 /// Replicates the hub's limits on retained messages through the partition's log, so that `apply` can enforce them.
 pub(super) async fn store_retained_limits(leadership: &Leadership) -> Result<(), Refused> {
-    let wanted = leadership
+    let configured = leadership
         .context
         .stored::<MqttSettings>()
         .retained_limits();
     let stored = leadership.reader().retained_limits().map_err(damaged)?;
-    if stored.unwrap_or_else(|| MqttSettings::default().retained_limits()) != wanted {
+    if stored.unwrap_or_else(|| MqttSettings::default().retained_limits()) != configured {
         leadership
-            .propose(EntryCommand::SetRetainedLimits(wanted))
+            .propose(EntryCommand::SetRetainedLimits(configured))
             .await?;
     }
     Ok(())
@@ -122,14 +122,14 @@ impl ServeAtLeader for SetLogins {
             .await?;
         let mut ended = Vec::new();
         let failures = outcomes.into_iter().map(|outcome| {
-            let done = outcome.map(|updated| ended.extend(updated.ended));
-            done.err().map(ItemFailure::from)
+            let result = outcome.map(|updated| ended.extend(updated.ended));
+            result.err().map(ItemFailure::from)
         });
         let failures = failures.collect();
         leadership
             .close_sessions(ended, CloseReason::Revoked(ErrorCode::IotHubUnauthorized))
             .await;
-        revoke_below(leadership, gateways).await?;
+        revoke_descendants(leadership, gateways).await?;
         Ok(failures)
     }
 }

@@ -20,11 +20,11 @@ use crate::wire::method::{
     DeliverMethod, InvocationResult, InvokeMethod, IsResultAwaited, ReturnMethodResult,
 };
 use crate::wire::reply::ReplyPort;
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 
 /// The interval of checks that the caller still waits and that this node still leads.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The back-off step for an edge that did not know the session.
+/// The back-off step when the edge does not have the session.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl ServeAtDevice for InvokeMethod {
@@ -67,7 +67,13 @@ async fn run_invocation(leadership: &Leadership, request: InvokeMethod, subscrib
     };
     let request = ReturnMethodResult { number, result };
     // Best effort: the caller has a deadline of its own.
-    if let Err(refused) = ask::node(&leadership.context, caller, request, ask::NODE_DEADLINE).await
+    if let Err(refused) = ask::node(
+        &leadership.context,
+        caller,
+        request,
+        ask::NODE_REQUEST_TIMEOUT,
+    )
+    .await
     {
         tracing::info!(%caller, ?refused, "the result of a method did not reach its caller");
     }
@@ -85,8 +91,8 @@ async fn deliver_when_subscribed(
         invocation,
     } = request;
     let context = &leadership.context;
-    let give_up = Instant::now() + Duration::from_millis(u64::from(invocation.connect_ms));
-    let mut unknown_to_edge = 0;
+    let deadline = Instant::now() + Duration::from_millis(u64::from(invocation.connect_ms));
+    let mut missing_session_count = 0;
     loop {
         let changed = subscribed.notified();
         let mut delay = RECHECK_INTERVAL;
@@ -97,20 +103,20 @@ async fn deliver_when_subscribed(
                 tag: InnerTag,
                 invocation: invocation.clone(),
             };
-            match ask::node(context, session.node, request, ask::NODE_DEADLINE).await {
-                Ok(EdgeAnswer::Accepted) => return None,
-                Ok(EdgeAnswer::Full) => return Some(InvocationResult::TooMany),
+            match ask::node(context, session.node, request, ask::NODE_REQUEST_TIMEOUT).await {
+                Ok(EdgeResponse::Accepted) => return None,
+                Ok(EdgeResponse::Full) => return Some(InvocationResult::TooMany),
                 Err(_) => return Some(InvocationResult::ConnectionLost),
                 // The session has ended and is not yet detached, or its edge has not yet learned of
                 // the grant.
-                Ok(EdgeAnswer::NoSession) => {
-                    unknown_to_edge += 1;
-                    delay = delay.min(RETRY_BACKOFF * unknown_to_edge);
+                Ok(EdgeResponse::NoSession) => {
+                    missing_session_count += 1;
+                    delay = delay.min(RETRY_BACKOFF * missing_session_count);
                 }
             }
         }
-        let next = give_up.min(Instant::now() + delay);
-        if tokio::time::timeout_at(next, changed).await.is_err() && next == give_up {
+        let next = deadline.min(Instant::now() + delay);
+        if tokio::time::timeout_at(next, changed).await.is_err() && next == deadline {
             return Some(InvocationResult::NotOnline);
         }
         // During the wait, another node may have become leader, and the caller may have gone.
@@ -120,7 +126,7 @@ async fn deliver_when_subscribed(
         let caller = invocation.caller;
         let number = invocation.number;
         let request = IsResultAwaited { number };
-        if ask::node(context, caller, request, ask::NODE_DEADLINE).await == Ok(false) {
+        if ask::node(context, caller, request, ask::NODE_REQUEST_TIMEOUT).await == Ok(false) {
             return None;
         }
     }

@@ -15,15 +15,15 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Leadership, ServeAtLeader};
 use crate::node::Context;
 use crate::node::oidc::count_refresh;
-use crate::node::revocation::{CATCH_UP, await_revision};
+use crate::node::revocation::{REVISION_TIMEOUT, await_revision};
 use crate::wire::oidc::{FindSigningKey, KEY_SET_PARTITION};
 use crate::wire::request::Answer;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 /// The delay of a term's first refresh, and of the one after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(300);
-/// How long unknown key ids cause no fetch after one that did not find its key. Anyone can invent a key id.
-const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(60);
+/// The minimum delay after a fetch that did not find the requested key, because any client can send an unknown key id.
+const UNKNOWN_KEY_BACKOFF: Duration = Duration::from_secs(60);
 
 impl ServeAtLeader for FindSigningKey {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -35,7 +35,7 @@ impl ServeAtLeader for FindSigningKey {
             .lock(context, &self.issuer)
             .await
             && !is_known()
-            && missed_at.is_none_or(|at| at.elapsed() >= UNKNOWN_KEY_PAUSE)
+            && missed_at.is_none_or(|at| at.elapsed() >= UNKNOWN_KEY_BACKOFF)
         {
             Box::pin(refresh(context, &self.issuer)).await;
             *missed_at = (!is_known()).then(Instant::now);
@@ -144,7 +144,7 @@ async fn store(
             }
             MetaOutcome::Done => return Ok(()),
         }
-        if !matches!(timeout(CATCH_UP, meta.changed()).await, Ok(Ok(()))) {
+        if !matches!(timeout(REVISION_TIMEOUT, meta.changed()).await, Ok(Ok(()))) {
             return Err("this node is behind the meta group".to_owned());
         }
     }

@@ -65,14 +65,14 @@ pub(crate) struct PartitionActor;
 #[derive(Debug)]
 pub(crate) struct State {
     leadership: Leadership,
-    devices: HashMap<Identity, Active>,
+    devices: HashMap<Identity, ActiveDevice>,
     unconfirmed: UnconfirmedSessions,
 }
 
 #[derive(Debug)]
-struct Active {
+struct ActiveDevice {
     device: DeviceRef,
-    _counted: metrics::Member,
+    _gauge_guard: metrics::InstanceGuard,
 }
 
 impl Actor for PartitionActor {
@@ -122,7 +122,7 @@ impl Actor for PartitionActor {
                     state
                         .activate(&myself, identity)?
                         .device
-                        .send_job(Box::new(Device::note_subscribed));
+                        .send_job(Box::new(Device::notify_subscribed));
                 }
             }
             PartitionMessage::MarkUnconfirmed(sessions) => state.unconfirmed.mark(sessions),
@@ -160,7 +160,7 @@ impl State {
         &mut self,
         myself: &ActorRef<PartitionMessage>,
         identity: Identity,
-    ) -> Result<&Active, ActorProcessingErr> {
+    ) -> Result<&ActiveDevice, ActorProcessingErr> {
         use std::collections::hash_map::Entry;
         match self.devices.entry(identity) {
             Entry::Occupied(active) => Ok(active.into_mut()),
@@ -177,10 +177,10 @@ impl State {
                     arguments,
                     myself.get_cell(),
                 )?;
-                let _counted = self.leadership.context.device_actors.join();
-                Ok(slot.insert(Active {
+                let _gauge_guard = self.leadership.context.device_actors.join();
+                Ok(slot.insert(ActiveDevice {
                     device: DeviceRef { actor, activity },
-                    _counted,
+                    _gauge_guard,
                 }))
             }
         }
@@ -190,7 +190,7 @@ impl State {
     fn passivate(&mut self, now: Instant) {
         let after = self.leadership.context.timings.passivate_after;
         self.devices.retain(|_, active| {
-            let idle = active.device.activity.idle_since(now, after);
+            let idle = active.device.activity.is_idle_for(now, after);
             if idle {
                 active.device.actor.stop(None);
             }

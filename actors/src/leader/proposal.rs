@@ -20,7 +20,7 @@ pub(super) trait Proposal: Into<Command> + Send + 'static {
     type Outcome: Send;
 
     /// Extracts this command's outcome, or returns `None` for any other variant.
-    fn own_outcome(outcome: Outcome) -> Option<Self::Outcome>;
+    fn extract_outcome(outcome: Outcome) -> Option<Self::Outcome>;
 }
 
 /// The outcome of a committed command, or the rule by which `apply` rejected it.
@@ -31,7 +31,7 @@ macro_rules! proposals {
         $(impl Proposal for $command {
             type Outcome = $outcome;
 
-            fn own_outcome(outcome: Outcome) -> Option<$outcome> {
+            fn extract_outcome(outcome: Outcome) -> Option<$outcome> {
                 if let $pattern = outcome { Some($value) } else { None }
             }
         })*
@@ -80,7 +80,7 @@ impl Leadership {
         Ok(self.try_propose(command).await??)
     }
 
-    /// As [`Leadership::propose`], for a caller that tells rejections apart.
+    /// Like [`Leadership::propose`], but returns a rejection as the inner error.
     pub(super) async fn try_propose<P: Proposal>(&self, command: P) -> Result<Applied<P>, Refused> {
         typed_outcome::<P>(self.handle.propose(self.term, command.into()).await?)
     }
@@ -112,6 +112,6 @@ impl Leadership {
 fn typed_outcome<P: Proposal>(outcome: Outcome) -> Result<Applied<P>, Refused> {
     match outcome {
         Outcome::Rejected(rejection) => Ok(Err(rejection)),
-        outcome => P::own_outcome(outcome).map(Ok).ok_or(Refused::Unknown),
+        outcome => P::extract_outcome(outcome).map(Ok).ok_or(Refused::Unknown),
     }
 }

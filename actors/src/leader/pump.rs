@@ -44,7 +44,7 @@ use crate::wire::encoding::InnerTag;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::queue::{DeliverMessages, EnqueuedMessage, MessageDraft, ReceivedMessage};
 use crate::wire::reply::ReplyPort;
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 use machine::{DeliveryPump, WINDOW};
 use proposal::FinishedProposal;
 use protocol::{Load, Now, PumpAction, PumpCommand, PumpEvent, Receiver, StoredMessage, Wait};
@@ -96,9 +96,9 @@ impl PumpHandle {
             busy: None,
         };
         tokio::spawn(async move {
-            let counted = leadership.context.pumps.join();
+            let gauge_guard = leadership.context.pumps.join();
             let ended = task.run().await;
-            drop(counted);
+            drop(gauge_guard);
             if let Err(refused) = ended {
                 tracing::debug!(%identity, ?refused, "messages are not delivered by this leader");
                 // Restart, because a leader that has lost its quorum may still lead when the quorum returns.
@@ -139,8 +139,8 @@ impl PumpTask {
                 PumpAction::ProposeEnqueue { request, lock_for } => {
                     self.propose_enqueue(request, lock_for).await
                 }
-                PumpAction::ProposeLock { epoch, most } => self
-                    .propose_lock(epoch, most)
+                PumpAction::ProposeLock { epoch, limit } => self
+                    .propose_lock(epoch, limit)
                     .await
                     .unwrap_or_else(PumpEvent::LockFailed),
                 PumpAction::Deliver { to, messages } => self.deliver_batch(to, messages).await,
@@ -170,7 +170,7 @@ impl PumpTask {
                 let depth = || self.leadership.reader().queue_depth(&self.identity).ok();
                 Some(applied.into_event(depth))
             }
-            command = self.commands.recv(), if wait.takes_commands => command.map(PumpEvent::Command),
+            command = self.commands.recv(), if wait.accepts_commands => command.map(PumpEvent::Command),
             tick = timer, if wait.until.is_some() => tick,
         }
     }
@@ -247,7 +247,7 @@ impl PumpTask {
     async fn propose_lock(
         &mut self,
         epoch: ConnectionEpoch,
-        most: usize,
+        limit: usize,
     ) -> Result<PumpEvent<EnqueueRequest>, Refused> {
         let leadership = &self.leadership;
         if leadership
@@ -261,13 +261,13 @@ impl PumpTask {
         let command = LockMessages {
             identity: self.identity.clone(),
             hold: new_hold(leadership, epoch)?,
-            most: u32::try_from(most).unwrap_or(u32::MAX),
+            most: u32::try_from(limit).unwrap_or(u32::MAX),
             limits: leadership.queue_limits(),
         };
         let pending = leadership.submit(command).await?;
         self.proposals
             .push_back(pending.map(FinishedProposal::Lock).boxed());
-        Ok(PumpEvent::LockProposed { most })
+        Ok(PumpEvent::LockProposed { limit })
     }
 
     async fn deliver_batch(
@@ -283,9 +283,9 @@ impl PumpTask {
             tag: InnerTag,
             messages,
         };
-        match ask::node(context, to.node, request, ask::NODE_DEADLINE).await {
-            Ok(EdgeAnswer::Accepted) => PumpEvent::Delivered { count },
-            Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) | Err(_) => PumpEvent::DeliveryFailed,
+        match ask::node(context, to.node, request, ask::NODE_REQUEST_TIMEOUT).await {
+            Ok(EdgeResponse::Accepted) => PumpEvent::Delivered { count },
+            Ok(EdgeResponse::NoSession | EdgeResponse::Full) | Err(_) => PumpEvent::DeliveryFailed,
         }
     }
 }
@@ -296,6 +296,6 @@ fn new_hold(leadership: &Leadership, receiver: ConnectionEpoch) -> Result<Hold, 
     Ok(Hold {
         receiver,
         duration: Duration::from_secs(seconds.into()),
-        seed: random::draw()?,
+        seed: random::next_u64()?,
     })
 }

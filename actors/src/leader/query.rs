@@ -32,11 +32,11 @@ impl ServeAtLeader for RunQuerySlice {
         // concurrently.
         leadership.barrier().await?;
         let program = Program::compile(&query);
-        let (run, took) = match run_inline(leadership, &program, &self)? {
+        let (run, elapsed) = match run_inline(leadership, &program, &self)? {
             Some(found) => found,
             None => run_blocking(leadership, program, self).await?,
         };
-        metrics::query_slice(&leadership.context.hub, &run.plan, run.looked_at, took);
+        metrics::query_slice(&leadership.context.hub, &run.plan, run.looked_at, elapsed);
         leadership.state.indexing.record_use(leadership, &run);
         let QueryRun {
             part,
@@ -54,7 +54,7 @@ impl ServeAtLeader for RunQuerySlice {
     }
 }
 
-/// Runs a query for few rows on this thread; `None` if it does not finish within the inline budget.
+/// Runs a small query on this thread; `None` if it does not finish within the inline budget.
 fn run_inline(
     leadership: &Leadership,
     program: &Program,
@@ -63,9 +63,9 @@ fn run_inline(
     if !inline::is_eligible(&request.text, program) {
         return Ok(None);
     }
-    let begun = InlineBudget::default().query(leadership.reader(), program, &request.slice);
-    let begun = begun.map_err(refusal)?;
-    Ok(begun.filter(|(run, _)| inline::is_whole(program, run, &request.slice)))
+    let result = InlineBudget::default().query(leadership.reader(), program, &request.slice);
+    let result = result.map_err(refusal)?;
+    Ok(result.filter(|(run, _)| inline::is_complete(program, run, &request.slice)))
 }
 
 async fn run_blocking(
@@ -73,7 +73,7 @@ async fn run_blocking(
     program: Program,
     request: RunQuerySlice,
 ) -> Result<(QueryRun, Duration), Refused> {
-    let turn = tokio::time::timeout(
+    let permit = tokio::time::timeout(
         PERMIT_TIMEOUT,
         leadership
             .context
@@ -82,22 +82,22 @@ async fn run_blocking(
             .acquire(leadership.context.hub.id()),
     )
     .await;
-    let (Ok(_turn), true) = (turn, request.wanted.is_wanted()) else {
+    let (Ok(_permit), true) = (permit, request.wanted.is_wanted()) else {
         return Err(Refused::NotLeader(None));
     };
     let reader = leadership.reader().clone();
-    let work = Duration::from_millis(u64::from(request.work_ms));
-    let looking = blocking::run(move || {
+    let time_budget = Duration::from_millis(u64::from(request.work_ms));
+    let task = blocking::run(move || {
         let started = Instant::now();
-        let go_on = || started.elapsed() < work && request.wanted.is_wanted();
-        let run = reader.query(&program, &request.slice, &go_on);
+        let should_continue = || started.elapsed() < time_budget && request.wanted.is_wanted();
+        let run = reader.query(&program, &request.slice, &should_continue);
         (run, started.elapsed())
     });
-    let (run, took) = looking.await.map_err(|error| {
+    let (run, elapsed) = task.await.map_err(|error| {
         tracing::error!(%error, "a query task failed");
         Refused::rejected(ErrorCode::ServerError, "the query task failed")
     })?;
-    Ok((run.map_err(refusal)?, took))
+    Ok((run.map_err(refusal)?, elapsed))
 }
 
 fn refusal(failure: QueryFailure) -> Refused {

@@ -65,7 +65,7 @@ impl ServeAtDevice for ReceiveMessage {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        device.answer_with(reply, lock_next_message(device.leadership.clone(), self));
+        device.respond_with(reply, lock_next_message(device.leadership.clone(), self));
     }
 }
 
@@ -85,12 +85,12 @@ impl ServeAtDevice for SettleReceived {
         let pump = device.pump.clone();
         let myself = device.myself.clone();
         device.spawn(async move {
-            let again = match settle_message(&leadership, self).await {
+            let is_requeued = match settle_message(&leadership, self).await {
                 Ok(fate) => fate == Fate::Requeued,
                 Err(refused) => return reply.refuse(refused),
             };
             reply.send(());
-            let settled = PumpCommand::Settled { lock, again };
+            let settled = PumpCommand::Settled { lock, is_requeued };
             let is_notified = match pump {
                 Some(pump) => pump.0.send(settled).await.is_ok(),
                 None => false,
@@ -116,7 +116,7 @@ impl ServeAtDevice for ResubmitMessage {
             sequence: self.sequence,
             limits: leadership.queue_limits(),
         };
-        device.answer_with(reply, async move {
+        device.respond_with(reply, async move {
             let count = leadership.propose(command).await;
             myself.wake();
             count.map(u64::from)
@@ -143,7 +143,7 @@ async fn lock_next_message(
         hold: Hold {
             receiver: ConnectionEpoch(0),
             duration: hold.unwrap_or(Duration::from_secs(default_seconds.into())),
-            seed: random::draw()?,
+            seed: random::next_u64()?,
         },
         most: 1,
         limits: leadership.queue_limits(),
@@ -170,7 +170,7 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
     };
     let fate = leadership.propose(command).await?;
     if let Fate::DeadLettered(reason) = &fate {
-        let (name, what) = match reason {
+        let (name, description) = match reason {
             DeadLetterReason::Rejected => ("messageRejected", "was rejected"),
             DeadLetterReason::Expired => ("messageExpired", "expired"),
             DeadLetterReason::DeliveryCountExceeded => {
@@ -178,7 +178,7 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
             }
         };
         let operation = Operation::new(Category::C2DCommands, name).of(&request.identity);
-        let reason = format!("a message for the device {what}, and is a dead letter");
+        let reason = format!("a message for the device {description}, and is a dead letter");
         leadership
             .context
             .record(operation.because(Severity::Warning, &reason));

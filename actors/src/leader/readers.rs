@@ -91,7 +91,7 @@ fn readers_per_group(context: &Context) -> usize {
     context.limits().max_readers_per_group as usize
 }
 
-/// Duty: learns the leases of earlier terms from all nodes. It drops the leases of a node whose
+/// Duty: collects the leases of earlier terms from all nodes. It drops the leases of a node whose
 /// link breaks, and asks for them again when the link is back.
 pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()> {
     let mut events = leadership.context.cluster.network().link_events();
@@ -113,7 +113,7 @@ pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()>
     }
 }
 
-/// Best effort: a node renews its leases within seconds anyway.
+/// Prompts a node to renew its leases. This is best effort, because a node renews its leases within seconds anyway.
 fn prompt_renewal(leadership: &Leadership, node: NodeId) {
     let context = Arc::clone(&leadership.context);
     let partition = leadership.partition();
@@ -131,8 +131,13 @@ fn prompt_renewal(leadership: &Leadership, node: NodeId) {
 /// Sends evictions to the readers' edges.
 fn evict(leadership: &Leadership, evicted: Vec<Evicted>) {
     let mut by_node: BTreeMap<NodeId, Vec<(u64, LeaseDenial)>> = BTreeMap::new();
-    for Evicted { node, number, why } in evicted {
-        by_node.entry(node).or_default().push((number, why));
+    for Evicted {
+        node,
+        number,
+        reason,
+    } in evicted
+    {
+        by_node.entry(node).or_default().push((number, reason));
     }
     for (node, readers) in by_node {
         tokio::spawn(send_evictions(leadership.clone(), node, readers));
@@ -145,8 +150,8 @@ async fn send_evictions(leadership: Leadership, node: NodeId, readers: Vec<(u64,
     let request = EvictReaders { partition, readers };
     for attempt in 0..MAX_ATTEMPTS {
         tokio::time::sleep(RETRY_BACKOFF * attempt).await;
-        let told = ask::node(context, node, request.clone(), EDGE_TIMEOUT).await;
-        if told.is_ok() {
+        let result = ask::node(context, node, request.clone(), EDGE_TIMEOUT).await;
+        if result.is_ok() {
             return;
         }
     }

@@ -106,7 +106,7 @@ fn identity_view(reader: &Reader, mut record: IdentityRecord) -> Result<Identity
     Ok(IdentityView::new(record, connected, waiting))
 }
 
-/// Closes revoked sessions, each with the code that its device is told. Returns when their edges
+/// Closes revoked sessions, each with the error code to send to its device. Returns when their edges
 /// have confirmed it or are unreachable.
 async fn close_revoked(leadership: &Leadership, ended: Vec<(EndedSession, ErrorCode)>) {
     let closing = ended.into_iter().map(|(session, code)| {

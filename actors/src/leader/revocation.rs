@@ -48,8 +48,8 @@ pub(super) async fn revalidate_on_change(leadership: Leadership) {
         let revision = revision_in(&meta.borrow_and_update());
         // Spawned, so that a session detached just as the term ends is still closed at its edge.
         let leader = leadership.clone();
-        let pass = tokio::spawn(async move { revalidate_sessions(&leader).await });
-        if let Err(refused) = pass.await.unwrap_or(Err(Refused::Unknown)) {
+        let task = tokio::spawn(async move { revalidate_sessions(&leader).await });
+        if let Err(refused) = task.await.unwrap_or(Err(Refused::Unknown)) {
             let partition = leadership.partition();
             tracing::debug!(%partition, ?refused, "sessions were not revalidated");
             tokio::time::sleep(RETRY_BACKOFF).await;
@@ -66,7 +66,7 @@ pub(super) async fn revalidate_on_change(leadership: Leadership) {
 /// closed them or are unreachable.
 async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
     // One pass at a time: a second one finds little left to do.
-    let _turn = leadership.state.revalidation.lock().await;
+    let _guard = leadership.state.revalidation.lock().await;
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);
     let revoked = leadership.read(move |reader| {
@@ -87,7 +87,7 @@ async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
 
 /// Ends the sessions of modules that rely on a credential which their device no longer has. Await it
 /// before acknowledging changes of these devices.
-pub(crate) async fn end_modules_without_key(
+pub(crate) async fn revoke_module_sessions(
     leadership: &Leadership,
     devices: &[IdentityRecord],
 ) -> Result<(), Refused> {
@@ -99,8 +99,9 @@ pub(crate) async fn end_modules_without_key(
             let Some(session) = reader.session(&identity) else {
                 continue;
             };
-            let is_own = !matches!(session.grant, Grant::Password | Grant::Gateway(_));
-            if is_own
+            let uses_registry_credential =
+                !matches!(session.grant, Grant::Password | Grant::Gateway(_));
+            if uses_registry_credential
                 && session.auth.scope == AuthScope::Device
                 && !has_credential(device, &session)
             {

@@ -1,4 +1,4 @@
-//! The router: one route worker (`Lane`) per endpoint reads the partition's events from its cursor.
+//! The router: one route worker per endpoint reads the partition's events from its cursor.
 //!
 //! ```text
 //!  apply ─► events ─► page ─► conditions, enrichments ─► sink ─► cursor in memory
@@ -36,14 +36,14 @@ use crate::node::sink::Destination;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::request::Answer;
 use crate::wire::routing::{LaneReport, ReadLanes};
-use lane::Lane;
-pub(super) use table::LaneTable;
+use lane::RouteWorker;
+pub(super) use table::RouteWorkerTable;
 
 /// The interval between saves of the route workers' cursors, and between attempts to start the workers.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Duty: runs the route workers, and restarts them when the routing changes.
-pub(super) async fn run_lanes(leadership: Leadership) {
+pub(super) async fn run_route_workers(leadership: Leadership) {
     let context = &leadership.context;
     let current = || context.routing().zip(context.hub.name());
     let mut meta = context.meta.clone();
@@ -51,7 +51,7 @@ pub(super) async fn run_lanes(leadership: Leadership) {
         let running = current();
         let mut lanes = JoinSet::new();
         if let Some((routing, hub)) = &running
-            && let Err(refused) = start_lanes(&leadership, routing, hub, &mut lanes).await
+            && let Err(refused) = start_route_workers(&leadership, routing, hub, &mut lanes).await
         {
             tracing::debug!(partition = %leadership.partition(), ?refused, "route workers cannot start yet");
             lanes.shutdown().await;
@@ -67,7 +67,7 @@ pub(super) async fn run_lanes(leadership: Leadership) {
     }
 }
 
-async fn start_lanes(
+async fn start_route_workers(
     leadership: &Leadership,
     routing: &HubRouting,
     hub: &HubName,
@@ -79,18 +79,18 @@ async fn start_lanes(
     if stored.iter().any(|lane| lane.routing > routing.etag) {
         return Err(Refused::Unknown);
     }
-    let wanted: BTreeSet<LaneId> = routing
+    let active: BTreeSet<LaneId> = routing
         .routed_endpoints()
         .map(|(start, ..)| start.id)
         .collect();
     let table = &leadership.state.lanes;
-    table.retain(&wanted);
-    for lane in stored.iter().filter(|lane| !wanted.contains(&lane.id)) {
+    table.retain(&active);
+    for lane in stored.iter().filter(|lane| !active.contains(&lane.id)) {
         leadership.propose(DeleteLane(lane.id)).await?;
     }
     for (start, kind, endpoint) in routing.routed_endpoints() {
-        let record = stored_or_first_record(leadership, start, &stored).await?;
-        table.admit(StoredLane {
+        let record = stored_or_initial_record(leadership, start, &stored).await?;
+        table.register(StoredLane {
             id: start.id,
             routing: routing.etag,
             record,
@@ -102,12 +102,12 @@ async fn start_lanes(
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };
-        lanes.spawn(Lane::new(leadership.clone(), start.id, routing, destination).run());
+        lanes.spawn(RouteWorker::new(leadership.clone(), start.id, routing, destination).run());
     }
     Ok(())
 }
 
-async fn stored_or_first_record(
+async fn stored_or_initial_record(
     leadership: &Leadership,
     start: LaneStart,
     stored: &[StoredLane],
@@ -125,7 +125,7 @@ async fn stored_or_first_record(
 }
 
 /// Duty: saves the route workers' changed records, together and at most once a second.
-pub(super) async fn save_lanes(leadership: Leadership) {
+pub(super) async fn save_route_workers(leadership: Leadership) {
     let table = &leadership.state.lanes;
     loop {
         let changed = table.take_changed().await;
@@ -148,11 +148,11 @@ impl ServeAtLeader for ReadLanes {
         leadership.barrier().await?;
         let routing = leadership.context.routing().unwrap_or_default();
         // A worker is not yet in memory just after its creation or the start of the term.
-        let mut known = leadership.state.lanes.all();
-        known.extend(leadership.reader().lanes().map_err(damaged)?);
+        let mut existing = leadership.state.lanes.all();
+        existing.extend(leadership.reader().lanes().map_err(damaged)?);
         let mut reports = Vec::new();
         for (start, ..) in routing.routed_endpoints() {
-            let record = stored_or_first_record(leadership, start, &known).await?;
+            let record = stored_or_initial_record(leadership, start, &existing).await?;
             let oldest = first_event(leadership, record.next).await;
             reports.push(LaneReport {
                 id: start.id,
@@ -165,12 +165,12 @@ impl ServeAtLeader for ReadLanes {
     }
 }
 
-fn backlog(leadership: &Leadership, place: SequenceNumber) -> u64 {
+fn backlog(leadership: &Leadership, cursor: SequenceNumber) -> u64 {
     let bounds = leadership.reader().bounds();
     bounds
         .next
         .get()
-        .saturating_sub(place.max(bounds.begin).get())
+        .saturating_sub(cursor.max(bounds.begin).get())
 }
 
 /// Returns the sequence number and enqueue time of the first event at or after `from`.
@@ -183,14 +183,14 @@ async fn first_event(
     Ok(header.map(|header| (header.base_sequence, header.enqueued_at)))
 }
 
-/// Works on the partition's tables on a blocking thread.
+/// Reads the partition's tables on a blocking thread.
 async fn read<T: Send + 'static>(
     leadership: &Leadership,
     work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
 ) -> Result<T, Failure> {
     let reader = leadership.reader().clone();
-    let done = blocking::run(move || work(&reader)).await;
-    done.map_err(unreadable)?.map_err(unreadable)
+    let result = blocking::run(move || work(&reader)).await;
+    result.map_err(unreadable)?.map_err(unreadable)
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Failure {

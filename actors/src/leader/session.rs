@@ -26,7 +26,7 @@ use crate::wire::session::{
     ConnectSession, DetachSession, ProveCredential, Proved, SetSubscriptions,
 };
 
-/// An identity may be edited between the check and the commit; then the check is repeated.
+/// The maximum number of attempts. A request is retried if the identity changes between the check and the commit.
 const MAX_ATTEMPTS: usize = 3;
 
 impl ServeAtLeader for AttachSession {
@@ -69,7 +69,7 @@ impl ServeAtLeader for ConnectSession {
                 incarnation: self.attach.incarnation,
             }));
             let resumed = granted.resumed.unwrap_or_default();
-            note_subscriptions(leadership, identity, resumed)?;
+            notify_subscriptions(leadership, identity, resumed)?;
             if let Some(replaced) = granted.replaced {
                 close_replaced(leadership, replaced);
             }
@@ -84,7 +84,7 @@ impl ServeAtLeader for ConnectSession {
                 desired_version: subscribed_desired_version(leadership, identity, resumed)?,
             });
         }
-        Err(keeps_changing())
+        Err(concurrent_change_error())
     }
 }
 
@@ -174,7 +174,7 @@ fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
 
 /// Closes a replaced session and records the takeover, unless its node is unreachable and the device just failed over.
 fn close_replaced(leadership: &Leadership, replaced: EndedSession) {
-    if leadership.context.reaches(replaced.node) {
+    if leadership.context.is_reachable(replaced.node) {
         leadership
             .context
             .troubles
@@ -189,7 +189,7 @@ fn close_replaced(leadership: &Leadership, replaced: EndedSession) {
 }
 
 /// Wakes everything that waits for the device to subscribe.
-fn note_subscriptions(
+fn notify_subscriptions(
     leadership: &Leadership,
     identity: &Identity,
     channels: Channels,
@@ -217,10 +217,10 @@ impl ServeAtLeader for SetSubscriptions {
             channels,
         };
         let outcome = leadership.propose(command).await;
-        note_subscriptions(leadership, &identity, channels)?;
+        notify_subscriptions(leadership, &identity, channels)?;
         match outcome? {
             Subscribed::Noted => subscribed_desired_version(leadership, &identity, channels),
-            Subscribed::NotCurrent => Err(session_over()),
+            Subscribed::NotCurrent => Err(session_ended_error()),
         }
     }
 }
@@ -338,14 +338,14 @@ async fn prove_credential(
                 .await?;
                 return Ok(proved);
             }
-            Ok(Renewed::NotCurrent) => return Err(session_over()),
+            Ok(Renewed::NotCurrent) => return Err(session_ended_error()),
             Err(Rejection::IdentityChanged) => {}
             Err(rejection) => {
                 return Err(rejection.into());
             }
         }
     }
-    Err(keeps_changing())
+    Err(concurrent_change_error())
 }
 
 /// Returns the number of plain MQTT clients that may share one device.
@@ -366,13 +366,13 @@ fn too_many_identities() -> Refused {
     Refused::rejected(Rejection::TooManyIdentities.code(), reason)
 }
 
-fn session_over() -> Refused {
+fn session_ended_error() -> Refused {
     Refused::rejected(
         ErrorCode::ConnectionForcefullyClosedOnNewConnection,
         "the session is over",
     )
 }
 
-fn keeps_changing() -> Refused {
+fn concurrent_change_error() -> Refused {
     Refused::rejected(ErrorCode::ServiceUnavailable, "the identity keeps changing")
 }

@@ -24,10 +24,10 @@ use crate::node::throttle::Demand;
 use crate::wire::error::{HubError, Refused};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
-use crate::wire::telemetry::{AppendAnswer, SendEvents, append_frame_from};
+use crate::wire::telemetry::{AppendResponse, SendEvents, parse_append_frame};
 
 /// Frames that may wait for their commit on one stream; beyond it the stream is not read.
-const IN_FLIGHT: usize = 64;
+const MAX_FRAMES_IN_FLIGHT: usize = 64;
 
 type Pending = oneshot::Receiver<Result<Exceptions, ProposeError>>;
 
@@ -36,13 +36,13 @@ pub(crate) async fn serve_append_stream(leadership: Option<Leadership>, stream: 
     let (mut sender, receiver) = stream.split();
     let Some(leadership) = leadership else {
         // This makes the edge look up the leader again. A send error means that the edge has gone.
-        let _ = sender.send(AppendAnswer::Stop.encode()).await;
+        let _ = sender.send(AppendResponse::Stop.encode()).await;
         return;
     };
     let handoff = leadership.context.handoff.clone();
     let serving = Box::pin(async move {
         exchange_frames(&leadership, receiver, &mut sender).await;
-        let _ = sender.send(AppendAnswer::Stop.encode()).await;
+        let _ = sender.send(AppendResponse::Stop.encode()).await;
     });
     handoff.run(serving).await;
 }
@@ -54,25 +54,25 @@ async fn exchange_frames(
     sender: &mut StreamSender,
 ) {
     let mut role = leadership.handle.role();
-    let led = Role::Leader {
+    let leader_role = Role::Leader {
         term: leadership.term,
     };
     let mut term_ended = pin!(async move {
-        let _ = role.wait_for(|role| *role != led).await;
+        let _ = role.wait_for(|role| *role != leader_role).await;
     });
     let mut pending = VecDeque::new();
     let mut is_open = true;
     while is_open || !pending.is_empty() {
-        let has_room = pending.len() < IN_FLIGHT;
+        let has_capacity = pending.len() < MAX_FRAMES_IN_FLIGHT;
         tokio::select! {
             biased;
             outcome = next_outcome(&mut pending) => {
                 let Some(exceptions) = outcome else { return };
-                if sender.send(AppendAnswer::Taken(exceptions).encode()).await.is_err() {
+                if sender.send(AppendResponse::Stored(exceptions).encode()).await.is_err() {
                     return;
                 }
             }
-            frame = receiver.recv(), if is_open && has_room => {
+            frame = receiver.recv(), if is_open && has_capacity => {
                 let proposed = match frame {
                     Ok(Some(frame)) => propose_frame(leadership, frame).await,
                     _ => None,
@@ -87,7 +87,7 @@ async fn exchange_frames(
 }
 
 async fn propose_frame(leadership: &Leadership, frame: Bytes) -> Option<Pending> {
-    let Some((count, records)) = append_frame_from(frame) else {
+    let Some((count, records)) = parse_append_frame(frame) else {
         tracing::error!(partition = %leadership.partition(), "a malformed append frame");
         return None;
     };
@@ -112,7 +112,7 @@ impl ServeAtDevice for SendEvents {
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
         let rate = Arc::clone(&device.telemetry_rate);
-        device.answer_with(reply, store_events(device.leadership.clone(), self, rate));
+        device.respond_with(reply, store_events(device.leadership.clone(), self, rate));
     }
 }
 

@@ -21,7 +21,7 @@ use crate::node::Context;
 pub(crate) struct LedPartitions {
     by_id: DashMap<PartitionId, Leadership>,
     /// Notified when a term begins.
-    begun: Notify,
+    term_started: Notify,
 }
 
 /// A term that is being served. Dropping it stops its actors and duties.
@@ -34,22 +34,22 @@ struct RunningTerm<'a> {
 
 impl LedPartitions {
     pub(crate) fn get(&self, partition: PartitionId) -> Option<Leadership> {
-        self.by_id.get(&partition).map(|one| one.clone())
+        self.by_id.get(&partition).map(|entry| entry.clone())
     }
 
     pub(crate) fn all(&self) -> Vec<Leadership> {
-        self.by_id.iter().map(|one| one.clone()).collect()
+        self.by_id.iter().map(|entry| entry.clone()).collect()
     }
 
     /// Waits until this node leads a partition.
     pub(crate) async fn wait_for(&self, partition: PartitionId) -> Leadership {
         loop {
-            let mut begun = std::pin::pin!(self.begun.notified());
-            begun.as_mut().enable();
+            let mut term_started = std::pin::pin!(self.term_started.notified());
+            term_started.as_mut().enable();
             if let Some(leadership) = self.get(partition) {
                 return leadership;
             }
-            begun.await;
+            term_started.await;
         }
     }
 
@@ -98,7 +98,7 @@ impl LedPartitions {
         leadership.state.actor.get_or_init(|| actor.clone());
         let duties = prepare_duties(&leadership);
         self.by_id.insert(partition, leadership.clone());
-        self.begun.notify_waiters();
+        self.term_started.notify_waiters();
         Some(RunningTerm {
             led: self,
             leadership,
@@ -114,7 +114,7 @@ impl Drop for RunningTerm<'_> {
         let term = self.leadership.term;
         self.led
             .by_id
-            .remove_if(&partition, |_, one| one.term == term);
+            .remove_if(&partition, |_, entry| entry.term == term);
         self.actor.stop_children(None);
         self.actor.stop(None);
     }

@@ -85,20 +85,20 @@ impl ServeAtLeader for ReportProperties {
         };
         let commands: Vec<_> = self.reports.into_iter().map(command).collect();
         let outcomes = match Watched::find(leadership, &self.identity)? {
-            Some(watched) => Box::pin(report_in_turn(leadership, watched, commands)).await?,
+            Some(watched) => Box::pin(report_sequentially(leadership, watched, commands)).await?,
             None => leadership.propose_many(commands).await?,
         };
-        let answers = outcomes.into_iter().map(|outcome| {
+        let responses = outcomes.into_iter().map(|outcome| {
             let version = outcome?;
             metrics::twin_updated_by_device(&leadership.context.hub);
             Ok(version)
         });
-        Ok(answers.collect())
+        Ok(responses.collect())
     }
 }
 
 /// Proposes reports one at a time, so that rollouts see each state before it is overwritten.
-async fn report_in_turn(
+async fn report_sequentially(
     leadership: &Leadership,
     watched: Watched<'_>,
     reports: Vec<ReportTwin>,
@@ -124,23 +124,23 @@ impl ServeAtLeader for ReadMissedDesired {
         let sessions = &self.sessions;
         leadership.barrier().await?;
         let reader = leadership.reader();
-        let mut room = MAX_RESPONSE_BYTES;
-        let mut answers = Vec::with_capacity(sessions.len());
-        for (identity, epoch, known) in sessions {
-            if room == 0 {
+        let mut remaining_bytes = MAX_RESPONSE_BYTES;
+        let mut responses = Vec::with_capacity(sessions.len());
+        for (identity, epoch, last_version) in sessions {
+            if remaining_bytes == 0 {
                 break;
             }
             let current = reader.session(identity).map(|session| session.epoch);
-            let answer = if current == Some(*epoch) {
-                missed_changes(leadership, identity, *known)?
+            let response = if current == Some(*epoch) {
+                missed_changes(leadership, identity, *last_version)?
             } else {
                 MissedChanges::default()
             };
-            let bytes = answer.notices.iter().map(|(_, body)| body.len());
-            room = room.saturating_sub(bytes.sum());
-            answers.push(answer);
+            let bytes = response.notices.iter().map(|(_, body)| body.len());
+            remaining_bytes = remaining_bytes.saturating_sub(bytes.sum());
+            responses.push(response);
         }
-        Ok(answers)
+        Ok(responses)
     }
 }
 
@@ -157,21 +157,21 @@ pub(crate) fn subscribed_desired_version(
     Ok(Some(twin.view().desired_version))
 }
 
-/// Returns the individual changes after version `known`, because only a patch can express a removal. Falls back to all
-/// properties if the changes are no longer buffered.
+/// Returns the individual changes after version `last_version`, because only a patch can express a removal. Falls back
+/// to all properties if the changes are no longer buffered.
 fn missed_changes(
     leadership: &Leadership,
     identity: &Identity,
-    known: u64,
+    last_version: u64,
 ) -> Result<MissedChanges, Refused> {
     let reader = leadership.reader();
     let twin = reader.twin(identity).map_err(damaged)?;
     let twin = twin.view();
-    if twin.desired_version <= known {
+    if twin.desired_version <= last_version {
         return Ok(MissedChanges::default());
     }
-    let Some(changes) = reader.desired_changes(identity, known) else {
-        metrics::desired_told_whole(&leadership.context.hub);
+    let Some(changes) = reader.desired_changes(identity, last_version) else {
+        metrics::desired_sent_in_full(&leadership.context.hub);
         let notice = DesiredNotice {
             patch: twin.desired,
             version: twin.desired_version,
@@ -181,7 +181,7 @@ fn missed_changes(
             more: false,
         });
     };
-    let told = changes.iter().take(MAX_MISSED_CHANGES).map(|change| {
+    let encoded = changes.iter().take(MAX_MISSED_CHANGES).map(|change| {
         let notice = DesiredNotice {
             patch: change.patch.view(),
             version: change.version,
@@ -189,7 +189,7 @@ fn missed_changes(
         Ok((change.version, encode_notice(&notice)?))
     });
     Ok(MissedChanges {
-        notices: told.collect::<Result<_, Refused>>()?,
+        notices: encoded.collect::<Result<_, Refused>>()?,
         more: changes.len() > MAX_MISSED_CHANGES,
     })
 }

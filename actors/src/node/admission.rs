@@ -6,8 +6,8 @@
 //! | class | work | when the window is full |
 //! |---|---|---|
 //! | attached | subscriptions, twins, new tokens | waits |
-//! | newcomer | connecting, verifying a credential | yields to attached; refused if the queue is long or slow |
-//! | multiplexed newcomer | attaching on a shared connection | waits indefinitely; one window queues with newcomers |
+//! | connecting | connecting, verifying a credential | yields to attached; refused if the queue is long or slow |
+//! | multiplexed | attaching on a shared connection | waits indefinitely; one window at a time joins the queue above |
 //! | clean-up | detaching | waits |
 
 use std::sync::{Arc, OnceLock};
@@ -19,7 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::Context;
-use super::metrics::{self, Population};
+use super::metrics::{self, InstanceCounter};
 use crate::wire::error::HubError;
 
 /// The window for new connections, divided among a hub's partitions.
@@ -31,14 +31,14 @@ const ATTACHED_FACTOR: usize = 4;
 const MAX_WAITING: usize = 16_384;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// Each stored close cause is a write, which a drain or a mass revocation must not pay for every session.
+/// The rate limit on storing close causes. Without it, a drain or a mass revocation would add a write per session.
 const CLOSE_CAUSES_PER_SECOND: u64 = 200;
 
 /// The windows of one hub at this node.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     windows: DashMap<PartitionId, Windows>,
-    pub(crate) waiting: Population,
+    pub(crate) waiting: InstanceCounter,
     close_causes: Gcra,
     first_close_at: OnceLock<Instant>,
 }
@@ -56,7 +56,7 @@ impl Admission {
 #[derive(Debug, Clone)]
 struct Windows {
     attached: Arc<Semaphore>,
-    newcomers: Arc<Semaphore>,
+    connecting: Arc<Semaphore>,
     multiplexed: Arc<Semaphore>,
     cleanup: Arc<Semaphore>,
 }
@@ -77,26 +77,26 @@ impl Context {
         let window = |size| Arc::new(Semaphore::new(size));
         let windows = self.admission.windows.entry(partition).or_insert(Windows {
             attached: window(ATTACHED_FACTOR * size),
-            newcomers: window(size),
+            connecting: window(size),
             multiplexed: window(size),
             cleanup: window(size),
         });
         windows.clone()
     }
 
-    pub(crate) async fn attached_turn(&self, partition: PartitionId) -> Turn {
+    pub(crate) async fn session_permit(&self, partition: PartitionId) -> Turn {
         wait_for(self.windows(partition).attached).await
     }
 
-    pub(crate) async fn cleanup_turn(&self, partition: PartitionId) -> Turn {
+    pub(crate) async fn cleanup_permit(&self, partition: PartitionId) -> Turn {
         wait_for(self.windows(partition).cleanup).await
     }
 
     /// Returns a permit for a new connection if one is available without waiting.
-    pub(crate) fn free_newcomer_turn(&self, partition: PartitionId) -> Option<Turn> {
+    pub(crate) fn try_connect_permit(&self, partition: PartitionId) -> Option<Turn> {
         let windows = self.windows(partition);
         let is_free = windows.attached.available_permits() > 0;
-        let permit = is_free.then(|| windows.newcomers.try_acquire_owned().ok())??;
+        let permit = is_free.then(|| windows.connecting.try_acquire_owned().ok())??;
         Some(Turn {
             _permit: Some(permit),
         })
@@ -106,17 +106,17 @@ impl Context {
     ///
     /// # Errors
     /// 503001 at once when the queue is full, and after [`MAX_WAIT`].
-    pub(crate) async fn newcomer_turn(&self, partition: PartitionId) -> Result<Turn, HubError> {
-        if let Some(turn) = self.free_newcomer_turn(partition) {
+    pub(crate) async fn connect_permit(&self, partition: PartitionId) -> Result<Turn, HubError> {
+        if let Some(turn) = self.try_connect_permit(partition) {
             return Ok(turn);
         }
         if self.admission.waiting.count() < MAX_WAITING {
-            let turn = self.queue_as_newcomer(self.windows(partition));
+            let turn = self.queue_for_connect(self.windows(partition));
             if let Ok(turn) = tokio::time::timeout(MAX_WAIT, turn).await {
                 return Ok(turn);
             }
         }
-        metrics::newcomer_refused(&self.hub);
+        metrics::connect_refused(&self.hub);
         Err(HubError::unavailable(
             "the hub is busy with other connections: try again in a few seconds",
         ))
@@ -124,15 +124,15 @@ impl Context {
 
     /// Waits for a permit without a timeout, so the caller must bound its waiters. Refusing is not an option: a gateway
     /// reattaches a refused link immediately, and refusing a whole fleet every second would saturate the node.
-    pub(crate) async fn multiplexed_turn(&self, partition: PartitionId) -> Turn {
+    pub(crate) async fn multiplexed_permit(&self, partition: PartitionId) -> Turn {
         let windows = self.windows(partition);
         let _queued = wait_for(Arc::clone(&windows.multiplexed)).await;
-        self.queue_as_newcomer(windows).await
+        self.queue_for_connect(windows).await
     }
 
-    async fn queue_as_newcomer(&self, windows: Windows) -> Turn {
+    async fn queue_for_connect(&self, windows: Windows) -> Turn {
         let _waiting = self.admission.waiting.join();
-        let turn = wait_for(windows.newcomers).await;
+        let turn = wait_for(windows.connecting).await;
         drop(wait_for(windows.attached).await);
         turn
     }
@@ -152,11 +152,11 @@ mod tests {
     #[test]
     fn a_mass_disconnect_stores_few_causes() {
         let admission = Admission::default();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let stored = (0..100_000)
             .filter(|_| admission.admit_close_cause())
             .count() as u64;
-        let limit = CLOSE_CAUSES_PER_SECOND * (begun.elapsed().as_secs() + 2);
+        let limit = CLOSE_CAUSES_PER_SECOND * (started_at.elapsed().as_secs() + 2);
         assert!(
             (CLOSE_CAUSES_PER_SECOND..=limit).contains(&stored),
             "{stored}"

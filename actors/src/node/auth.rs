@@ -18,7 +18,7 @@ use roost_model::{
 use crate::node::Context;
 use crate::wire::credential::Credential;
 
-/// Why a token was not accepted. Says nothing that helps to forge one.
+/// Why a token was not accepted. The messages reveal nothing that helps to forge one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
     /// Neither token nor certificate came with the request.
@@ -72,7 +72,7 @@ impl AuthError {
     }
 }
 
-/// What a check of a device's token tolerates. The default is the strictest.
+/// Options for verifying a device's token. The default is the strictest.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct TokenRules {
     /// How long after its expiry a token is accepted.
@@ -137,11 +137,11 @@ pub(crate) fn gateway_of(credential: &Credential, identity: &Identity) -> Option
         Credential::Sas(token) if token.contains(&EDGE_HUB[1..]) => SasToken::parse(token).ok()?,
         _ => return None,
     };
-    let is_of_hub =
+    let is_edge_hub_token =
         token.policy().is_none() && token.path().len() == 4 && token.id_at(3) == EDGE_HUB;
     let gateway = DeviceId::parse(&token.id_at(1))
         .ok()
-        .filter(|_| is_of_hub)?;
+        .filter(|_| is_edge_hub_token)?;
     let is_hub = identity
         .module
         .as_ref()
@@ -164,7 +164,7 @@ pub fn verify_policy<'a>(
     let token = parse(token, now)?;
     covers(settings, &token, resource)?;
     let (policy, key) = signed_by_policy(settings, &token)?;
-    permitted(policy, needed)?;
+    check_permission(policy, needed)?;
     Ok((policy, key.fingerprint()))
 }
 
@@ -202,7 +202,7 @@ fn verify_token(
     if token.policy().is_some() {
         covers(settings, &token, &resource)?;
         let (policy, key) = signed_by_policy(settings, &token)?;
-        permitted(policy, Permissions::DEVICE_CONNECT)?;
+        check_permission(policy, Permissions::DEVICE_CONNECT)?;
         return Ok(Proof {
             method: AuthMethod::new(AuthScope::Hub, AuthKind::Sas),
             grant: Grant::Policy {
@@ -216,10 +216,10 @@ fn verify_token(
     let Authentication::Sas(keys) = &record.authentication else {
         return Err(AuthError::OtherAuthentication);
     };
-    covers_in_any_case(settings, &token, &resource)?;
+    covers_allowing_lowercase(settings, &token, &resource)?;
     let own = signed_by_one_of(&token, keys.both()).map(|key| (own_scope(&record.identity), key));
-    let (scope, key) = own.or_else(|wrong| {
-        let device = device_keys.ok_or(wrong)?;
+    let (scope, key) = own.or_else(|auth_error| {
+        let device = device_keys.ok_or(auth_error)?;
         signed_by_one_of(&token, device.both()).map(|key| (AuthScope::Device, key))
     })?;
     Ok(Proof {
@@ -286,7 +286,7 @@ fn covers(settings: &HubSettings, token: &SasToken, resource: &[&str]) -> Result
 
 /// Like [`covers`], but also accepts a lower-cased resource, which IoT Hub's documentation prescribes and IoT Edge's
 /// identity service sends. Only for tokens signed with an identity's own key, which distinguishes `Dev1` from `dev1`.
-fn covers_in_any_case(
+fn covers_allowing_lowercase(
     settings: &HubSettings,
     token: &SasToken,
     resource: &[&str],
@@ -317,7 +317,7 @@ fn signed_by_one_of<'a>(
     token: &SasToken,
     keys: [&'a SymmetricKey; 2],
 ) -> Result<&'a SymmetricKey, AuthError> {
-    // Both are tried, so that the time taken does not tell which one matched.
+    // Both are tried, so that the time taken does not reveal which one matched.
     match keys.map(|key| token.verify(key)) {
         [true, _] => Ok(keys[0]),
         [false, true] => Ok(keys[1]),
@@ -325,7 +325,7 @@ fn signed_by_one_of<'a>(
     }
 }
 
-fn permitted(policy: &SharedAccessPolicy, needed: Permissions) -> Result<(), AuthError> {
+fn check_permission(policy: &SharedAccessPolicy, needed: Permissions) -> Result<(), AuthError> {
     if policy.permissions.contains(needed) {
         Ok(())
     } else {

@@ -14,7 +14,7 @@ impl Context {
         needed: Actions,
     ) -> Result<Permissions, HubError> {
         let settings = self.settings().ok_or_else(HubError::deleted)?;
-        let suffices = |permissions: &Permissions| permissions.allows_all(needed);
+        let is_sufficient = |permissions: &Permissions| permissions.allows_all(needed);
         match credential {
             ServiceCredential::Policy { name, key } => {
                 // Without an action the token is not used for the service API.
@@ -26,16 +26,21 @@ impl Context {
                 settings
                     .policies
                     .get(name)
-                    .filter(|policy| policy.keys().iter().any(|own| own.fingerprint() == *key))
+                    .filter(|policy| {
+                        policy
+                            .keys()
+                            .iter()
+                            .any(|candidate| candidate.fingerprint() == *key)
+                    })
                     .map(|policy| policy.permissions)
-                    .filter(suffices)
+                    .filter(is_sufficient)
                     .ok_or_else(|| revoked(format!("the policy {name} was changed or deleted")))
             }
             ServiceCredential::User(user) => {
                 let roles = self.user_directory().roles(user);
                 let roles = roles.map_err(|refused| revoked(refused.to_string()))?;
                 Some(Permissions::from(roles))
-                    .filter(suffices)
+                    .filter(is_sufficient)
                     .ok_or_else(|| revoked(format!("a role of the user {user} was revoked")))
             }
             _ => Err(revoked("the credential is of an unknown kind")),

@@ -24,7 +24,7 @@ use crate::wire::device_stream::{
 };
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
-use hosted::{Arrival, HostedStreams, StreamCut};
+use hosted::{HostedStreams, SecondEnd, StreamCut};
 use pipe::StreamPipe;
 use rendezvous::Rendezvous;
 
@@ -38,7 +38,10 @@ pub(crate) struct DeviceStreams {
 /// Passes a pipe from another node to the waiting end. If there is none, the pipe is dropped, which that node detects.
 pub(crate) fn accept_pipe(context: &Context, slot: u64, peer: String, stream: Stream) {
     let pipe = StreamPipe::remote(stream);
-    context.streams.hosted.arrive(slot, Arrival { pipe, peer });
+    context
+        .streams
+        .hosted
+        .deliver_second_end(slot, SecondEnd { pipe, peer });
 }
 
 /// Closes the streams that the hub's current settings no longer allow.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// Locked during a count, so that only one runs at a time.
 pub(crate) type EntryCredits = tokio::sync::Mutex<BTreeMap<Keyspace, EntryCredit>>;
 
-/// A node's part of the room that the last count found.
+/// A node's share of the quota that remained at the last count.
 #[derive(Debug)]
 pub(crate) struct EntryCredit {
     /// The quota at that time.

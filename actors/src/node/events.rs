@@ -47,25 +47,28 @@ pub(crate) async fn read_replica(
     context: &Arc<Context>,
     partition: PartitionId,
     request: EventRange,
-    asker: ReaderLocation,
+    location: ReaderLocation,
 ) -> Result<ReplicaPage, ReplicaError> {
     let fitness = if request.lenient {
         Fitness::Whole
     } else {
         Fitness::InTouch
     };
-    let fit = || context.hub.reading_replica(partition, fitness);
-    let replica = fit().ok_or(ReplicaError::Unfit)?;
+    let eligible_replica = || context.hub.reading_replica(partition, fitness);
+    let replica = eligible_replica().ok_or(ReplicaError::Unfit)?;
     let mut appended = replica.appended();
-    caught_up(&replica, &mut appended, request).await?;
+    wait_until_caught_up(&replica, &mut appended, request).await?;
     let reader = replica.reader();
     let start = start(reader, request.from).await?;
     let end = Instant::now() + Duration::from_millis(u64::from(request.wait_ms));
     // Stop waiting if the replica becomes ineligible, so that the reader moves to another.
-    while *appended.borrow_and_update() <= start && Instant::now() < end && fit().is_some() {
-        let look = end.min(Instant::now() + RECHECK_INTERVAL);
+    while *appended.borrow_and_update() <= start
+        && Instant::now() < end
+        && eligible_replica().is_some()
+    {
+        let recheck_at = end.min(Instant::now() + RECHECK_INTERVAL);
         // After a timeout, the loop checks the replica again.
-        let _ = tokio::time::timeout_at(look, appended.wait_for(|next| *next > start)).await;
+        let _ = tokio::time::timeout_at(recheck_at, appended.wait_for(|next| *next > start)).await;
     }
     let max_events = request.max_events as usize;
     let stored = *appended.borrow();
@@ -73,9 +76,9 @@ pub(crate) async fn read_replica(
         Vec::new()
     } else {
         let read = move |reader: &Reader| reader.events(start, max_events, PAGE_BYTES);
-        off_thread(reader.clone(), read).await?
+        read_blocking(reader.clone(), read).await?
     };
-    metrics::page_read(&context.hub, leads(&replica), asker);
+    metrics::page_read(&context.hub, is_leader(&replica), location);
     // If no event was found, a restore skipped the remaining sequence numbers, so continue after them.
     let reached = if max_events > 0 {
         start.max(stored)
@@ -97,25 +100,25 @@ fn page(reader: &Reader, reached: SequenceNumber, batches: Vec<StoredBatch>) -> 
 }
 
 /// Waits until the replica has applied the watermark and reached the reader's position.
-async fn caught_up(
+async fn wait_until_caught_up(
     replica: &PartitionHandle,
     appended: &mut watch::Receiver<SequenceNumber>,
     request: EventRange,
 ) -> Result<(), ReplicaError> {
-    let place = match request.from {
+    let position = match request.from {
         ReadFrom::Sequence(sequence) => sequence,
         ReadFrom::After(sequence) => sequence.next(),
         ReadFrom::Earliest | ReadFrom::Latest | ReadFrom::EnqueuedAfter(_) => SequenceNumber(0),
     };
-    let wanted = place.max(request.applied);
-    let waiting = appended.wait_for(|next| *next >= wanted);
+    let required = position.max(request.applied);
+    let waiting = appended.wait_for(|next| *next >= required);
     if let Ok(Ok(_)) = tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await {
         return Ok(());
     }
     let next = *appended.borrow();
     // A client may name a position past the end. Only the leader knows that it is past the end; and
     // when no replica has contact with a leader, waiting here does no harm.
-    let may_wait = leads(replica) || request.lenient;
+    let may_wait = is_leader(replica) || request.lenient;
     if next >= request.applied && may_wait {
         Ok(())
     } else {
@@ -123,30 +126,30 @@ async fn caught_up(
     }
 }
 
-fn leads(replica: &PartitionHandle) -> bool {
+fn is_leader(replica: &PartitionHandle) -> bool {
     matches!(*replica.role().borrow(), Role::Leader { .. })
 }
 
 /// Resolves `from` to a sequence number.
 async fn start(reader: &Reader, from: ReadFrom) -> Result<SequenceNumber, ReplicaError> {
     let bounds = PartitionInfo::from(reader.bounds());
-    match from.place(&bounds) {
-        Ok(place) => Ok(place),
+    match from.resolve(&bounds) {
+        Ok(position) => Ok(position),
         Err(time) => {
-            let look = move |reader: &Reader| reader.sequence_at_or_after(time);
-            off_thread(reader.clone(), look).await
+            let lookup = move |reader: &Reader| reader.sequence_at_or_after(time);
+            read_blocking(reader.clone(), lookup).await
         }
     }
 }
 
 /// Reads on a blocking thread: the tables are on disk, and the caller's thread may serve sockets.
-pub(super) async fn off_thread<T: Send + 'static>(
+pub(super) async fn read_blocking<T: Send + 'static>(
     reader: Reader,
     work: impl FnOnce(&Reader) -> Result<T, PartitionError> + Send + 'static,
 ) -> Result<T, ReplicaError> {
-    let done = blocking::run(move || work(&reader)).await;
-    let done = done.map_err(|error| ReplicaError::damaged(&error))?;
-    done.map_err(|error| ReplicaError::damaged(&error))
+    let result = blocking::run(move || work(&reader)).await;
+    let result = result.map_err(|error| ReplicaError::damaged(&error))?;
+    result.map_err(|error| ReplicaError::damaged(&error))
 }
 
 // === impl ReplicaError ===
@@ -176,7 +179,10 @@ impl ServeAtNode for ReadEvents {
                     next,
                     info,
                 }) => {
-                    let batches = batches.iter().map(|one| one.encode().to_vec()).collect();
+                    let batches = batches
+                        .iter()
+                        .map(|batch| batch.encode().to_vec())
+                        .collect();
                     reply.send(EncodedPage {
                         batches,
                         next,

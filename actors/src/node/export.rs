@@ -17,7 +17,7 @@ use crate::wire::stream::StreamPurpose;
 /// The approximate size of a page.
 const PAGE_BYTES: usize = 128 << 10;
 /// Capacity of the page channel when the leader is on this node.
-const PAGES: usize = 2;
+const CHANNEL_CAPACITY: usize = 2;
 
 /// The receiving end.
 #[derive(Debug)]
@@ -39,8 +39,8 @@ pub(crate) async fn open_export(
 ) -> Option<ExportPages> {
     let leader = context.hub.route(partition)?;
     if leader == context.cluster.me() {
-        let (replica, _) = context.led_replica(partition)?;
-        let (send, pages) = mpsc::channel(PAGES);
+        let (replica, _) = context.leader_replica(partition)?;
+        let (send, pages) = mpsc::channel(CHANNEL_CAPACITY);
         let work = send_pages(replica, after.cloned(), Sink::Local(send));
         context.runtime.spawn(work);
         return Some(ExportPages::Local(pages));
@@ -60,7 +60,7 @@ pub(crate) async fn serve_export(
     after: Option<Identity>,
     stream: Stream,
 ) {
-    if let Some((replica, _)) = context.led_replica(partition) {
+    if let Some((replica, _)) = context.leader_replica(partition) {
         let (sender, _) = stream.split();
         send_pages(replica, after, Sink::Remote(sender)).await;
     }
@@ -86,8 +86,8 @@ async fn send_pages(replica: PartitionHandle, after: Option<Identity>, mut sink:
             Ok(Err(error)) => return tracing::error!(%error, "the registry cannot be read"),
             Err(_) => return,
         };
-        let over = page.rows.is_empty();
-        if !sink.send(encode_versioned(&page)).await || over {
+        let is_last = page.rows.is_empty();
+        if !sink.send(encode_versioned(&page)).await || is_last {
             return;
         }
     }
@@ -108,7 +108,7 @@ fn read_page(
 }
 
 impl Sink {
-    /// False when the receiver has gone.
+    /// Sends a page. Returns `false` if the receiver was dropped.
     async fn send(&mut self, page: Bytes) -> bool {
         match self {
             Sink::Local(pages) => pages.send(page).await.is_ok(),

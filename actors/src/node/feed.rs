@@ -16,7 +16,7 @@ use super::{Context, ServeAtNode};
 use crate::wire::feed::ReadFeed;
 use crate::wire::reply::ReplyPort;
 
-const KEPT_RECORDS: usize = 10_000;
+const MAX_RECORDS: usize = 10_000;
 const PAGE_RECORDS: usize = 1000;
 /// Records allowed per second, for each category and severity.
 const INFORMATION_PER_SECOND: u32 = 1000;
@@ -30,7 +30,7 @@ pub(crate) struct Feed {
 
 #[derive(Debug, Default)]
 struct Records {
-    kept: VecDeque<Operation>,
+    buffer: VecDeque<Operation>,
     /// The sequence number of the newest record.
     last: u64,
     budgets: HashMap<(Category, Severity), Budget>,
@@ -58,10 +58,10 @@ impl Records {
             return;
         }
         operation.suppressed += std::mem::take(&mut budget.suppressed);
-        if self.kept.len() >= KEPT_RECORDS {
-            self.kept.pop_front();
+        if self.buffer.len() >= MAX_RECORDS {
+            self.buffer.pop_front();
         }
-        self.kept.push_back(operation);
+        self.buffer.push_back(operation);
         self.last += 1;
     }
 
@@ -71,8 +71,8 @@ impl Records {
             _ if after.incarnation == incarnation => after.sequence.min(self.last),
             _ => 0,
         };
-        let dropped = self.last - self.kept.len() as u64;
-        let unread = self.kept.range(read.saturating_sub(dropped) as usize..);
+        let dropped = self.last - self.buffer.len() as u64;
+        let unread = self.buffer.range(read.saturating_sub(dropped) as usize..);
         let operations = Vec::from_iter(unread.take(PAGE_RECORDS).cloned());
         let sequence = read.max(dropped) + operations.len() as u64;
         FeedPage {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_refusals_is_counted_and_leaves_room_for_others() {
+    fn suppressed_refusals_are_counted_and_do_not_displace_other_records() {
         let mut records = Records::default();
         let refusal = connect().failed(ErrorCode::IotHubUnauthorized, "wrong key");
         (0..5000).for_each(|_| records.push(refusal.clone(), 1));
@@ -141,9 +141,9 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_fell_behind_is_told_how_many_it_missed() {
+    fn a_lagging_reader_gets_the_number_of_missed_records() {
         let mut records = Records::default();
-        (0..KEPT_RECORDS as u64 + 10).for_each(|second| records.push(connect(), second));
+        (0..MAX_RECORDS as u64 + 10).for_each(|second| records.push(connect(), second));
         let page = records.page(
             1,
             FeedPosition {

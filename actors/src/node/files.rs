@@ -28,7 +28,7 @@ use crate::wire::error::HubError;
 use crate::wire::files::{FileUsage, HoldFiles, MissingFiles};
 use crate::wire::reply::ReplyPort;
 
-/// Backups of one hub that may hold its files at once.
+/// The maximum number of backups that may suspend a hub's garbage collection at once.
 const MAX_HOLDS: usize = 64;
 /// The name of the files in health reports.
 pub(crate) const STORE_NAME: &str = "files";
@@ -38,7 +38,7 @@ const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
 /// Where a node keeps the bytes of files.
 #[derive(Debug, Clone)]
 pub struct FileStorage {
-    /// Has a folder for each hub, named by its number.
+    /// The root folder, with a subfolder for each hub, named by its number.
     pub dir: PathBuf,
     pub options: roost_files::Options,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Files {
     store: Result<FileStore, HubError>,
     pub(crate) folder: Option<HubFolder>,
     min_free_bytes: u64,
-    /// What health checks have asked of the replicas' repair tasks.
+    /// The requests of health checks to the replicas' repair tasks.
     pub(crate) requests: watch::Sender<RepairRequests>,
     last_stamp: Mutex<u64>,
     /// The repair progress of each hosted replica.
@@ -70,13 +70,13 @@ pub(crate) type UsageReports = Vec<(FileUsage, FileOverhead)>;
 pub(crate) struct RepairProgress {
     pub(crate) checked: ETag,
     pub(crate) missing: MissingFiles,
-    /// The first of the uploads that no reachable node has.
+    /// A truncated list of the uploads that no reachable node has.
     pub(crate) lost: Vec<UploadId>,
     /// The value of [`RepairRequests::checks`] when the last finished pass began.
     pub(crate) served_checks: u64,
 }
 
-/// Counters whose increase asks the repair tasks for a pass.
+/// Request counters. Incrementing one triggers a repair pass.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RepairRequests {
     /// A pass over new files and failed reads.
@@ -150,7 +150,7 @@ impl Context {
     /// Returns whether so many of a partition's replicas have a full disk that no quorum can store a file.
     ///
     /// Asks the other nodes only if this one is full. Otherwise it is the write itself that fails.
-    pub(crate) async fn lacks_room_for_files(&self, partition: PartitionId) -> bool {
+    pub(crate) async fn lacks_space_for_files(&self, partition: PartitionId) -> bool {
         if !self.files.is_disk_full() {
             return false;
         }
@@ -163,11 +163,11 @@ impl Context {
 
     /// Opens the object store of one of the hub's endpoints.
     pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
-        let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);
+        let not_found = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
         let found = routing.document.endpoints.named(name);
         let (kind, endpoint) =
-            found.ok_or_else(|| absent(format!("the hub has no endpoint {name}")))?;
+            found.ok_or_else(|| not_found(format!("the hub has no endpoint {name}")))?;
         self.open_object_store(kind, endpoint, false).await
     }
 
@@ -178,10 +178,10 @@ impl Context {
         endpoint: &Endpoint,
         is_confined: bool,
     ) -> Result<Arc<dyn ObjectStore>, Failure> {
-        let absent = |reason: String| Failure::new(FailureKind::NotFound, reason);
+        let not_found = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
         let (Some(connector), Some(hub)) = (&self.node.connector, self.hub.name()) else {
-            return Err(absent("this node reaches no endpoints".to_owned()));
+            return Err(not_found("this node reaches no endpoints".to_owned()));
         };
         let destination = Destination {
             hub,

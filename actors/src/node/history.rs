@@ -8,7 +8,7 @@ use roost_cluster::Fitness;
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
-use super::events::{CATCH_UP_TIMEOUT, PAGE_BYTES, ReplicaError, off_thread};
+use super::events::{CATCH_UP_TIMEOUT, PAGE_BYTES, ReplicaError, read_blocking};
 use super::{Context, ServeAtNode, metrics};
 use crate::wire::error::Refused;
 use crate::wire::history::{Collector, ScanEvents, Scanned};
@@ -16,7 +16,7 @@ use crate::wire::reply::ReplyPort;
 
 /// The number of queries of one hub that a node runs at once.
 pub(super) const MAX_RUNNING_QUERIES: usize = 2;
-/// How long a query waits for its turn before another replica is tried.
+/// How long a query waits for a permit before another replica is tried.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ServeAtNode for ScanEvents {
@@ -37,7 +37,7 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
         return;
     };
     let started = Instant::now();
-    match off_thread(reader, move |reader| scan(reader, request)).await {
+    match read_blocking(reader, move |reader| scan(reader, request)).await {
         Ok(scanned) => {
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);

@@ -1,4 +1,4 @@
-//! The settings and metrics of jobs, and the hub's configurations as this node knows them.
+//! The settings and metrics of jobs, and this node's cache of the hub's configurations.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -34,8 +34,12 @@ pub(super) fn describe_metrics() {
         Unit::Count,
         "jobs that are queued or running, at the coordinator"
     );
-    describe_gauge!(PAUSED, Unit::Count, "those of them that are paused");
-    describe_counter!(HALTED, Unit::Count, "rollouts that stopped themselves");
+    describe_gauge!(PAUSED, Unit::Count, "active jobs that are paused");
+    describe_counter!(
+        HALTED,
+        Unit::Count,
+        "rollouts that were halted automatically"
+    );
     describe_counter!(
         TARGETS,
         Unit::Count,
@@ -44,7 +48,7 @@ pub(super) fn describe_metrics() {
     describe_counter!(
         RECONCILED,
         Unit::Count,
-        "twins that this leader has brought to their configurations"
+        "twins that this leader updated to match their configurations"
     );
 }
 

@@ -5,8 +5,8 @@ use roost_cluster::Caller;
 use roost_partition::AppendRejection;
 use tokio::sync::{mpsc, oneshot};
 
-use super::metrics::Population;
-use super::session::OpenRecord;
+use super::metrics::InstanceCounter;
+use super::session::InFlightRecord;
 use super::throttle::Throttled;
 use crate::wire::session::CloseReason;
 
@@ -24,7 +24,7 @@ pub enum SendFailure {
 /// A record, its session, and the sender of its receipt.
 #[derive(Debug)]
 pub(crate) struct Submission {
-    pub(crate) session: OpenRecord,
+    pub(crate) session: InFlightRecord,
     pub(crate) record: Bytes,
     pub(crate) caller: Caller,
     pub(crate) done: oneshot::Sender<Result<(), SendFailure>>,
@@ -46,9 +46,9 @@ pub(crate) enum LinkMessage<R = Submission> {
 pub(crate) struct LinkHandle {
     pub(crate) queue: mpsc::Sender<LinkMessage>,
     /// Counts the session confirmation passes in progress.
-    pub(crate) confirming: Population,
-    /// Has one member while the link has a pipe.
-    pub(crate) connected: Population,
+    pub(crate) confirming: InstanceCounter,
+    /// One while the link has an open pipe, otherwise zero.
+    pub(crate) connected: InstanceCounter,
 }
 
 impl LinkHandle {
@@ -68,7 +68,7 @@ impl LinkHandle {
         }
     }
 
-    /// Waits for room in the queue, first come, first served.
+    /// Waits for queue capacity, in FIFO order.
     pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, LinkMessage>> {
         self.queue.reserve().await.ok()
     }

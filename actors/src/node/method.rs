@@ -21,7 +21,7 @@ use crate::wire::reply::ReplyPort;
 #[derive(Debug)]
 pub(crate) struct Invocations {
     next: AtomicU64,
-    waiting: DashMap<u64, oneshot::Sender<InvocationResult>>,
+    pending: DashMap<u64, oneshot::Sender<InvocationResult>>,
     /// Invocations that leaders on this node have yet to hand to an edge, by device and term.
     pub(crate) at_leader: InFlight,
     /// Invocations that devices at this node have yet to answer, by session.
@@ -43,7 +43,7 @@ pub(crate) struct InFlightPermit {
 #[derive(Debug)]
 pub struct MethodRequest {
     pub name: String,
-    /// JSON; `null` when the caller gave nothing.
+    /// The JSON payload, or `null` if the caller sent none.
     pub payload: Bytes,
     pub reply: MethodReply,
 }
@@ -54,7 +54,7 @@ pub struct MethodReply(oneshot::Sender<InvocationResult>);
 
 /// An invocation that waits for its result. Deregistered on drop.
 #[derive(Debug)]
-pub(crate) struct Waiting<'a> {
+pub(crate) struct PendingInvocation<'a> {
     invocations: &'a Invocations,
     pub(crate) number: u64,
     pub(crate) result: oneshot::Receiver<InvocationResult>,
@@ -65,17 +65,17 @@ impl Invocations {
     pub(crate) fn new(first: u64) -> Self {
         Self {
             next: AtomicU64::new(first),
-            waiting: DashMap::new(),
+            pending: DashMap::new(),
             at_leader: InFlight::default(),
             at_edge: InFlight::default(),
         }
     }
 
-    pub(crate) fn begin(&self) -> Waiting<'_> {
+    pub(crate) fn begin(&self) -> PendingInvocation<'_> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (send, result) = oneshot::channel();
-        self.waiting.insert(number, send);
-        Waiting {
+        self.pending.insert(number, send);
+        PendingInvocation {
             invocations: self,
             number,
             result,
@@ -84,21 +84,21 @@ impl Invocations {
 
     /// Whether the caller still waits for a result.
     pub(crate) fn is_awaited(&self, number: u64) -> bool {
-        self.waiting.contains_key(&number)
+        self.pending.contains_key(&number)
     }
 
-    /// Hands a result to its caller, if that still waits.
+    /// Sends a result to its caller, unless the call was cancelled.
     pub(crate) fn resolve(&self, number: u64, result: InvocationResult) {
-        if let Some((_, waiting)) = self.waiting.remove(&number) {
+        if let Some((_, pending)) = self.pending.remove(&number) {
             // The caller may have just cancelled.
-            let _ = waiting.send(result);
+            let _ = pending.send(result);
         }
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingInvocation<'_> {
     fn drop(&mut self) {
-        self.invocations.waiting.remove(&self.number);
+        self.invocations.pending.remove(&self.number);
     }
 }
 
@@ -136,7 +136,7 @@ impl Drop for InFlightPermit {
 }
 
 impl MethodReply {
-    /// Sends the device's answer to the caller, who may have given up. `payload` is JSON, or empty
+    /// Sends the device's response, which is discarded if the call has timed out. `payload` is JSON, or empty
     /// for `null`.
     pub fn send(self, status: i32, payload: Vec<u8>) {
         let _ = self.0.send(InvocationResult::Answered { status, payload });
@@ -153,13 +153,13 @@ impl MethodRequest {
         name: String,
         payload: Vec<u8>,
     ) -> (Self, oneshot::Receiver<InvocationResult>) {
-        let (send, answer) = oneshot::channel();
+        let (send, response) = oneshot::channel();
         let request = Self {
             name,
             payload: payload.into(),
             reply: MethodReply(send),
         };
-        (request, answer)
+        (request, response)
     }
 }
 
@@ -189,13 +189,13 @@ pub(super) fn describe_metrics() {
     );
 }
 
-/// `result` is an error code's name, or `Answered`.
+/// Counts a finished call. `result` is an error code's name, or `Answered`.
 pub(crate) fn method_finished(hub: &Hub, result: &'static str) {
     counter!("roost_methods_total", "hub" => hub.label(), "result" => result).increment(1);
 }
 
-pub(crate) fn method_answered(hub: &Hub, took: Duration) {
-    histogram!("roost_method_seconds", "hub" => hub.label()).record(took.as_secs_f64());
+pub(crate) fn method_answered(hub: &Hub, elapsed: Duration) {
+    histogram!("roost_method_seconds", "hub" => hub.label()).record(elapsed.as_secs_f64());
 }
 
 #[cfg(test)]
@@ -203,19 +203,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_result_finds_its_invocation_once() {
+    async fn only_the_first_result_of_an_invocation_is_delivered() {
         let invocations = Invocations::new(7);
-        let mut waiting = invocations.begin();
-        assert_eq!(waiting.number, 7);
+        let mut pending = invocations.begin();
+        assert_eq!(pending.number, 7);
         invocations.resolve(8, InvocationResult::TimedOut);
         invocations.resolve(7, InvocationResult::NotOnline);
         invocations.resolve(7, InvocationResult::TimedOut);
-        let result = (&mut waiting.result).await;
+        let result = (&mut pending.result).await;
         assert_eq!(result, Ok(InvocationResult::NotOnline));
     }
 
     #[test]
-    fn invocations_in_flight_are_limited_for_each_session_and_leave_nothing_behind() {
+    fn invocations_are_limited_per_session_and_released_on_drop() {
         let counts = InFlight::default();
         let device = "d".parse().unwrap();
         let first = counts.try_acquire(&device, 1, 1).unwrap();
@@ -227,11 +227,11 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_that_gave_up_is_forgotten() {
+    fn a_dropped_invocation_is_deregistered() {
         let invocations = Invocations::new(0);
-        let waiting = invocations.begin();
+        let pending = invocations.begin();
         assert!(invocations.is_awaited(0));
-        drop(waiting);
+        drop(pending);
         assert!(!invocations.is_awaited(0));
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn describe_metrics() {
     describe_counter!(
         "roost_link_sessions_confirmed_total",
         Unit::Count,
-        "sessions that this node's edge named to a partition's leader"
+        "sessions that this node's edge listed to a partition's leader for confirmation"
     );
     describe_counter!(
         "roost_link_buckets_differed_total",
@@ -70,17 +70,17 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         "roost_couriers",
         Unit::Count,
-        "devices to whose sessions this node brings messages at the moment"
+        "devices to which this node is delivering cloud-to-device messages"
     );
     describe_gauge!(
         "roost_admission_waiting",
         Unit::Count,
-        "newcomers that wait at this node for their turn at a leader"
+        "new connections that are waiting for admission at this node"
     );
     describe_counter!(
         "roost_admission_refused_total",
         Unit::Count,
-        "newcomers that were told to come back later because the leaders were busy"
+        "new connections that were refused because the leaders were busy"
     );
     describe_counter!(
         "roost_sessions_lost_total",
@@ -125,12 +125,12 @@ fn describe_requests() {
     describe_counter!(
         "roost_desired_catch_ups_total",
         Unit::Count,
-        "sessions at this node that were told again of changes that they had missed"
+        "sessions at this node that were resent missed changes of desired properties"
     );
     describe_counter!(
         "roost_desired_told_whole_total",
         Unit::Count,
-        "sessions that this node's leaders told all desired properties, changes being too long ago"
+        "sessions that were sent all desired properties because their missed changes were no longer buffered"
     );
     describe_histogram!(
         "roost_query_slice_seconds",
@@ -140,7 +140,7 @@ fn describe_requests() {
     describe_counter!(
         "roost_query_rows_looked_at_total",
         Unit::Count,
-        "rows that queries looked at on this node, by how they were found"
+        "rows that queries scanned on this node, by how they were found"
     );
     describe_counter!(
         "roost_query_indexes_built_total",
@@ -156,17 +156,17 @@ pub(crate) enum ReaderLocation {
     Elsewhere,
 }
 
-/// A page of events was read from this node's tables.
-pub(crate) fn page_read(hub: &Hub, leads: bool, asker: ReaderLocation) {
-    let role = if leads { "leader" } else { "follower" };
-    let reader = match asker {
+/// Counts a page of events read from this node's tables.
+pub(crate) fn page_read(hub: &Hub, is_leader: bool, location: ReaderLocation) {
+    let role = if is_leader { "leader" } else { "follower" };
+    let reader = match location {
         ReaderLocation::Here => "here",
         ReaderLocation::Elsewhere => "elsewhere",
     };
     counter!("roost_event_pages_read_total", "hub" => hub.label(), "role" => role, "reader" => reader).increment(1);
 }
 
-/// A replica on this node served a query over the events of devices.
+/// Counts a history query that a replica on this node served.
 pub(crate) fn history_scanned(hub: &Hub, scan: &roost_model::telemetry::ScanSummary) {
     let result = if scan.within_budget.is_some() {
         "over_budget"
@@ -177,7 +177,7 @@ pub(crate) fn history_scanned(hub: &Hub, scan: &roost_model::telemetry::ScanSumm
     counter!("roost_history_read_bytes_total", "hub" => hub.label()).increment(scan.bytes);
 }
 
-/// `reason` is `owned` or `crowded`.
+/// Counts an evicted reader. `reason` is `owned` or `crowded`.
 pub(crate) fn reader_evicted(hub: &Hub, reason: &'static str) {
     counter!("roost_event_readers_displaced_total", "hub" => hub.label(), "reason" => reason)
         .increment(1);
@@ -195,13 +195,13 @@ pub(crate) fn desired_caught_up(hub: &Hub) {
     counter!("roost_desired_catch_ups_total", "hub" => hub.label()).increment(1);
 }
 
-/// A device got all of its desired properties, because it had missed more changes than are kept.
-pub(crate) fn desired_told_whole(hub: &Hub) {
+/// Counts a device that was sent all of its desired properties, because it had missed more changes than are kept.
+pub(crate) fn desired_sent_in_full(hub: &Hub) {
     counter!("roost_desired_told_whole_total", "hub" => hub.label()).increment(1);
 }
 
-/// Index paths are not a label, because their number is unbounded.
-pub(crate) fn query_slice(hub: &Hub, plan: &QueryPlan, looked_at: u64, took: Duration) {
+/// Records a query slice. Index paths are not a label, because their number is unbounded.
+pub(crate) fn query_slice(hub: &Hub, plan: &QueryPlan, looked_at: u64, elapsed: Duration) {
     let plan = match plan {
         QueryPlan::Scan => "scan",
         QueryPlan::Ids => "ids",
@@ -209,7 +209,7 @@ pub(crate) fn query_slice(hub: &Hub, plan: &QueryPlan, looked_at: u64, took: Dur
         QueryPlan::Counters => "counters",
     };
     histogram!("roost_query_slice_seconds", "hub" => hub.label(), "plan" => plan)
-        .record(took.as_secs_f64());
+        .record(elapsed.as_secs_f64());
     counter!("roost_query_rows_looked_at_total", "hub" => hub.label(), "plan" => plan)
         .increment(looked_at);
 }
@@ -227,7 +227,7 @@ pub(crate) fn sessions_lost(hub: &Hub, count: usize) {
     counter!("roost_sessions_lost_total", "hub" => hub.label()).increment(count as u64);
 }
 
-pub(crate) fn newcomer_refused(hub: &Hub) {
+pub(crate) fn connect_refused(hub: &Hub) {
     counter!("roost_admission_refused_total", "hub" => hub.label()).increment(1);
 }
 
@@ -247,22 +247,22 @@ pub(crate) fn link_retried(hub: &Hub) {
     counter!("roost_link_retries_total", "hub" => hub.label()).increment(1);
 }
 
-pub(crate) fn link_recovered(hub: &Hub, took: Duration) {
-    histogram!("roost_link_recovery_seconds", "hub" => hub.label()).record(took.as_secs_f64());
+pub(crate) fn link_recovered(hub: &Hub, elapsed: Duration) {
+    histogram!("roost_link_recovery_seconds", "hub" => hub.label()).record(elapsed.as_secs_f64());
 }
 
 /// Counts the live instances of something, for a gauge.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Population(Arc<AtomicUsize>);
+pub(crate) struct InstanceCounter(Arc<AtomicUsize>);
 
-/// One instance of a [`Population`]; counts until dropped.
+/// A guard that is included in an [`InstanceCounter`] until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Member(Arc<AtomicUsize>);
+pub(crate) struct InstanceGuard(Arc<AtomicUsize>);
 
-impl Population {
-    pub(crate) fn join(&self) -> Member {
+impl InstanceCounter {
+    pub(crate) fn join(&self) -> InstanceGuard {
         self.0.fetch_add(1, Ordering::Relaxed);
-        Member(Arc::clone(&self.0))
+        InstanceGuard(Arc::clone(&self.0))
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -270,7 +270,7 @@ impl Population {
     }
 }
 
-impl Drop for Member {
+impl Drop for InstanceGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -284,7 +284,7 @@ pub(crate) struct Gauges {
     pub(crate) readers: usize,
     pub(crate) device_actors: usize,
     pub(crate) pumps: usize,
-    pub(crate) newcomers: usize,
+    pub(crate) connecting: usize,
     /// One entry for each partition that this node leads.
     pub(crate) queues: Vec<QueueStatistics>,
 }
@@ -296,7 +296,7 @@ impl Gauges {
         gauge!("roost_sessions", &labels).set(self.sessions as f64);
         gauge!("roost_event_readers", &labels).set(self.readers as f64);
         gauge!("roost_device_actors", &labels).set(self.device_actors as f64);
-        gauge!("roost_admission_waiting", &labels).set(self.newcomers as f64);
+        gauge!("roost_admission_waiting", &labels).set(self.connecting as f64);
         gauge!("roost_couriers", &labels).set(self.pumps as f64);
         gauge!("roost_messages_waiting", &labels).set(sum(|part| part.queued));
         gauge!("roost_dead_letters", &labels).set(sum(|part| part.dead_letters));

@@ -19,8 +19,8 @@ pub(crate) async fn run<T: Send + 'static>(
     if count <= MAX_INLINE_ITEMS {
         return Ok(work());
     }
-    let done = blocking::run(work).await;
-    done.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
+    let result = blocking::run(work).await;
+    result.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
 }
 
 #[cfg(test)]
@@ -35,8 +35,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_large_batches_are_offloaded() {
-        let here = thread::current().id();
-        assert_eq!(thread_for(MAX_INLINE_ITEMS).await, here);
-        assert_ne!(thread_for(MAX_INLINE_ITEMS + 1).await, here);
+        let current_thread = thread::current().id();
+        assert_eq!(thread_for(MAX_INLINE_ITEMS).await, current_thread);
+        assert_ne!(thread_for(MAX_INLINE_ITEMS + 1).await, current_thread);
     }
 }

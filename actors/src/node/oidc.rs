@@ -26,7 +26,7 @@ const REFRESHES: &str = "roost_oidc_key_refreshes_total";
 #[derive(Debug)]
 pub(crate) struct OidcState {
     decoded: Mutex<Decoded>,
-    /// The last request to the leader that did not yield its key.
+    /// Each issuer's last key lookup that failed to find the key.
     pub(crate) lookups: IssuerLocks<Option<FailedLookup>>,
     pub(crate) redemptions: Semaphore,
 }
@@ -77,7 +77,8 @@ impl<T: Default> IssuerLocks<T> {
 }
 
 impl Context {
-    /// Returns the hub's issuers, or none if the document is unreadable. The address changes only with the document.
+    /// Returns the hub's issuers, or none if the document is unreadable. The same `Arc` is returned until the document
+    /// changes.
     pub(crate) fn user_directory(&self) -> Arc<UserDirectory> {
         let meta = Arc::clone(&self.meta.borrow());
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<UserDirectory>(""));

@@ -98,7 +98,7 @@ impl PasswordHasher {
             .max();
         let login = login.clone();
         let verified = Arc::clone(&self.verified);
-        // The cache is read behind the queue. In front of it, guesses could be tested without being throttled.
+        // Read the cache only after queueing. Otherwise guesses could be tested without being throttled.
         let verify = move || verified.verify(&login, &password);
         let is_suspect = {
             let mut suspects = self.suspects.lock();
@@ -142,24 +142,24 @@ impl PasswordHasher {
             &self.regular
         };
         let permits = async {
-            let turn = queue.acquire(hub).await;
+            let permit = queue.acquire(hub).await;
             (
-                turn,
+                permit,
                 Arc::clone(&self.memory)
                     .acquire_many_owned(memory_kib)
                     .await,
             )
         };
-        let (_turn, memory) = timeout(MAX_WAIT, permits).await.map_err(|_| busy())?;
+        let (_permit, memory) = timeout(MAX_WAIT, permits).await.map_err(|_| busy())?;
         let hash = move || {
             // The thread holds the permit, since it keeps running if the caller is cancelled.
             let _memory = memory;
             hash()
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let hashed = blocking::run(hash).await.map_err(|_| busy())?;
         if is_suspect {
-            sleep(SUSPECT_SLEEP_FACTOR * begun.elapsed()).await;
+            sleep(SUSPECT_SLEEP_FACTOR * started_at.elapsed()).await;
         }
         Ok(hashed)
     }

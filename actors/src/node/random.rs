@@ -15,7 +15,7 @@ const CODE_BYTES: usize = 24;
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn draw() -> Result<u64, Refused> {
+pub(crate) fn next_u64() -> Result<u64, Refused> {
     let mut bytes = [0; 8];
     fill(&mut bytes)?;
     Ok(u64::from_ne_bytes(bytes))
@@ -77,6 +77,6 @@ fn fill(bytes: &mut [u8]) -> Result<(), Refused> {
 }
 
 fn unavailable() -> Refused {
-    let reason = "the system has no randomness to give";
+    let reason = "the operating system's random number generator failed";
     Refused::rejected(ErrorCode::ServerError, reason)
 }

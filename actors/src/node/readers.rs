@@ -18,14 +18,14 @@ use crate::wire::reply::ReplyPort;
 /// The most readers of one partition at one node, over all groups, that hold or request a lease.
 const MAX_READERS: usize = 1_024;
 /// Bytes of a reader's name that are kept.
-const MAX_NAME: usize = 128;
+const MAX_NAME_BYTES: usize = 128;
 
 /// All readers of this node.
 #[derive(Debug)]
 pub(crate) struct ReaderTable {
     state: Mutex<State>,
     /// Wakes the lease renewal task.
-    pub(crate) news: Notify,
+    pub(crate) renewal_needed: Notify,
 }
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl ReaderTable {
         };
         ReaderTable {
             state: Mutex::new(state),
-            news: Notify::new(),
+            renewal_needed: Notify::new(),
         }
     }
 
@@ -67,7 +67,7 @@ impl ReaderTable {
     pub(crate) fn insert(
         &self,
         partition: PartitionId,
-        slot: LocalReader,
+        reader: LocalReader,
     ) -> Result<Arc<LocalReader>, HubError> {
         let mut state = self.state.lock();
         let number = state.next;
@@ -76,20 +76,20 @@ impl ReaderTable {
             let reason = "too many readers of this partition are attaching at this node";
             return Err(HubError::unavailable(reason));
         }
-        let slot = Arc::new(LocalReader { number, ..slot });
-        readers.insert(number, Arc::clone(&slot));
+        let reader = Arc::new(LocalReader { number, ..reader });
+        readers.insert(number, Arc::clone(&reader));
         state.next += 1;
         drop(state);
         // The renewal task has no timer while this node has no readers.
-        self.news.notify_one();
-        Ok(slot)
+        self.renewal_needed.notify_one();
+        Ok(reader)
     }
 
     /// Removes a reader, and schedules a renewal so that the leader learns of it.
-    pub(crate) fn remove(&self, partition: PartitionId, slot: &LocalReader) {
+    pub(crate) fn remove(&self, partition: PartitionId, reader: &LocalReader) {
         let mut state = self.state.lock();
         if let Some(readers) = state.partitions.get_mut(&partition) {
-            readers.remove(&slot.number);
+            readers.remove(&reader.number);
             if readers.is_empty() {
                 state.partitions.remove(&partition);
             }
@@ -97,7 +97,7 @@ impl ReaderTable {
         state.changed.insert(partition);
 
         drop(state);
-        self.news.notify_one();
+        self.renewal_needed.notify_one();
     }
 
     /// Schedules an immediate renewal of the partition's leases.
@@ -106,16 +106,16 @@ impl ReaderTable {
         if state.partitions.contains_key(&partition) {
             state.changed.insert(partition);
             drop(state);
-            self.news.notify_one();
+            self.renewal_needed.notify_one();
         }
     }
 
-    /// Ends a reader's lease. False when it is gone or was evicted before.
-    pub(crate) fn evict(&self, partition: PartitionId, number: u64, why: LeaseDenial) -> bool {
+    /// Ends a reader's lease. Returns `false` if it was already removed or evicted.
+    pub(crate) fn evict(&self, partition: PartitionId, number: u64, denial: LeaseDenial) -> bool {
         let state = self.state.lock();
         let readers = state.partitions.get(&partition);
-        let slot = readers.and_then(|readers| readers.get(&number));
-        slot.is_some_and(|slot| slot.evict(why))
+        let reader = readers.and_then(|readers| readers.get(&number));
+        reader.is_some_and(|reader| reader.evict(denial))
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -134,8 +134,8 @@ impl ReaderTable {
         let readers = state.partitions.get(&partition);
         let readers = readers.into_iter().flat_map(BTreeMap::values);
         // An evicted reader is about to leave, and must not renew its lease.
-        let staying = readers.filter(|slot| slot.evicted.borrow().is_none());
-        (state.next, staying.map(|slot| slot.claim()).collect())
+        let active = readers.filter(|reader| reader.evicted.borrow().is_none());
+        (state.next, active.map(|reader| reader.claim()).collect())
     }
 
     /// Takes the partitions whose leases must be renewed now.
@@ -154,7 +154,7 @@ impl ReaderTable {
 impl LocalReader {
     /// Creates a reader. Its number is assigned when it is inserted into the table.
     pub(crate) fn new(group: &str, level: Option<i64>, name: &str) -> LocalReader {
-        let end = name.floor_char_boundary(MAX_NAME);
+        let end = name.floor_char_boundary(MAX_NAME_BYTES);
         LocalReader {
             number: 0,
             group: group.to_ascii_lowercase(),
@@ -179,11 +179,11 @@ impl LocalReader {
         *self.granted.lock() = Some(stamp);
     }
 
-    fn evict(&self, why: LeaseDenial) -> bool {
+    fn evict(&self, denial: LeaseDenial) -> bool {
         self.evicted.send_if_modified(|evicted| {
             let first = evicted.is_none();
             if first {
-                evicted.replace(why);
+                evicted.replace(denial);
             }
             first
         })
@@ -193,17 +193,17 @@ impl LocalReader {
     pub(crate) fn evicted(&self) -> impl Future<Output = Option<HubError>> + Send + use<> {
         let mut evicted = self.evicted.subscribe();
         async move {
-            let why = evicted.wait_for(Option::is_some).await.ok()?;
-            why.as_ref().map(HubError::from)
+            let denial = evicted.wait_for(Option::is_some).await.ok()?;
+            denial.as_ref().map(HubError::from)
         }
     }
 }
 
 impl Context {
-    /// Ends the lease of one of this node's readers, by order of the partition's leader.
-    pub(crate) fn evict_reader(&self, partition: PartitionId, number: u64, why: LeaseDenial) {
-        let reason = why.label();
-        if self.readers.evict(partition, number, why) {
+    /// Ends the lease of one of this node's readers, at the request of the partition's leader.
+    pub(crate) fn evict_reader(&self, partition: PartitionId, number: u64, denial: LeaseDenial) {
+        let reason = denial.label();
+        if self.readers.evict(partition, number, denial) {
             metrics::reader_evicted(&self.hub, reason);
         }
     }
@@ -218,8 +218,8 @@ impl ServeAtNode for PromptLeaseRenewal {
 
 impl ServeAtNode for EvictReaders {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
-        for (number, why) in self.readers {
-            context.evict_reader(self.partition, number, why);
+        for (number, denial) in self.readers {
+            context.evict_reader(self.partition, number, denial);
         }
         reply.send(());
     }
@@ -240,12 +240,12 @@ mod tests {
     #[tokio::test]
     async fn an_evicted_reader_is_notified_once_and_not_renewed() {
         let table = ReaderTable::new(40);
-        let slot = insert(&table, "a");
+        let reader = insert(&table, "a");
         let other = insert(&table, "b");
-        let heard = slot.evicted();
+        let eviction = reader.evicted();
         table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 5 });
         table.evict(PARTITION, 40, LeaseDenial::Crowded { most: 6 });
-        let error = heard.await.unwrap();
+        let error = eviction.await.unwrap();
         assert_eq!(error.code(), roost_model::ErrorCode::IotHubQuotaExceeded);
         assert!(error.to_string().starts_with("5 readers"), "{error}");
         assert_eq!(table.claims(PARTITION), (42, vec![other.claim()]));
@@ -254,34 +254,34 @@ mod tests {
     #[tokio::test]
     async fn a_departure_makes_a_renewal_due() {
         let table = ReaderTable::new(0);
-        let slot = insert(&table, "a");
-        let heard = slot.evicted();
+        let reader = insert(&table, "a");
+        let eviction = reader.evicted();
         assert!(
             table.take_changed().is_empty(),
             "a new reader needs no renewal"
         );
-        table.remove(PARTITION, &slot);
+        table.remove(PARTITION, &reader);
         assert_eq!(table.take_changed(), [PARTITION].into());
         assert_eq!(table.claims(PARTITION), (1, vec![]));
         assert!(table.partitions().is_empty());
-        drop(slot);
-        assert_eq!(heard.await, None);
+        drop(reader);
+        assert_eq!(eviction.await, None);
     }
 
     #[test]
     fn the_first_reader_wakes_the_renewals() {
         use futures::FutureExt as _;
         let table = ReaderTable::new(0);
-        assert_eq!(table.news.notified().now_or_never(), None);
+        assert_eq!(table.renewal_needed.notified().now_or_never(), None);
         insert(&table, "a");
-        assert_eq!(table.news.notified().now_or_never(), Some(()));
+        assert_eq!(table.renewal_needed.notified().now_or_never(), Some(()));
     }
 
     #[test]
-    fn names_are_cut_and_groups_are_in_lower_case() {
+    fn names_are_truncated_and_groups_are_lowercased() {
         let table = ReaderTable::new(0);
         let claim = insert(&table, &"ä".repeat(100)).claim();
         assert_eq!(claim.group, "$default");
-        assert_eq!(claim.name.len(), MAX_NAME);
+        assert_eq!(claim.name.len(), MAX_NAME_BYTES);
     }
 }

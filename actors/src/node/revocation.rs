@@ -10,27 +10,30 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::revocation::AwaitRevision;
 
 /// How long to wait for a settings change to reach this node.
-pub(crate) const CATCH_UP: Duration = Duration::from_secs(3);
+pub(crate) const REVISION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Waits until this node knows the settings of `revision`; false after a timeout.
+/// Waits until this node has applied `revision` of the settings. Returns `false` on timeout.
 pub(crate) async fn await_revision(context: &Context, revision: u64) -> bool {
     let mut meta = context.meta.clone();
-    let known = meta.wait_for(|meta| {
+    let applied = meta.wait_for(|meta| {
         let unit = meta.units.get(&context.hub.id());
         unit.is_some_and(|unit| unit.settings.revision >= revision)
     });
-    matches!(tokio::time::timeout(CATCH_UP, known).await, Ok(Ok(_)))
+    matches!(
+        tokio::time::timeout(REVISION_TIMEOUT, applied).await,
+        Ok(Ok(_))
+    )
 }
 
 impl ServeAtNode for AwaitRevision {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let context = Arc::clone(context);
         context.runtime.clone().spawn(async move {
-            let is_known = await_revision(&context, self.revision).await;
+            let is_applied = await_revision(&context, self.revision).await;
             close_revoked_streams(&context);
             context.enforce_networks();
             context.configure_throttle();
-            reply.send_result(is_known.then_some(()).ok_or(Refused::Unknown));
+            reply.send_result(is_applied.then_some(()).ok_or(Refused::Unknown));
         });
     }
 }

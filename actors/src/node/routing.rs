@@ -17,17 +17,17 @@ pub(super) fn describe_metrics() {
     describe_counter!(
         DELIVERED,
         Unit::Count,
-        "messages that an endpoint has taken from this node, repeats included"
+        "messages that an endpoint accepted from this node, including duplicates"
     );
     describe_counter!(
         SET_ASIDE,
         Unit::Count,
-        "messages that an endpoint can never take"
+        "messages that were dead-lettered for an endpoint"
     );
     describe_counter!(
         LOST,
         Unit::Count,
-        "events that retention took before an endpoint had come to them"
+        "events that retention deleted before they were routed to an endpoint"
     );
     describe_counter!(
         UNDEFINED,
@@ -42,7 +42,7 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         BACKLOG,
         Unit::Count,
-        "events that an endpoint has not come to, in a partition that this node leads"
+        "events not yet routed to an endpoint, in a partition that this node leads"
     );
     describe_gauge!(
         FAILING,
@@ -53,7 +53,7 @@ pub(super) fn describe_metrics() {
 
 /// The metrics of one route worker. Its gauges are zeroed on drop.
 #[derive(Debug)]
-pub(crate) struct LaneMetrics {
+pub(crate) struct RouteWorkerMetrics {
     pub(crate) delivered: Counter,
     pub(crate) set_aside: Counter,
     pub(crate) lost: Counter,
@@ -63,7 +63,7 @@ pub(crate) struct LaneMetrics {
     failing: Gauge,
 }
 
-impl LaneMetrics {
+impl RouteWorkerMetrics {
     pub(crate) fn new(hub: &str, endpoint: &str, partition: PartitionId) -> Self {
         let mut labels = vec![("hub", hub.to_owned()), ("endpoint", endpoint.to_owned())];
         let [delivered, set_aside, lost, undefined, failures] =
@@ -86,7 +86,7 @@ impl LaneMetrics {
     }
 }
 
-impl Drop for LaneMetrics {
+impl Drop for RouteWorkerMetrics {
     fn drop(&mut self) {
         self.observe(0, Duration::ZERO);
     }

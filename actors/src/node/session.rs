@@ -53,15 +53,15 @@ pub struct EdgeSession {
     /// `None` unless it is a plain MQTT session.
     subscriptions: parking_lot::Mutex<Option<Box<SubscriptionList>>>,
     /// The number of records in flight to the partition.
-    open_records: AtomicU32,
-    records_answered: Notify,
+    records_in_flight: AtomicU32,
+    flushed: Notify,
     closed: watch::Sender<Option<CloseReason>>,
 }
 
 /// The session's most recent authentication.
 #[derive(Debug, Clone, Copy)]
 struct SessionCredential {
-    /// Stamped on its events.
+    /// The authentication method, which is recorded in the session's events.
     auth: AuthMethod,
     /// When the token, or any certificate in the chain, expires.
     expires_at: Option<Timestamp>,
@@ -69,7 +69,7 @@ struct SessionCredential {
 
 /// A guard that counts one of a session's records as in flight until it is dropped.
 #[derive(Debug)]
-pub(crate) struct OpenRecord(Arc<EdgeSession>);
+pub(crate) struct InFlightRecord(Arc<EdgeSession>);
 
 impl EdgeSession {
     pub(crate) fn new(
@@ -100,8 +100,8 @@ impl EdgeSession {
             twin_rate: Gcra::default(),
             has_will: false,
             subscriptions: parking_lot::Mutex::new(None),
-            open_records: AtomicU32::new(0),
-            records_answered: Notify::new(),
+            records_in_flight: AtomicU32::new(0),
+            flushed: Notify::new(),
             closed: watch::channel(None).0,
         }
     }
@@ -142,18 +142,18 @@ impl EdgeSession {
     }
 
     /// Counts a record as in flight until the returned guard is dropped.
-    pub(crate) fn open_record(self: &Arc<Self>) -> OpenRecord {
-        self.open_records.fetch_add(1, Ordering::AcqRel);
-        OpenRecord(Arc::clone(self))
+    pub(crate) fn track_record(self: &Arc<Self>) -> InFlightRecord {
+        self.records_in_flight.fetch_add(1, Ordering::AcqRel);
+        InFlightRecord(Arc::clone(self))
     }
 
     /// Waits until no record is in flight.
-    pub(crate) async fn all_answered(&self) {
-        while self.open_records.load(Ordering::Acquire) > 0 {
-            self.records_answered.notified().await;
+    pub(crate) async fn wait_until_flushed(&self) {
+        while self.records_in_flight.load(Ordering::Acquire) > 0 {
+            self.flushed.notified().await;
         }
         // Wake the next waiter, if there is one.
-        self.records_answered.notify_one();
+        self.flushed.notify_one();
     }
 
     /// Why the session ended, if it did.
@@ -175,15 +175,15 @@ impl EdgeSession {
     }
 }
 
-impl Drop for OpenRecord {
+impl Drop for InFlightRecord {
     fn drop(&mut self) {
-        if self.0.open_records.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.0.records_answered.notify_one();
+        if self.0.records_in_flight.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.0.flushed.notify_one();
         }
     }
 }
 
-impl Deref for OpenRecord {
+impl Deref for InFlightRecord {
     type Target = EdgeSession;
 
     fn deref(&self) -> &EdgeSession {
@@ -198,7 +198,7 @@ pub(crate) mod tests {
     use super::*;
 
     /// A session of a device.
-    pub(crate) fn slot(device: &str, partition: u16, epoch: u64) -> Arc<EdgeSession> {
+    pub(crate) fn new_session(device: &str, partition: u16, epoch: u64) -> Arc<EdgeSession> {
         let attached = Attached {
             epoch: ConnectionEpoch(epoch),
             generation: Generation(1),
@@ -217,15 +217,15 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_knows_when_its_last_record_is_answered() {
-        let slot = slot("d", 0, 1);
-        slot.all_answered().await;
-        let open = [slot.open_record(), slot.open_record()];
-        let mut answered = std::pin::pin!(slot.all_answered());
+    async fn a_flush_waits_for_the_last_record_in_flight() {
+        let session = new_session("d", 0, 1);
+        session.wait_until_flushed().await;
+        let open = [session.track_record(), session.track_record()];
+        let mut flush = std::pin::pin!(session.wait_until_flushed());
         for record in open {
-            assert!(futures::poll!(&mut answered).is_pending());
+            assert!(futures::poll!(&mut flush).is_pending());
             drop(record);
         }
-        answered.await;
+        flush.await;
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct TrustCache {
 // === impl Settings ===
 
 impl Settings {
-    /// None before the cluster is formed, and once the hub is deleted.
+    /// Returns `None` before the cluster is formed, and once the hub is deleted.
     pub(crate) fn of(meta: Arc<MetaState>, unit: UnitId) -> Option<Settings> {
         meta.units
             .contains_key(&unit)
@@ -54,11 +54,11 @@ impl TrustCache {
         match &*latest {
             Some((revision, store)) if *revision == settings.revision => Arc::clone(store),
             other => {
-                let newer = other
+                let is_newer = other
                     .as_ref()
-                    .is_none_or(|(kept, _)| *kept < settings.revision);
+                    .is_none_or(|(cached, _)| *cached < settings.revision);
                 let store = Arc::new(TrustStore::new(settings.authorities.values()));
-                if newer {
+                if is_newer {
                     *latest = Some((settings.revision, Arc::clone(&store)));
                 }
                 store

@@ -46,7 +46,7 @@ impl ShortTasks {
         }
     }
 
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.permits.available_permits() > 0
     }
 
@@ -112,7 +112,7 @@ fn run_tasks(
         let mut completions: Vec<Completion> = Vec::new();
         while let Poll::Ready(Some(result)) = running.poll_next_unpin(cx) {
             permits.add_permits(1);
-            // A task that has panicked drops its sender, which tells its caller.
+            // A task that has panicked drops its sender, so its caller gets an error.
             completions.extend(result.ok().flatten());
         }
         handoff.complete_all(completions, |one| &one.caller, |one| (one.send)());
@@ -132,7 +132,7 @@ mod tests {
         let gate = CancellationToken::new();
         let spawn = |_| tasks.spawn_with_output(gate.clone().cancelled_owned());
         let waiting = Vec::from_iter((0..MAX_SHORT_TASKS).map(spawn));
-        assert!(!tasks.has_room());
+        assert!(!tasks.has_capacity());
         assert_eq!(tasks.spawn_with_output(async { 7 }).await, Ok(7));
 
         gate.cancel();

@@ -199,6 +199,6 @@ pub enum Verdict {
     Unfit(String),
     /// Delivery failed, but a retry may succeed.
     Failed(Failure),
-    /// It was not tried.
+    /// Delivery was not attempted.
     Unsent,
 }

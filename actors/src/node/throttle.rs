@@ -17,7 +17,7 @@ use roost_model::{ErrorCode, Gcra, Identity};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Context;
-use super::metrics::Population;
+use super::metrics::InstanceCounter;
 use crate::wire::error::HubError;
 use bucket::{Bucket, Limit};
 use shares::Usage;
@@ -33,10 +33,10 @@ const MAX_SLEEP: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct Throttle {
     /// Whether the hub has any limit. If not, all checks are skipped.
-    is_on: AtomicBool,
+    is_enabled: AtomicBool,
     state: Mutex<State>,
     /// Callers that wait for a token, first come, first served.
-    queues: [(tokio::sync::Mutex<()>, Population); CLASSES],
+    queues: [(tokio::sync::Mutex<()>, InstanceCounter); CLASSES],
     pub(super) started_at: Instant,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Demand<'a> {
         Self::one(OperationClass::Telemetry, Some(identity))
     }
 
-    fn is_of_back_end(&self) -> bool {
+    fn is_from_back_end(&self) -> bool {
         self.identity.is_none() && self.class != OperationClass::Connect
     }
 }
@@ -95,7 +95,7 @@ impl<'a> Demand<'a> {
 impl Default for Throttle {
     fn default() -> Self {
         Throttle {
-            is_on: AtomicBool::new(false),
+            is_enabled: AtomicBool::new(false),
             state: Mutex::default(),
             queues: Default::default(),
             started_at: Instant::now(),
@@ -105,7 +105,7 @@ impl Default for Throttle {
 
 impl Context {
     pub(crate) fn is_throttling(&self) -> bool {
-        self.throttle.is_on.load(Ordering::Relaxed)
+        self.throttle.is_enabled.load(Ordering::Relaxed)
     }
 
     /// Admits or refuses the operations without waiting.
@@ -114,38 +114,38 @@ impl Context {
             return Ok(());
         }
         self.check_quota(&demand)?;
-        if let Err((setting, limit, _)) = self.take_of_device(&demand) {
+        if let Err((setting, limit, _)) = self.acquire_device_tokens(&demand) {
             self.exceeded(&demand, setting, limit)?;
         }
-        if let Err(limit) = self.take_first(&demand, demand.is_of_back_end()) {
+        if let Err(limit) = self.acquire_hub_tokens(&demand, demand.is_from_back_end()) {
             self.exceeded(&demand, demand.class.setting(), limit)?;
         }
         self.count_messages(&demand);
         Ok(())
     }
 
-    /// Waits until the rate limits admit the operations. Fails after waiting `longest_wait` for the hub's limit.
+    /// Waits until the rate limits admit the operations. Fails after waiting `max_wait` for the hub's limit.
     pub(crate) async fn throttle(
         &self,
         demand: Demand<'_>,
-        longest_wait: Duration,
+        max_wait: Duration,
     ) -> Result<(), Throttled> {
         if !self.is_throttling() {
             return Ok(());
         }
         self.check_quota(&demand)?;
-        if let Err((setting, limit, mut wait)) = self.take_of_device(&demand)
+        if let Err((setting, limit, mut wait)) = self.acquire_device_tokens(&demand)
             && self.exceeded(&demand, setting, limit).is_err()
         {
             while !wait.is_zero() {
                 sleep(wait).await;
                 wait = self
-                    .take_of_device(&demand)
+                    .acquire_device_tokens(&demand)
                     .err()
                     .map_or(Duration::ZERO, |(.., wait)| wait);
             }
         }
-        self.wait_for_rate(&demand, longest_wait).await?;
+        self.wait_for_rate(&demand, max_wait).await?;
         self.count_messages(&demand);
         Ok(())
     }
@@ -154,17 +154,17 @@ impl Context {
     pub(crate) async fn wait_for_rate(
         &self,
         demand: &Demand<'_>,
-        longest_wait: Duration,
+        max_wait: Duration,
     ) -> Result<(), Throttled> {
         if let Err(throttled) = self.try_rate(demand) {
-            timeout(longest_wait, self.wait_for_token(demand))
+            timeout(max_wait, self.wait_for_token(demand))
                 .await
                 .map_err(|_| throttled)?;
         }
         Ok(())
     }
 
-    /// Waits until the hub's rate admits one operation of accepted work, such as a line of an import.
+    /// Waits until the hub's rate admits one operation of background work, such as a line of an import.
     pub(crate) async fn pace(&self, class: OperationClass) {
         if !self.try_pace(class) {
             Box::pin(self.wait_for_token(&Demand::one(class, None))).await;
@@ -183,13 +183,13 @@ impl Context {
         }
         self.count_messages(demand);
         if let Some(bucket) = &mut self.throttle.state.lock().buckets[demand.class as usize] {
-            bucket.ask(demand.count);
+            bucket.record_demand(demand.count);
             bucket.borrow_tokens(demand.count, Instant::now());
         }
     }
 
     fn try_rate(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
-        self.take_first(demand, false)
+        self.acquire_hub_tokens(demand, false)
             .or_else(|limit| self.exceeded(demand, demand.class.setting(), limit))
     }
 
@@ -245,7 +245,10 @@ impl Context {
         }
     }
 
-    fn take_of_device(&self, demand: &Demand<'_>) -> Result<(), (&'static str, Limit, Duration)> {
+    fn acquire_device_tokens(
+        &self,
+        demand: &Demand<'_>,
+    ) -> Result<(), (&'static str, Limit, Duration)> {
         let (setting, limit) = match demand.class {
             OperationClass::Telemetry => (
                 DEVICE_TELEMETRY,
@@ -265,12 +268,12 @@ impl Context {
     }
 
     /// Counts the demand, and takes its tokens unless others wait for them and it has no priority.
-    fn take_first(&self, demand: &Demand<'_>, has_priority: bool) -> Result<(), Limit> {
+    fn acquire_hub_tokens(&self, demand: &Demand<'_>, has_priority: bool) -> Result<(), Limit> {
         let class = demand.class as usize;
         let Some(bucket) = &mut self.throttle.state.lock().buckets[class] else {
             return Ok(());
         };
-        bucket.ask(demand.count);
+        bucket.record_demand(demand.count);
         let now = Instant::now();
         let has_waiters = self.throttle.queues[class].1.count() > 0;
         if has_waiters || !has_priority {
@@ -286,14 +289,14 @@ impl Context {
         let (queue, waiters) = &self.throttle.queues[class];
         let _waiting = waiters.join();
         let _first = queue.lock().await;
-        let shortfall = || {
+        let seconds_until_token = || {
             let mut state = self.throttle.state.lock();
             let bucket = state.buckets[class]
                 .as_mut()
                 .filter(|bucket| bucket.limit.is_enforced)?;
-            (!bucket.take(demand.count, Instant::now())).then(|| bucket.shortfall())
+            (!bucket.take(demand.count, Instant::now())).then(|| bucket.seconds_until_token())
         };
-        while let Some(seconds) = shortfall() {
+        while let Some(seconds) = seconds_until_token() {
             sleep(Duration::from_secs_f64(
                 seconds.min(MAX_SLEEP.as_secs_f64()),
             ))
@@ -352,7 +355,7 @@ fn category(demand: &Demand<'_>) -> Category {
 
 impl From<Throttled> for HubError {
     fn from(Throttled { setting, limit }: Throttled) -> HubError {
-        let (code, who, advice) = match setting {
+        let (code, subject, advice) = match setting {
             DEVICE_TELEMETRY | DEVICE_TWINS => (
                 ErrorCode::DeviceThrottlingLimitExceeded,
                 "device",
@@ -367,7 +370,7 @@ impl From<Throttled> for HubError {
         };
         HubError::new(
             code,
-            format!("the {who} has reached throttle.{setting}, which is {limit}: {advice}"),
+            format!("the {subject} has reached throttle.{setting}, which is {limit}: {advice}"),
         )
     }
 }
@@ -386,7 +389,7 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         "roost_throttle_demand",
         Unit::CountPerSecond,
-        "operations that were asked of this node in the last second, by limit"
+        "operations requested at this node in the last second, by limit"
     );
     describe_gauge!(
         "roost_throttle_tokens",

@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!  edge:   connection, message or request refused ─┐
-//!  leader: session taken over by another client ───┴► this node's ledgers ◄── every node is asked ◄── HubClient
+//!  leader: session taken over by another client ───┴► this node's tables ◄── every node is asked ◄── HubClient
 //! ```
 //!
-//! A node keeps its own observations in memory, for a day. The ledgers are bounded and drop their
+//! A node keeps its own observations in memory, for a day. The tables are bounded and drop their
 //! oldest entries, so that guessing ids or keys cannot make them grow.
 
 pub(crate) mod ledger;
@@ -17,8 +17,8 @@ use roost_model::{ErrorCode, Identity, Timestamp};
 
 use super::{Context, ServeAtNode};
 use crate::wire::reply::ReplyPort;
-use crate::wire::trouble::{ReadTroubles, SHARED, Trouble, TroubleKind};
-use ledger::{Incident, Ledger};
+use crate::wire::trouble::{ReadTroubles, SHARED_IDENTITY_THRESHOLD, Trouble, TroubleKind};
+use ledger::{Incident, IncidentLog};
 
 /// The maximum number of identities whose errors a node keeps.
 const MAX_IDENTITIES: usize = 4096;
@@ -28,9 +28,9 @@ const MAX_CLAIMED_IDS: usize = 256;
 /// The device errors that this node has seen.
 #[derive(Debug)]
 pub(crate) struct Troubles {
-    refusals: Mutex<Ledger>,
-    claims: Mutex<Ledger>,
-    takeovers: Mutex<Ledger>,
+    refusals: Mutex<IncidentLog>,
+    claims: Mutex<IncidentLog>,
+    takeovers: Mutex<IncidentLog>,
 }
 
 // === impl Troubles ===
@@ -38,9 +38,9 @@ pub(crate) struct Troubles {
 impl Default for Troubles {
     fn default() -> Troubles {
         Troubles {
-            refusals: Mutex::new(Ledger::new(MAX_IDENTITIES)),
-            claims: Mutex::new(Ledger::new(MAX_CLAIMED_IDS)),
-            takeovers: Mutex::new(Ledger::new(MAX_IDENTITIES)),
+            refusals: Mutex::new(IncidentLog::new(MAX_IDENTITIES)),
+            claims: Mutex::new(IncidentLog::new(MAX_CLAIMED_IDS)),
+            takeovers: Mutex::new(IncidentLog::new(MAX_IDENTITIES)),
         }
     }
 }
@@ -50,14 +50,14 @@ impl Troubles {
     /// transient.
     pub(crate) fn refused(&self, identity: &Identity, incident: Incident<'_>, now: Timestamp) {
         let code = incident.code;
-        let is_none = matches!(
+        let is_ignored = matches!(
             code,
             ErrorCode::DeviceNotFound
                 | ErrorCode::ModuleNotFound
                 | ErrorCode::ConnectionForcefullyClosedOnNewConnection
         );
-        if !is_none && !code.is_transient() {
-            self.refusals.lock().note(identity, incident, now);
+        if !is_ignored && !code.is_transient() {
+            self.refusals.lock().record(identity, incident, now);
         }
     }
 
@@ -68,12 +68,14 @@ impl Troubles {
         incident: Incident<'_>,
         now: Timestamp,
     ) {
-        self.claims.lock().note(identity, incident, now);
+        self.claims.lock().record(identity, incident, now);
     }
 
     /// Attaches the log's `tracking_id` to the identity's latest refusal with `code`.
     pub(crate) fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
-        self.refusals.lock().name(identity, code, tracking_id);
+        self.refusals
+            .lock()
+            .set_tracking_id(identity, code, tracking_id);
     }
 
     /// Records that a client took over the identity's session, and logs a warning if that happens often.
@@ -86,8 +88,8 @@ impl Troubles {
         };
         let count = {
             let mut takeovers = self.takeovers.lock();
-            takeovers.note(identity, incident, now);
-            takeovers.due_for_warning(identity, SHARED, now)
+            takeovers.record(identity, incident, now);
+            takeovers.due_for_warning(identity, SHARED_IDENTITY_THRESHOLD, now)
         };
         if let Some(count) = count {
             tracing::warn!(
@@ -112,7 +114,7 @@ pub(crate) fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trou
     for trouble in all {
         let same = |one: &&mut Trouble| one.kind == trouble.kind && one.code == trouble.code;
         match merged.iter_mut().find(same) {
-            Some(known) => known.merge(trouble),
+            Some(existing) => existing.merge(trouble),
             None => merged.push(trouble),
         }
     }

@@ -19,27 +19,27 @@ type Reported = Result<u64, HubError>;
 /// One session's pending updates of reported properties.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    waiting: parking_lot::Mutex<VecDeque<(Report, oneshot::Sender<Reported>)>>,
+    pending: parking_lot::Mutex<VecDeque<(Report, oneshot::Sender<Reported>)>>,
     /// Held while a request is in flight.
-    pub(crate) turn: Mutex<()>,
+    pub(crate) request_lock: Mutex<()>,
 }
 
 impl Reports {
     pub(crate) fn push(&self, report: Report) -> oneshot::Receiver<Reported> {
-        let (done, answer) = oneshot::channel();
-        self.waiting.lock().push_back((report, done));
-        answer
+        let (sender, response) = oneshot::channel();
+        self.pending.lock().push_back((report, sender));
+        response
     }
 
     pub(crate) fn next_batch(&self) -> (Vec<Report>, Vec<oneshot::Sender<Reported>>) {
         let mut bytes = 0;
-        let mut waiting = self.waiting.lock();
+        let mut pending = self.pending.lock();
         let fits = |(report, _): &&(Report, _)| {
             let fits = bytes < BATCH_BYTES;
             bytes += report.patch.encoded_len();
             fits
         };
-        let count = waiting.iter().take(BATCH_REPORTS).take_while(fits).count();
-        waiting.drain(..count).unzip()
+        let count = pending.iter().take(BATCH_REPORTS).take_while(fits).count();
+        pending.drain(..count).unzip()
     }
 }

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Waits until the replica has applied every write acknowledged before the call. Unlike a follower read, this works for
 /// a learner, and for any number of replicas.
 pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) -> Option<()> {
-    let level = async {
+    let caught_up = async {
         let index = ask::leader(context, replica.id(), ReadAppliedIndex, CHECK_TIMEOUT)
             .await
             .ok()?;
@@ -28,10 +28,10 @@ pub(super) async fn catch_up(context: &Arc<Context>, replica: &PartitionHandle) 
         }
         Some(())
     };
-    timeout(CHECK_TIMEOUT, level).await.ok()?
+    timeout(CHECK_TIMEOUT, caught_up).await.ok()?
 }
 
-/// Answers `None` if the replica cannot tell yet.
+/// Responds with `None` if the replica has not caught up yet.
 impl ServeAtNode for CheckFileReplica {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let Self(partition) = self;

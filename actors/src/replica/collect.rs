@@ -12,20 +12,20 @@ use super::check::catch_up;
 use super::{Replica, folder};
 
 /// Between scans of all folders, wait this multiple of the time that the last scan took.
-const WALK_DUTY_CYCLE: u32 = 30;
-/// A walk is repeated after this time even if nothing was released: a slow write may have ended after the last one.
-const WALK_INTERVAL: Duration = Duration::from_secs(3600);
+const SCAN_DELAY_FACTOR: u32 = 30;
+/// A scan is repeated after this time even if nothing was released: a slow write may have ended after the last one.
+const SCAN_INTERVAL: Duration = Duration::from_secs(3600);
 const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Collector {
-    last_walk: Option<Walk>,
+    last_scan: Option<Scan>,
     /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
-    /// Uploads with unreferenced content that a slot's subscriber may still fetch.
+    /// Uploads with unreferenced content that a replication slot's subscriber may still fetch.
     deferred: BTreeMap<UploadId, Deferred>,
-    /// How often the hub's folder had been adopted before the last walk.
+    /// How often the hub's folder had been adopted before the last scan.
     adoptions: u64,
 }
 
@@ -37,15 +37,15 @@ struct Deferred {
 }
 
 #[derive(Clone, Copy)]
-struct Walk {
+struct Scan {
     /// The partition's release counter when the scan began.
     releases: u64,
     ended: Instant,
-    took: Duration,
+    elapsed: Duration,
 }
 
 /// The part of an upload's content that is still referenced.
-enum Need {
+enum Retention {
     /// The upload is still open, or another one may commit its blocks.
     Everything,
     Only(FileContent),
@@ -71,18 +71,18 @@ impl Collector {
             .releases;
         let adoptions = replica.context.files.requests.borrow().adoptions;
         if std::mem::replace(&mut self.adoptions, adoptions) != adoptions {
-            self.last_walk = None;
+            self.last_scan = None;
             self.deferred.clear();
         }
-        let is_due = self.last_walk.is_none_or(|last| {
+        let is_due = self.last_scan.is_none_or(|last| {
             if last.releases == releases {
-                last.ended.elapsed() >= WALK_INTERVAL
+                last.ended.elapsed() >= SCAN_INTERVAL
             } else {
-                last.ended.elapsed() >= last.took * WALK_DUTY_CYCLE
+                last.ended.elapsed() >= last.elapsed * SCAN_DELAY_FACTOR
             }
         });
         if is_due && !replica.context.files.is_held() {
-            self.walk(replica, releases).await?;
+            self.scan(replica, releases).await?;
         }
         Ok(())
     }
@@ -103,11 +103,16 @@ impl Collector {
         if uploads.is_empty() || replica.context.files.is_held() {
             return Ok(());
         }
-        for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
-            match need {
-                Need::Everything => continue,
-                Need::Only(content) => self.free_or_defer(replica, upload, Some(content)).await?,
-                Need::Nothing => {}
+        for (upload, retention) in replica
+            .read(move |reader| retention_of(reader, uploads))
+            .await?
+        {
+            match retention {
+                Retention::Everything => continue,
+                Retention::Only(content) => {
+                    self.free_or_defer(replica, upload, Some(content)).await?
+                }
+                Retention::Nothing => {}
             }
             self.untrimmed.remove(&upload);
         }
@@ -160,26 +165,26 @@ impl Collector {
 
     /// Removes unreferenced uploads. Folders are listed before the read barrier: an upload's start commits before its
     /// first block is written, so after the barrier the tables contain every listed upload that is still needed.
-    async fn walk(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
+    async fn scan(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
         let partition = replica.handle.id();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let uploads = replica.store.uploads(partition).await?;
-        let mut took = begun.elapsed();
+        let mut elapsed = started_at.elapsed();
         if !uploads.is_empty() {
             let uploads = Vec::from_iter(uploads.into_iter().map(|(upload, _)| upload));
-            if self.last_walk.is_none() {
-                // Before catching up, the rows may still name files that were deleted while this node was down.
+            if self.last_scan.is_none() {
+                // Before catching up, the rows may still reference files that were deleted while this node was down.
                 classify(replica, uploads.clone()).await?;
             }
             if catch_up(&replica.context, &replica.handle).await.is_none() {
                 return Ok(());
             }
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let (unneeded, inherited) = classify(replica, uploads).await?;
-            took += begun.elapsed();
+            elapsed += started_at.elapsed();
             if let Some(folder) = &replica.context.files.folder
                 && inherited > 0
-                && self.last_walk.is_none()
+                && self.last_scan.is_none()
             {
                 let list = folder.inherited_list(partition);
                 tracing::warn!(uploads = inherited, list = %list.display(),
@@ -193,10 +198,10 @@ impl Collector {
             }
         }
         let ended = Instant::now();
-        self.last_walk = Some(Walk {
+        self.last_scan = Some(Scan {
             releases,
             ended,
-            took,
+            elapsed,
         });
         Ok(())
     }
@@ -221,36 +226,43 @@ async fn free(replica: &Replica, upload: UploadId, keep: Option<FileContent>) ->
     }
 }
 
-/// Takes ownership of the uploads that a row names. Returns those that may be freed, and how many are kept as inherited.
+/// Takes ownership of the uploads that a row references. Returns those that may be freed, and how many are kept as
+/// inherited.
 async fn classify(replica: &Replica, uploads: Vec<UploadId>) -> io::Result<(Vec<UploadId>, usize)> {
-    let mut named = Vec::new();
-    let mut unnamed = Vec::new();
-    for (upload, need) in replica.read(move |reader| needs(reader, uploads)).await? {
-        match need {
-            Need::Nothing => unnamed.push(upload),
-            Need::Everything | Need::Only(_) => named.push(upload),
+    let mut referenced = Vec::new();
+    let mut unreferenced = Vec::new();
+    for (upload, retention) in replica
+        .read(move |reader| retention_of(reader, uploads))
+        .await?
+    {
+        match retention {
+            Retention::Nothing => unreferenced.push(upload),
+            Retention::Everything | Retention::Only(_) => referenced.push(upload),
         }
     }
-    let inherited = folder::inherited(&replica.context, replica.handle.id(), named).await?;
-    let kept = unnamed
+    let inherited = folder::inherited(&replica.context, replica.handle.id(), referenced).await?;
+    let kept = unreferenced
         .extract_if(.., |upload| inherited.contains(upload))
         .count();
-    Ok((unnamed, kept))
+    Ok((unreferenced, kept))
 }
 
 /// Returns what to keep of each upload. Reads the upload before its file, as only an open upload can become a file.
-fn needs(reader: &Reader, uploads: Vec<UploadId>) -> Result<Vec<(UploadId, Need)>, PartitionError> {
-    let need = |id| {
+fn retention_of(
+    reader: &Reader,
+    uploads: Vec<UploadId>,
+) -> Result<Vec<(UploadId, Retention)>, PartitionError> {
+    let retention = |id| {
         if reader.needs_all_blocks(id)? {
-            return Ok((id, Need::Everything));
+            return Ok((id, Retention::Everything));
         }
         let file = reader
             .local_file(id)?
             .filter(|file| file.content.upload == id);
         Ok((
             id,
-            file.map_or(Need::Nothing, |file| Need::Only(file.content)),
+            file.map_or(Retention::Nothing, |file| Retention::Only(file.content)),
         ))
     };
-    uploads.into_iter().map(need).collect()
+    uploads.into_iter().map(retention).collect()
 }

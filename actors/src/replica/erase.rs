@@ -43,7 +43,7 @@ fn erase(cluster: &Cluster, storage: &FileStorage, removed: &mut Removed) -> io:
         .filter(|hub| meta.is_deleted(*hub))
     {
         let folder = storage.hub_folder(hub);
-        let is_own = match (removed.get(&hub), folder.owner()?) {
+        let is_owned = match (removed.get(&hub), folder.owner()?) {
             (Some(false), _) => continue,
             (_, Some(owner)) => {
                 Some(owner.cluster) == meta.cluster
@@ -52,9 +52,9 @@ fn erase(cluster: &Cluster, storage: &FileStorage, removed: &mut Removed) -> io:
             }
             (was_removed, None) => was_removed.is_some(),
         };
-        let is_gone = is_own && folder.erase()?;
-        removed.insert(hub, is_gone);
-        if !is_gone {
+        let is_erased = is_owned && folder.erase()?;
+        removed.insert(hub, is_erased);
+        if !is_erased {
             let folder = FileStorage::folder_of(&storage.dir, hub);
             tracing::warn!(folder = %folder.display(), "keeping files that may not be the deleted hub's; remove the folder if they are");
         }

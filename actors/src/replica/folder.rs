@@ -13,7 +13,7 @@ use roost_model::file::UploadId;
 use crate::node::Context;
 use crate::node::files::ownership;
 
-/// How soon a folder is noticed that was removed or replaced under the running node.
+/// The interval between checks that the folder has not been removed or replaced.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Claims the folder for the first time. Returns false if the node has failed, as it does for a foreign folder.
@@ -36,13 +36,16 @@ pub(super) async fn keep_claim(context: &Arc<Context>) {
     }
 }
 
-/// Returns the uploads of a partition that must not be deleted, given uploads that its rows name.
+/// Returns the uploads of a partition that must not be deleted, given uploads that its rows reference.
 pub(super) async fn inherited(
     context: &Arc<Context>,
     partition: PartitionId,
-    named: Vec<UploadId>,
+    referenced: Vec<UploadId>,
 ) -> io::Result<BTreeSet<UploadId>> {
-    as_owner(context, move |folder| folder.inherited(partition, &named)).await
+    as_owner(context, move |folder| {
+        folder.inherited(partition, &referenced)
+    })
+    .await
 }
 
 /// Runs `work` on a blocking thread if this node owns the folder, and fails the node if another one does.

@@ -20,25 +20,25 @@ pub(super) async fn run(context: &Arc<Context>, store: &FileStore) {
     loop {
         tokio::time::sleep(HAND_OFF_INTERVAL).await;
         let all = (0..context.partition_count()).map(PartitionId);
-        if !context.has_documents() || !all.into_iter().any(|id| has_left(context, id)) {
+        if !context.has_documents() || !all.into_iter().any(|id| has_moved_away(context, id)) {
             continue;
         }
         for partition in store.partitions().await.unwrap_or_default() {
-            if has_left(context, partition) && !context.files.is_held() {
+            if has_moved_away(context, partition) && !context.files.is_held() {
                 hand_off(context, store, partition).await;
             }
         }
     }
 }
 
-fn has_left(context: &Context, partition: PartitionId) -> bool {
-    let placed = placed(context, partition);
-    !placed.is_empty()
-        && !placed.contains(&context.cluster.me())
+fn has_moved_away(context: &Context, partition: PartitionId) -> bool {
+    let placement = placement(context, partition);
+    !placement.is_empty()
+        && !placement.contains(&context.cluster.me())
         && context.hub.partition(partition).is_none()
 }
 
-fn placed(context: &Context, partition: PartitionId) -> Vec<NodeId> {
+fn placement(context: &Context, partition: PartitionId) -> Vec<NodeId> {
     let meta = context.meta.borrow();
     meta.replicas(context.hub.id(), partition).to_vec()
 }
@@ -62,16 +62,16 @@ async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: Partitio
                 .filter(|upload| !open.contains(upload) && !inherited.contains(upload)),
         );
     }
-    for node in placed(context, partition) {
+    for node in placement(context, partition) {
         let missing = check(context, partition, node).await?;
         (missing == MissingFiles::default()).then_some(())?;
     }
     if closed.len() == uploads.len() {
-        has_left(context, partition).then_some(())?;
+        has_moved_away(context, partition).then_some(())?;
         return store.remove_partition(partition).await.ok();
     }
     for upload in closed {
-        has_left(context, partition).then_some(())?;
+        has_moved_away(context, partition).then_some(())?;
         store.remove_upload(partition, upload).await.ok()?;
     }
     Some(())
@@ -82,13 +82,13 @@ async fn check(
     partition: PartitionId,
     node: NodeId,
 ) -> Option<MissingFiles> {
-    let answer = ask::node(
+    let response = ask::node(
         context,
         node,
         CheckFileReplica(partition),
-        ask::NODE_DEADLINE,
+        ask::NODE_REQUEST_TIMEOUT,
     );
-    answer.await.ok().flatten()
+    response.await.ok().flatten()
 }
 
 /// Describes the first of `replicas` that lacks files which a reachable node has, or whose state is unknown.

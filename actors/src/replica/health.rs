@@ -43,10 +43,10 @@ async fn defect(context: &Context, replica: &PartitionHandle, check: Check) -> O
         Check::Verify(hub, id) if (hub, id) != (context.hub.id(), partition) => return None,
         _ if newest == ETag(0) => progress(context, partition),
         Check::Verify(..) => {
-            // Reading on would only duplicate the work of a repair that is known to be behind.
-            let known = after_next_pass(context, partition, PASS_TIMEOUT).await;
-            if known.missing.repairable > 0 {
-                known
+            // Reading all files would only duplicate the work of a repair that is known to be behind.
+            let current = after_next_pass(context, partition, PASS_TIMEOUT).await;
+            if current.missing.repairable > 0 {
+                current
             } else {
                 is_unverified = matches!(
                     timeout(READ_BUDGET, read_all(context, replica, newest)).await,
@@ -60,12 +60,12 @@ async fn defect(context: &Context, replica: &PartitionHandle, check: Check) -> O
         }
         _ => after_next_pass(context, partition, PASS_TIMEOUT).await,
     };
-    let none = Defect::new(context.hub.id(), partition);
-    let mut defect = none.clone();
+    let healthy = Defect::new(context.hub.id(), partition);
+    let mut defect = healthy.clone();
     defect.repairable = progress.missing.repairable;
     defect.lost = progress.missing.unavailable;
     defect.is_catching_up = progress.checked < newest || is_unverified;
-    (defect != none).then_some(defect)
+    (defect != healthy).then_some(defect)
 }
 
 /// Wakes a replica's repair task, and returns its progress after a new pass, or after `limit`.
@@ -78,11 +78,11 @@ pub(super) async fn after_next_pass(
         .files
         .requests
         .send_modify(|requests| requests.checks += 1);
-    let wanted = context.files.requests.borrow().checks;
+    let required = context.files.requests.borrow().checks;
     let mut all = context.files.progress.subscribe();
     let served = all.wait_for(|all| {
         all.get(&partition)
-            .is_some_and(|one| one.served_checks >= wanted)
+            .is_some_and(|one| one.served_checks >= required)
     });
     let _ = timeout(limit, served).await;
     progress(context, partition)

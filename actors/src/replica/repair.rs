@@ -16,12 +16,12 @@ use crate::wire::files::MissingFiles;
 
 /// Lost files of one partition that are listed by name.
 const MAX_LOST_LISTED: usize = 1000;
-/// A health check looks for every file of a partition that has at most this many.
+/// A health check rechecks all files of a partition only if there are at most this many.
 const MAX_FILES_PER_CHECK: u64 = 1000;
 const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Between retries, wait at least this multiple of the time that the last retry took.
-const RETRY_DUTY_CYCLE: u32 = 10;
+const RETRY_DELAY_FACTOR: u32 = 10;
 /// How often a replica rechecks that it has all its files.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
@@ -35,7 +35,7 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Checks files in commit order, starting from the first after every restart.
 #[derive(Default)]
 pub(super) struct Repair {
-    /// The newest commit that the replica has looked for.
+    /// The newest commit whose content has been checked.
     checked: ETag,
     /// The position of the current pass. It is behind `checked` while all files are checked again.
     cursor: ETag,
@@ -89,23 +89,23 @@ impl Repair {
             self.publish(replica);
         }
         if requests.checks != self.served.checks {
-            self.forget_deleted(replica).await?;
+            self.prune_deleted(replica).await?;
         }
         self.served = requests;
         self.publish(replica);
         if !self.missing.is_empty() && self.next_retry.is_none_or(|due| due <= Instant::now()) {
-            let begun = Instant::now();
-            self.forget_deleted(replica).await?;
+            let started_at = Instant::now();
+            self.prune_deleted(replica).await?;
             self.fetch(replica, &Vec::from_iter(self.missing.keys().copied()))
                 .await;
-            let backoff = RETRY_INTERVAL.max(begun.elapsed() * RETRY_DUTY_CYCLE);
+            let backoff = RETRY_INTERVAL.max(started_at.elapsed() * RETRY_DELAY_FACTOR);
             self.next_retry = Some(Instant::now() + backoff);
         }
         self.publish(replica);
         Ok(())
     }
 
-    /// Whether the partition's folder was removed under the running node.
+    /// Whether the partition's folder was removed while the node was running.
     async fn has_lost_folder(&self, replica: &Replica) -> io::Result<bool> {
         let totals = replica
             .handle
@@ -149,22 +149,22 @@ impl Repair {
     }
 
     /// Drops the missing contents that are no longer files.
-    async fn forget_deleted(&mut self, replica: &Replica) -> io::Result<()> {
+    async fn prune_deleted(&mut self, replica: &Replica) -> io::Result<()> {
         if self.missing.is_empty() {
             return Ok(());
         }
         let missing = Vec::from_iter(self.missing.keys().copied());
-        let wanted = replica.read(move |reader| {
-            let mut wanted = Vec::new();
+        let required = replica.read(move |reader| {
+            let mut required = Vec::new();
             for content in missing {
                 let file = reader.local_file(content.upload)?;
-                wanted.extend(file.map(|file| file.content).filter(|now| *now == content));
+                required.extend(file.map(|file| file.content).filter(|now| *now == content));
             }
-            Ok(wanted)
+            Ok(required)
         });
-        let wanted = wanted.await?;
+        let required = required.await?;
         self.missing
-            .retain(|content, _| wanted.binary_search(content).is_ok());
+            .retain(|content, _| required.binary_search(content).is_ok());
         Ok(())
     }
 

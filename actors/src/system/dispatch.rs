@@ -68,7 +68,7 @@ impl Service for NodeService {
             && self
                 .context
                 .upgrade()
-                .is_some_and(|context| context.short_tasks().has_room())
+                .is_some_and(|context| context.short_tasks().has_capacity())
     }
 
     fn stream(&self, from: NodeId, header: Bytes, stream: Stream) {
@@ -186,7 +186,7 @@ impl Router<'_> {
             Some(leadership) => serve(leadership, reply),
             None => self.await_term(
                 partition,
-                Box::new(|begun| match begun {
+                Box::new(|result| match result {
                     Ok(leadership) => serve(leadership, reply),
                     Err(refused) => reply.refuse(refused),
                 }),
@@ -198,22 +198,22 @@ impl Router<'_> {
     fn await_term(
         &self,
         partition: PartitionId,
-        then: Box<dyn FnOnce(Result<Leadership, Refused>) + Send>,
+        callback: Box<dyn FnOnce(Result<Leadership, Refused>) + Send>,
     ) {
         let replica = self.context.hub.partition(partition);
         if !replica.is_some_and(|replica| replica.is_elected()) {
-            return then(Err(not_leader(self.context, partition)));
+            return callback(Err(not_leader(self.context, partition)));
         }
         let context = Arc::clone(self.context);
         let led = Arc::clone(self.led);
         self.context.runtime.spawn(async move {
-            let begun = tokio::time::timeout(TERM_START_WAIT, led.wait_for(partition)).await;
-            then(begun.map_err(|_| not_leader(&context, partition)));
+            let result = tokio::time::timeout(TERM_START_WAIT, led.wait_for(partition)).await;
+            callback(result.map_err(|_| not_leader(&context, partition)));
         });
     }
 }
 
-/// The refusal that names the leader, if this node knows it.
+/// Returns a `NotLeader` refusal with the current leader, if known.
 fn not_leader(context: &Context, partition: PartitionId) -> Refused {
     let leader = context.hub.route(partition);
     Refused::NotLeader(leader.filter(|node| *node != context.cluster.me()))

@@ -26,13 +26,15 @@ pub(crate) struct BindUpload {
 }
 
 /// Chains with up to this many certificates besides the leaf (a root and one intermediate CA) are verified inline.
-const FEW_INTERMEDIATES: usize = 2;
+const MAX_INLINE_INTERMEDIATES: usize = 2;
 
 impl Credential {
     /// Returns whether verification needs a blocking thread. Signature checks grow quadratically with chain length.
-    pub(crate) fn is_long_work(&self) -> bool {
+    pub(crate) fn is_expensive_to_verify(&self) -> bool {
         match self {
-            Credential::Certificate(chain) => chain.intermediates().count() > FEW_INTERMEDIATES,
+            Credential::Certificate(chain) => {
+                chain.intermediates().count() > MAX_INLINE_INTERMEDIATES
+            }
             Credential::Sas(_) | Credential::None => false,
         }
     }

@@ -65,7 +65,7 @@ pub(crate) struct ClaimStream {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListStreams;
 
-/// Closes a stream if this node hosts it, and says whether it does.
+/// Closes a stream if this node hosts it, and returns whether it did.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CloseStream {
     pub(crate) id: StreamId,
@@ -102,7 +102,7 @@ pub(crate) enum OfferResult {
     Rejected,
     /// The session is not at this edge: not yet, or no longer.
     NoSession,
-    /// The device does not read what the hub sends.
+    /// The device is not reading from its connection.
     InboxFull,
     TimedOut,
     ConnectionLost,

@@ -25,14 +25,14 @@ const REFUSAL: u8 = 11;
 /// The transport's refusal code for bytes that were not understood.
 const MALFORMED: u16 = 20;
 
-/// A tag among a request's fields. It tells apart requests whose rows have the same tags.
+/// A tag among a request's fields. It distinguishes requests whose rows have the same tags.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct InnerTag<const TAG: u8>;
 
 /// A decoded request with its address.
 pub(super) struct Addressed<R: Request>(R::Address, R);
 
-struct TaggedAnswer<R: Request>(R::Answer);
+struct TaggedResponse<R: Request>(R::Answer);
 
 /// Bytes that are written without a length.
 struct Tags(&'static [u8]);
@@ -74,19 +74,19 @@ pub(super) fn refuse_unknown(bytes: &[u8], reply: Reply) {
     reply(Err(rpc::Refused::new(MALFORMED, message)));
 }
 
-pub(super) fn encode_answer<R: Request>(answer: &Answer<R>) -> Bytes {
-    match answer {
-        Ok(answer) => encode_versioned(&(Tags(R::ANSWER_TAGS), answer)),
+pub(super) fn encode_response<R: Request>(response: &Answer<R>) -> Bytes {
+    match response {
+        Ok(response) => encode_versioned(&(Tags(R::ANSWER_TAGS), response)),
         Err(refused) => encode_versioned(&(REFUSAL, refused)),
     }
 }
 
 /// Decodes a response or refusal. Anything else becomes [`Refused::Unknown`].
-pub(crate) fn decode_answer<R: Request>(bytes: &[u8]) -> Answer<R> {
+pub(crate) fn decode_response<R: Request>(bytes: &[u8]) -> Answer<R> {
     let decoded = if bytes.get(1) == Some(&REFUSAL) {
         decode_versioned::<(u8, Refused)>(bytes).map(|(_, refused)| Err(refused))
     } else {
-        decode_versioned::<TaggedAnswer<R>>(bytes).map(|answer| Ok(answer.0))
+        decode_versioned::<TaggedResponse<R>>(bytes).map(|response| Ok(response.0))
     };
     decoded.unwrap_or(Err(Refused::Unknown))
 }
@@ -102,8 +102,8 @@ fn expect_tags<D: Decoder>(decoder: &mut D, tags: &[u8]) -> Result<(), DecodeErr
 
 impl<R: Request> Addressed<R> {
     /// Builds a call whose response is encoded and sent to `reply`.
-    pub(super) fn answered_on(self, reply: Reply) -> Call {
-        let port = ReplyPort::new(move |answer| reply(Ok(encode_answer::<R>(&answer))));
+    pub(super) fn with_reply(self, reply: Reply) -> Call {
+        let port = ReplyPort::new(move |response| reply(Ok(encode_response::<R>(&response))));
         self.1.into_call(self.0, port)
     }
 }
@@ -117,10 +117,10 @@ impl<R: Request> Decode<()> for Addressed<R> {
     }
 }
 
-impl<R: Request> Decode<()> for TaggedAnswer<R> {
+impl<R: Request> Decode<()> for TaggedResponse<R> {
     fn decode<D: Decoder<Context = ()>>(decoder: &mut D) -> Result<Self, DecodeError> {
         expect_tags(decoder, R::ANSWER_TAGS)?;
-        Decode::decode(decoder).map(TaggedAnswer)
+        Decode::decode(decoder).map(TaggedResponse)
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct SetLogins(pub(crate) Vec<(DeviceId, Login, Precondition)>);
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct LoginView {
-    /// None if it never had one.
+    /// The login, or `None` if the device never had one.
     pub login: Option<Login>,
     /// The identity's ETag, which also changes with the login.
     pub etag: ETag,

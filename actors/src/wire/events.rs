@@ -117,7 +117,7 @@ impl ReadFrom {
     ///
     /// # Errors
     /// For `EnqueuedAfter`, the first matching millisecond, which the caller must look up in the tables.
-    pub(crate) fn place(self, bounds: &PartitionInfo) -> Result<SequenceNumber, Timestamp> {
+    pub(crate) fn resolve(self, bounds: &PartitionInfo) -> Result<SequenceNumber, Timestamp> {
         let begin = bounds.begin_sequence;
         match self {
             ReadFrom::Earliest => Ok(begin),

@@ -52,7 +52,7 @@ pub(crate) struct ReadFileFootprint;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListLostFiles;
 
-/// Asks for the index of the last entry that the leader has applied, behind a read barrier.
+/// Asks for the index of the last entry that the leader has applied, after a read barrier.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadAppliedIndex;
 

@@ -10,7 +10,7 @@ use roost_model::{Record, SequenceNumber, Timestamp};
 pub(crate) struct ScanEvents {
     pub(crate) query: Box<EventQuery>,
     pub(crate) budget: HistorySettings,
-    /// The response returns it with the matching events added.
+    /// The initial result, which the response returns with the matching events added.
     pub(crate) collector: Box<Collector>,
     /// Whether a replica that has no contact with a leader may serve the query.
     pub(crate) lenient: bool,

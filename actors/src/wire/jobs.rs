@@ -12,7 +12,7 @@ use roost_partition::{CatalogCommand, DirectShare, DropShare};
 pub(crate) struct ChangeCatalog(pub(crate) CatalogCommand);
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum CatalogAnswer {
+pub(crate) enum CatalogResponse {
     Done,
     Job(Box<Job>),
     Transfer(Box<TransferJob>),
@@ -88,7 +88,7 @@ pub struct Preview {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct OpenLink(pub(crate) LinkToken);
 
-/// Authenticates a target, and asks for a new link that ends with its credential.
+/// Authenticates a target, and asks for a new link that is bound to its credential.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RenewBoundLink {
     pub(crate) link: RenewLink,

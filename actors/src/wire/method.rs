@@ -5,7 +5,7 @@ use roost_model::{ConnectionEpoch, Identity, NodeId};
 
 use super::encoding::InnerTag;
 
-/// Starts an invocation. The answer says only that the leader has accepted it.
+/// Starts an invocation. The response confirms only that the leader has accepted it.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct InvokeMethod {
     pub(crate) identity: Identity,
@@ -21,7 +21,7 @@ pub(crate) struct DeliverMethod {
     pub(crate) invocation: Invocation,
 }
 
-/// Brings the result of an invocation to its caller's node.
+/// Sends the result of an invocation to its caller's node.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReturnMethodResult {
     pub(crate) number: u64,

@@ -119,7 +119,7 @@ pub struct MessageDraft {
 /// A message that has been stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct EnqueuedMessage {
-    /// Its number, unique in the device's queue.
+    /// The sequence number, unique in the device's queue.
     pub sequence: u64,
     /// When the hub stored it.
     pub enqueued_at: Timestamp,
@@ -134,7 +134,7 @@ pub struct EnqueuedMessage {
 pub struct ReceivedMessage {
     /// The token for settling it.
     pub lock: LockToken,
-    /// Its number, unique in the device's queue.
+    /// The sequence number, unique in the device's queue.
     pub sequence: u64,
     /// When the hub stored it.
     pub enqueued_at: Timestamp,
@@ -162,7 +162,7 @@ pub struct ReceivedFeedback {
 pub type HoldTime = Option<Duration>;
 
 impl ReceivedMessage {
-    /// None for a message without a lock.
+    /// Returns `None` if the message is not locked.
     pub(crate) fn new(sequence: u64, message: &QueuedMessage, content: Event) -> Option<Self> {
         Some(Self {
             lock: message.lock?.token,

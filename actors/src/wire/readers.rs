@@ -27,7 +27,7 @@ pub(crate) struct PromptLeaseRenewal {
     pub(crate) partition: PartitionId,
 }
 
-/// Tells a node that some of its readers have lost their leases.
+/// Notifies a node that some of its readers have lost their leases.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct EvictReaders {
     pub(crate) partition: PartitionId,

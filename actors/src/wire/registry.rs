@@ -235,16 +235,16 @@ impl BulkOperation {
             } => {
                 let twin = twin.as_ref().map(|twin| twin.precondition);
                 *mode != PutMode::Create
-                    && !asks_for_version(*precondition)
-                    && !twin.is_some_and(asks_for_version)
+                    && !requires_version(*precondition)
+                    && !twin.is_some_and(requires_version)
             }
-            Self::UpdateTwin { precondition, .. } => !asks_for_version(*precondition),
+            Self::UpdateTwin { precondition, .. } => !requires_version(*precondition),
             Self::Delete { .. } => false,
         }
     }
 }
 
 /// Returns whether the precondition requires a specific version, which a successful first attempt would change.
-fn asks_for_version(precondition: Precondition) -> bool {
+fn requires_version(precondition: Precondition) -> bool {
     matches!(precondition, Precondition::Matches(_))
 }

@@ -22,8 +22,8 @@ impl<A> ReplyPort<A> {
         }
     }
 
-    pub(crate) fn send(self, answer: A) {
-        self.send_result(Ok(answer));
+    pub(crate) fn send(self, response: A) {
+        self.send_result(Ok(response));
     }
 
     pub(crate) fn refuse(self, refused: Refused) {

@@ -34,7 +34,7 @@ pub struct NodeReport {
 #[non_exhaustive]
 pub struct ReplicaReport {
     pub partition: PartitionId,
-    /// Whether the replica believes that it is the leader.
+    /// Whether the replica has the leader role, which may be stale.
     pub leads: bool,
     pub term: u64,
     pub voters: Vec<NodeId>,

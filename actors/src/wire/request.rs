@@ -106,7 +106,7 @@ impl Address for PartitionId {
     }
 }
 
-/// Brings a request to its server `S`, without blocking. [`Call::dispatch`] needs it for every row
+/// Routes a request to its server `S`, without blocking. [`Call::dispatch`] needs it for every row
 /// of the table, so a request that nothing serves does not compile.
 pub(crate) trait Route<R: Request, S> {
     fn route(&self, address: R::Address, request: R, reply: ReplyPort<R::Answer>);
@@ -115,7 +115,7 @@ pub(crate) trait Route<R: Request, S> {
 /// Implements [`Request`] for each row, and defines `Call`.
 macro_rules! requests {
     ($($module:ident {
-        $($name:ident $tags:tt -> $answer_tags:tt $answer:ty, $server:ident, $retry:expr,
+        $($name:ident $tags:tt -> $answer_tags:tt $response:ty, $server:ident, $retry:expr,
             $level:literal;)*
     })*) => {
         /// Any request with the port for its answer.
@@ -123,7 +123,7 @@ macro_rules! requests {
             $($($name(
                 <request::$server as request::Server>::Address,
                 Box<$module::$name>,
-                reply::ReplyPort<$answer>,
+                reply::ReplyPort<$response>,
             ),)*)*
         }
 
@@ -134,7 +134,7 @@ macro_rules! requests {
             /// Decodes the call of another node. Bytes that match no row are refused on `reply`.
             pub(crate) fn decode(bytes: &[u8], reply: roost_cluster::Reply) -> Option<Call> {
                 $($(if let Some(addressed) = encoding::decode_request::<$module::$name>(bytes) {
-                    return Some(addressed.answered_on(reply));
+                    return Some(addressed.with_reply(reply));
                 })*)*
                 encoding::refuse_unknown(bytes, reply);
                 None
@@ -155,7 +155,7 @@ macro_rules! requests {
         }
 
         $($(impl request::Request for $module::$name {
-            type Answer = $answer;
+            type Answer = $response;
             type Server = request::$server;
             type Address = <request::$server as request::Server>::Address;
             const RETRY: request::Retry<Self> = $retry;
@@ -163,7 +163,7 @@ macro_rules! requests {
             const TAGS: &'static [u8] = &$tags;
             const ANSWER_TAGS: &'static [u8] = &$answer_tags;
 
-            fn into_call(self, address: Self::Address, reply: reply::ReplyPort<$answer>) -> Call {
+            fn into_call(self, address: Self::Address, reply: reply::ReplyPort<$response>) -> Call {
                 Call::$name(address, Box::new(self), reply)
             }
         })*)*

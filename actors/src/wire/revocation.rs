@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-/// Waits until a node knows the settings of a revision.
+/// Waits until a node has applied a revision of the settings.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct AwaitRevision {
     pub(crate) revision: u64,

@@ -29,7 +29,7 @@ pub(crate) struct ResendLaneDeadLetters {
     pub(crate) only: Option<SequenceNumber>,
 }
 
-/// One endpoint in one partition, as its leader sees it.
+/// The state of one endpoint's route worker in one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LaneReport {
     pub id: LaneId,

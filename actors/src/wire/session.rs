@@ -15,7 +15,7 @@ use roost_partition::{BucketDigests, DetachReason, EpochBlock, Will};
 use super::credential::Credential;
 
 /// How long an edge waits for [`AttachSession`]; it does not use a session that is granted later.
-pub(crate) const ATTACH_DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Opens a session for a device that has connected to an edge.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -110,7 +110,7 @@ pub(crate) struct ProveCredential {
     pub(crate) session: Option<ConnectionEpoch>,
 }
 
-/// Tells an edge that one of its sessions is over.
+/// Notifies an edge that one of its sessions has ended.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CloseSession {
     pub(crate) identity: Identity,
@@ -118,7 +118,7 @@ pub(crate) struct CloseSession {
     pub(crate) reason: CloseReason,
 }
 
-/// Like [`CloseSession`], for a batch. The response says whether the edge knew each session.
+/// Like [`CloseSession`], for a batch. The response reports whether the edge found each session.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CloseSessions {
     pub(crate) partition: PartitionId,
@@ -164,12 +164,12 @@ pub(crate) struct Proved {
 /// Only the partition's leader sends deliveries, and only after a read barrier or a commit of its
 /// own term. The content of one request stays in order; requests may overtake each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EdgeAnswer {
+pub(crate) enum EdgeResponse {
     /// The delivery is in the session's inbox, or the session is closed as requested.
     Accepted = 0,
     /// The session is not at this edge: not yet, or no longer.
     NoSession = 10,
-    /// The session takes no more deliveries for now.
+    /// The session's inbox or its limit on calls is full.
     Full = 12,
 }
 
@@ -218,24 +218,24 @@ impl std::fmt::Display for CloseReason {
             CloseReason::Revoked(_) => "its credential was changed or revoked",
             CloseReason::TokenExpired => "the token has expired",
             CloseReason::CertificateExpired => "the client certificate has expired",
-            CloseReason::Unreachable => "this node was out of reach for too long",
+            CloseReason::Unreachable => "this node was unreachable for too long",
             CloseReason::Shutdown => "the node is stopping",
         })
     }
 }
 
-impl Encode for EdgeAnswer {
+impl Encode for EdgeResponse {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         (*self as u8).encode(encoder)
     }
 }
 
-impl Decode<()> for EdgeAnswer {
+impl Decode<()> for EdgeResponse {
     fn decode<D: Decoder<Context = ()>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let tag = u8::decode(decoder)?;
         [Self::Accepted, Self::NoSession, Self::Full]
             .into_iter()
-            .find(|answer| *answer as u8 == tag)
+            .find(|response| *response as u8 == tag)
             .ok_or(DecodeError::Other("not an answer of an edge"))
     }
 }

@@ -23,9 +23,9 @@ pub(crate) struct SendEvents {
 
 /// The leader's response to one frame of records.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum AppendAnswer {
+pub(crate) enum AppendResponse {
     /// All records are durable, except the listed rejections.
-    Taken(Exceptions),
+    Stored(Exceptions),
     /// The stream is over; unanswered frames must be sent again on a new one.
     Stop,
 }
@@ -40,7 +40,7 @@ pub(crate) fn append_frame<'a>(records: impl Iterator<Item = &'a Bytes> + Clone)
 
 /// Splits a frame into its count and its records; `None` when malformed. It is checked before it is
 /// proposed, because a replica that cannot apply an entry stops its node.
-pub(crate) fn append_frame_from(mut frame: Bytes) -> Option<(u32, Bytes)> {
+pub(crate) fn parse_append_frame(mut frame: Bytes) -> Option<(u32, Bytes)> {
     let count = frame.try_get_u32_le().ok()?;
     let mut rest = frame.clone();
     let mut found = 0;
@@ -50,12 +50,12 @@ pub(crate) fn append_frame_from(mut frame: Bytes) -> Option<(u32, Bytes)> {
     (count > 0 && found == count).then_some((count, frame))
 }
 
-impl AppendAnswer {
+impl AppendResponse {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(8);
         match self {
-            AppendAnswer::Stop => out.put_u8(1),
-            AppendAnswer::Taken(exceptions) => {
+            AppendResponse::Stop => out.put_u8(1),
+            AppendResponse::Stored(exceptions) => {
                 out.put_u8(0);
                 for (at, rejection) in exceptions {
                     out.put_u32_le(*at);
@@ -74,9 +74,9 @@ impl AppendAnswer {
         out.freeze()
     }
 
-    pub(crate) fn decode(mut bytes: Bytes) -> Option<AppendAnswer> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Option<AppendResponse> {
         if bytes.try_get_u8().ok()? != 0 {
-            return Some(AppendAnswer::Stop);
+            return Some(AppendResponse::Stop);
         }
         let mut exceptions = Vec::new();
         while !bytes.is_empty() {
@@ -93,6 +93,6 @@ impl AppendAnswer {
             };
             exceptions.push((at, rejection));
         }
-        Some(AppendAnswer::Taken(exceptions))
+        Some(AppendResponse::Stored(exceptions))
     }
 }

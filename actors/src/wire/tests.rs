@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use roost_model::PartitionId;
 
 use super::Call;
-use super::encoding::{decode_answer, decode_request, encode_answer, encode_request};
+use super::encoding::{decode_request, decode_response, encode_request, encode_response};
 use super::error::Refused;
 use super::registry::ReadStatistics;
 use super::reply::ReplyPort;
@@ -22,7 +22,7 @@ const SAMPLES: &str = include_str!("samples.txt");
 
 /// Round-trips a sample's request and response, and regenerates its paragraph.
 struct Replay {
-    answer: Vec<u8>,
+    response: Vec<u8>,
     paragraph: OnceLock<String>,
 }
 
@@ -34,10 +34,10 @@ impl<R: Request, S> Route<R, S> for Replay {
         } else {
             "once"
         };
-        let answer = decode_answer::<R>(&self.answer);
+        let response = decode_response::<R>(&self.response);
         let sent = hex(&encode_request(address, &request));
-        let answered = hex(&encode_answer::<R>(&answer));
-        let paragraph = format!("{server} {retry}\n{sent} {request:?}\n{answered} {answer:?}");
+        let answered = hex(&encode_response::<R>(&response));
+        let paragraph = format!("{server} {retry}\n{sent} {request:?}\n{answered} {response:?}");
         self.paragraph.set(paragraph).unwrap();
     }
 }
@@ -66,7 +66,7 @@ fn requests_and_answers_keep_their_bytes_servers_and_retry_rules() {
     let replay = |sample| {
         let call = Call::decode(&bytes_of(sample, 1), Box::new(drop)).expect(sample);
         let replay = Replay {
-            answer: bytes_of(sample, 2),
+            response: bytes_of(sample, 2),
             paragraph: OnceLock::new(),
         };
         call.dispatch(&replay);
@@ -78,7 +78,7 @@ fn requests_and_answers_keep_their_bytes_servers_and_retry_rules() {
     let changed: Vec<_> = samples().filter_map(replay).collect();
     assert!(
         changed.is_empty(),
-        "samples now read:\n\n{}\n",
+        "these samples have changed:\n\n{}\n",
         changed.join("\n\n")
     );
 }
@@ -92,7 +92,7 @@ fn every_request_has_a_sample() {
 }
 
 #[test]
-fn a_request_that_is_cut_extended_or_of_a_later_version_is_refused() {
+fn a_truncated_extended_or_newer_request_is_refused() {
     for sample in samples() {
         let bytes = bytes_of(sample, 1);
         let cut = (0..bytes.len()).map(|end| bytes[..end].to_vec());
@@ -101,7 +101,7 @@ fn a_request_that_is_cut_extended_or_of_a_later_version_is_refused() {
             let seen = Arc::clone(&is_refused);
             let call = Call::decode(
                 &wrong,
-                Box::new(move |answer| seen.set(answer.is_err()).unwrap()),
+                Box::new(move |response| seen.set(response.is_err()).unwrap()),
             );
             assert!(call.is_none(), "{}", hex(&wrong));
             assert_eq!(is_refused.get(), Some(&true));
@@ -119,9 +119,9 @@ fn a_request_is_recognized_after_a_partition_of_any_width() {
 
 #[test]
 fn the_answer_to_another_request_leaves_the_outcome_unknown() {
-    assert!(decode_answer::<ReadStatistics>(&[1, 5, 0, 0, 0, 0, 0]).is_ok());
+    assert!(decode_response::<ReadStatistics>(&[1, 5, 0, 0, 0, 0, 0]).is_ok());
     assert_eq!(
-        decode_answer::<ReadStatistics>(&[1, 6, 0, 0, 0, 0, 0]),
+        decode_response::<ReadStatistics>(&[1, 6, 0, 0, 0, 0, 0]),
         Err(Refused::Unknown)
     );
 }

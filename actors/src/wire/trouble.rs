@@ -5,7 +5,7 @@ use roost_model::{Identity, Timestamp};
 
 /// The number of takeovers that indicates a shared identity. A few are normal: a device may
 /// reconnect before the hub notices its loss.
-pub(crate) const SHARED: u32 = 5;
+pub(crate) const SHARED_IDENTITY_THRESHOLD: u32 = 5;
 
 /// Reads the errors that one node has recorded for an identity. Needs cluster level 2.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -49,7 +49,7 @@ pub struct Trouble {
 impl Trouble {
     /// Returns whether takeovers are frequent enough to suggest that two clients share the identity.
     pub fn is_shared_identity(&self) -> bool {
-        self.kind == TroubleKind::TakenOver && self.count >= SHARED
+        self.kind == TroubleKind::TakenOver && self.count >= SHARED_IDENTITY_THRESHOLD
     }
 
     /// Merges in another node's record of the same error.

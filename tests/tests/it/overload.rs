@@ -48,6 +48,6 @@ async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
 
     send_all(peer, names);
     let log = hub.log(1) + &hub.log(2);
-    assert!(!log.contains("did not survive"), "{log}");
+    assert!(!log.contains("that the leader has ended"), "{log}");
     assert!(log.matches("not confirmed in time").count() <= 8, "{log}");
 }

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::ask;
 use crate::client::HubClient;
 use crate::node::device_stream::check_settings;
-use crate::node::device_stream::hosted::{Arrival, Hosted, StreamCut};
+use crate::node::device_stream::hosted::{Hosted, SecondEnd, StreamCut};
 use crate::node::device_stream::pipe::StreamPipe;
 use crate::node::{Context, ServeAtNode, random};
 use crate::wire::device_stream::{
@@ -27,7 +27,7 @@ pub enum JoinedStream {
     Guest(Box<GuestStream>),
 }
 
-/// A stream whose first end is here. It is listed and counted until it is dropped.
+/// A stream whose first end is connected to this node. It is listed and counted until it is dropped.
 #[derive(Debug)]
 pub struct HostedStream {
     hub: HubClient,
@@ -51,7 +51,7 @@ pub struct GuestStream {
 struct OpenSlot {
     context: Arc<Context>,
     number: u64,
-    arrival: Option<oneshot::Receiver<Arrival>>,
+    arrival: Option<oneshot::Receiver<SecondEnd>>,
 }
 
 impl HubClient {
@@ -77,9 +77,9 @@ impl HubClient {
                 number: slot.number,
             },
         };
-        let claimed = match ask::node(context, path.node, claim, ask::NODE_DEADLINE).await {
+        let claimed = match ask::node(context, path.node, claim, ask::NODE_REQUEST_TIMEOUT).await {
             Err(Refused::NotLeader(_) | Refused::Unknown) => Err(node_unreachable()),
-            answer => answer.map_err(HubError::from),
+            response => response.map_err(HubError::from),
         }?;
         let record = claimed.record;
         let Some(host) = claimed.host else {
@@ -116,9 +116,12 @@ impl HubClient {
         let context = &self.context;
         let slot = host.number;
         if host.node == context.cluster.me() {
-            let (ours, pipe) = StreamPipe::pair();
-            context.streams.hosted.arrive(slot, Arrival { pipe, peer });
-            return Ok(ours);
+            let (local_end, pipe) = StreamPipe::pair();
+            context
+                .streams
+                .hosted
+                .deliver_second_end(slot, SecondEnd { pipe, peer });
+            return Ok(local_end);
         }
         let header = StreamPurpose::Tunnel { slot, peer }.header(PartitionId(0));
         let stream = context.hub.open_tunnel(host.node, header).await;
@@ -152,7 +155,7 @@ impl HostedStream {
         self.state.summary()
     }
 
-    /// The generation of its device or module.
+    /// Returns the generation of the target device or module.
     pub fn generation(&self) -> Generation {
         self.state.record.credential.generation
     }
@@ -164,7 +167,7 @@ impl HostedStream {
         let arrival = self.slot.arrival.take();
         async move {
             if let Some(arrival) = arrival
-                && let Ok(Arrival { pipe, peer }) = arrival.await
+                && let Ok(SecondEnd { pipe, peer }) = arrival.await
             {
                 state.set_peer(side, peer);
                 return pipe;
@@ -216,7 +219,7 @@ impl Drop for HostedStream {
 
 impl OpenSlot {
     fn new(context: &Arc<Context>) -> Result<OpenSlot, Refused> {
-        let number = random::draw()?;
+        let number = random::next_u64()?;
         Ok(OpenSlot {
             context: Arc::clone(context),
             number,
@@ -261,7 +264,7 @@ async fn verify_registry(hub: &HubClient, stream: &Hosted) -> Result<(), HubErro
             stream.cut(StreamCut::Revoked(error.to_string()));
             Ok(())
         }
-        answer => answer,
+        response => response,
     }
 }
 

@@ -24,10 +24,10 @@ use crate::wire::error::HubError;
 const TOKEN_LIFETIME: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
 /// The longest wait for a session within one request to the leader.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(4);
-/// The backoff when the edge does not know the session that the leader named.
+/// The backoff when the edge no longer has the session that the leader returned.
 const STALE_SESSION_BACKOFF: Duration = Duration::from_millis(50);
 /// The Node SDK gives up at exactly the sum of both timeouts, so the hub responds this much earlier.
-const ANSWER_MARGIN: Duration = Duration::from_millis(250);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 
 /// The parameters of a stream request.
 #[derive(Debug, Clone)]
@@ -45,7 +45,7 @@ pub struct StreamCall {
     pub multiplex: Option<u8>,
 }
 
-/// What a service needs to open its end of an accepted stream.
+/// The path and token with which a service opens its end of an accepted stream.
 pub struct StreamTicket {
     pub path: BridgePath,
     pub token: String,
@@ -86,12 +86,12 @@ impl HubClient {
         let operation = Operation::new(Category::DeviceStreams, "invoke")
             .of(&call.target)
             .with("streamName", &call.name);
-        let answer = self.negotiate_stream(call, &caller).await;
-        self.record(match &answer {
+        let response = self.negotiate_stream(call, &caller).await;
+        self.record(match &response {
             Ok(ticket) => operation.with("accepted", ticket.is_some()),
             Err(error) => operation.failed(error.code(), &error.to_string()),
         });
-        answer
+        response
     }
 
     async fn negotiate_stream(
@@ -100,7 +100,7 @@ impl HubClient {
         caller: &ServiceCredential,
     ) -> Result<Option<StreamTicket>, HubError> {
         let context = &self.context;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         self.home(&call.target)?;
         if !self.has_streams() {
             let reason = "device streams cannot be used before the cluster's upgrade is finished";
@@ -115,10 +115,10 @@ impl HubClient {
         };
         let id = reservation.id;
         let checked = self.check_stream_limits(&call.target, id).await;
-        checked.inspect_err(|_| context.streams.rendezvous.discount(id))?;
+        checked.inspect_err(|_| context.streams.rendezvous.refund_rate(id))?;
         let token = StreamToken(random::token()?);
         let multiplex = match self
-            .offer_when_online(&call, caller, id, &token, begun)
+            .offer_when_online(&call, caller, id, &token, started_at)
             .await?
         {
             OfferResult::Accepted { multiplex } => multiplex.min(call.multiplex),
@@ -144,7 +144,7 @@ impl HubClient {
         };
         let counts = self.ask_stream_hosts(request).await;
         let sum = |count: fn(&StreamCounts) -> u32| counts.iter().map(count).sum::<u32>();
-        let (what, setting, limit) = if sum(|node| node.open) >= limits.max_open {
+        let (resource, setting, limit) = if sum(|node| node.open) >= limits.max_open {
             ("open streams in the hub", "max_open", limits.max_open)
         } else if sum(|node| node.of_device) >= limits.max_per_device {
             let limit = limits.max_per_device;
@@ -155,7 +155,7 @@ impl HubClient {
         } else {
             return Ok(());
         };
-        let reason = format!("too many {what}: tunnels.{setting} is {limit}");
+        let reason = format!("too many {resource}: tunnels.{setting} is {limit}");
         Err(HubError::new(ErrorCode::ThrottlingException, reason))
     }
 
@@ -165,20 +165,21 @@ impl HubClient {
         caller: &ServiceCredential,
         id: StreamId,
         service_token: &StreamToken,
-        begun: Instant,
+        started_at: Instant,
     ) -> Result<OfferResult, HubError> {
-        let online_by = begun + call.connect_timeout;
-        let answer_by = online_by + call.response_timeout.saturating_sub(ANSWER_MARGIN);
+        let connect_deadline = started_at + call.connect_timeout;
+        let response_deadline =
+            connect_deadline + call.response_timeout.saturating_sub(RESPONSE_MARGIN);
         let home = self.home(&call.target)?;
         loop {
-            let wait = online_by.saturating_duration_since(Instant::now());
+            let wait = connect_deadline.saturating_duration_since(Instant::now());
             let request = FindStreamSession {
                 identity: call.target.clone(),
                 wait_ms: wait.min(LONG_POLL_TIMEOUT).as_millis() as u32,
             };
             if let Some(session) = self.ask(home, request).await? {
-                let left = answer_by.saturating_duration_since(Instant::now());
-                let timeout = left.min(call.response_timeout).min(TOKEN_LIFETIME);
+                let remaining = response_deadline.saturating_duration_since(Instant::now());
+                let timeout = remaining.min(call.response_timeout).min(TOKEN_LIFETIME);
                 match self
                     .offer(call, caller, id, service_token, session, timeout)
                     .await?
@@ -187,7 +188,7 @@ impl HubClient {
                     result => return Ok(result),
                 }
             }
-            if Instant::now() >= online_by {
+            if Instant::now() >= connect_deadline {
                 return Ok(OfferResult::NoSession);
             }
         }
@@ -231,12 +232,12 @@ impl HubClient {
             multiplex: call.multiplex,
             response_ms: timeout.as_millis() as u32,
         };
-        if !self.context.reaches(session.node) {
+        if !self.context.is_reachable(session.node) {
             return Ok(OfferResult::NoSession);
         }
-        let deadline = timeout + ANSWER_MARGIN / 2;
-        let answer = ask::node(&self.context, session.node, offer, deadline).await;
-        Ok(answer.unwrap_or(OfferResult::ConnectionLost))
+        let deadline = timeout + RESPONSE_MARGIN / 2;
+        let response = ask::node(&self.context, session.node, offer, deadline).await;
+        Ok(response.unwrap_or(OfferResult::ConnectionLost))
     }
 
     fn bridge_path(&self, stream: StreamId, side: Side) -> BridgePath {

@@ -63,13 +63,14 @@ impl HubClient {
             }))
             .await;
             let stored: u64 = counts.iter().flatten().sum();
-            let room = limit.checked_sub(stored + added);
-            let mut entries = room.unwrap_or(0) / (2 * self.context.nodes().len().max(1) as u64);
+            let remaining = limit.checked_sub(stored + added);
+            let mut entries =
+                remaining.unwrap_or(0) / (2 * self.context.nodes().len().max(1) as u64);
             if counts.iter().any(Result::is_err) {
                 entries = entries.min(SMALL_COUNT);
             }
-            let full_until =
-                (room.is_none() && stored > SMALL_COUNT).then(|| Instant::now() + RECOUNT_INTERVAL);
+            let full_until = (remaining.is_none() && stored > SMALL_COUNT)
+                .then(|| Instant::now() + RECOUNT_INTERVAL);
             credits.insert(
                 keyspace,
                 EntryCredit {
@@ -78,7 +79,7 @@ impl HubClient {
                     full_until,
                 },
             );
-            if room.is_none() {
+            if remaining.is_none() {
                 return Err(quota_exceeded(keyspace, limit));
             }
         }

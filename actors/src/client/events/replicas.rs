@@ -1,12 +1,12 @@
 //! Reads events from any replica.
 //!
 //! ```text
-//!                         ┌─ here, if this node has a replica that is fit ─┐
+//!                         ┌─ this node's replica, if it can serve a read ──┐
 //!  reader ─► offset, wait ┤                                                ├─► page
 //!                         └─ else another node's: followers, then leader ──┘
 //! ```
 //!
-//! Applied events are committed and never change, so a page is right at any replica. A reader that
+//! Applied events are committed and never change, so every replica returns the same events. A reader that
 //! moves between replicas loses and repeats nothing: its position is a sequence number, and a
 //! replica that has not reached it does not answer. A reader that must see all acknowledged events
 //! passes the leader's end of the stream as a watermark, and only a replica that has applied
@@ -30,7 +30,7 @@ const READ_TIMEOUT_MARGIN: Duration = Duration::from_secs(3);
 /// Backoff after a round in which no replica responded.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Reads from the first replica that can serve the range, retrying until `give_up`.
+/// Reads from the first replica that can serve the range, retrying until `deadline`.
 ///
 /// # Errors
 /// 503001 on timeout, or 500001 if a replica also failed to read its tables.
@@ -38,9 +38,9 @@ pub(crate) async fn read_any_replica(
     context: &Arc<Context>,
     partition: PartitionId,
     request: EventRange,
-    give_up: Instant,
+    deadline: Instant,
 ) -> Result<ReplicaPage, HubError> {
-    try_replicas(context, partition, give_up, |node, lenient| async move {
+    try_replicas(context, partition, deadline, |node, lenient| async move {
         let request = EventRange { lenient, ..request };
         if node == context.cluster.me() {
             read_replica(context, partition, request, ReaderLocation::Here).await
@@ -59,7 +59,7 @@ pub(crate) async fn read_any_replica(
 pub(crate) async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>(
     context: &Context,
     partition: PartitionId,
-    give_up: Instant,
+    deadline: Instant,
     read: impl Fn(NodeId, bool) -> F,
 ) -> Result<T, HubError> {
     loop {
@@ -76,8 +76,8 @@ pub(crate) async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>
                 }
             }
         }
-        if Instant::now() >= give_up {
-            let unavailable = || HubError::unavailable("no replica of the partition answers now");
+        if Instant::now() >= deadline {
+            let unavailable = || HubError::unavailable("no replica of the partition is available");
             return Err(damaged.unwrap_or_else(unavailable));
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
@@ -90,12 +90,12 @@ async fn read_remote(
     partition: PartitionId,
     request: EventRange,
 ) -> Result<ReplicaPage, ReplicaError> {
-    let deadline = Duration::from_millis(u64::from(request.wait_ms)) + READ_TIMEOUT_MARGIN;
+    let timeout = Duration::from_millis(u64::from(request.wait_ms)) + READ_TIMEOUT_MARGIN;
     let request = ReadEvents {
         partition,
         range: request,
     };
-    match ask::node(context, node, request, deadline).await {
+    match ask::node(context, node, request, timeout).await {
         Ok(EncodedPage {
             batches,
             next,

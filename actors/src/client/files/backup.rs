@@ -25,8 +25,10 @@ impl HubClient {
             .nodes()
             .into_iter()
             .filter(|_| context.has_documents());
-        join_all(nodes.map(|node| ask::node(context, node, request.clone(), ask::NODE_DEADLINE)))
-            .await;
+        join_all(
+            nodes.map(|node| ask::node(context, node, request.clone(), ask::NODE_REQUEST_TIMEOUT)),
+        )
+        .await;
     }
 
     /// Streams a file's content in the backup format.

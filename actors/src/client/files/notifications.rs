@@ -10,7 +10,7 @@ use crate::node::random;
 use crate::wire::error::HubError;
 use crate::wire::files::ChangeFiles;
 
-/// A notification that its receiver holds for `files.notification_lock`.
+/// A notification that is locked for the duration of `files.notification_lock`.
 #[derive(Debug, Clone)]
 pub struct ReceivedFileNotification {
     pub lock: LockToken,
@@ -29,20 +29,20 @@ impl HubClient {
             return Ok(None);
         }
         let settings = self.file_settings();
-        let seed = random::draw()?;
+        let seed = random::next_u64()?;
         let request = ChangeFiles(FileCommand::LockNotification(LockFileNotification {
             seed,
             duration: settings.notification_lock,
             max_deliveries: settings.max_notification_deliveries,
         }));
         let count = self.partition_count();
-        let first = self.context.next_feedback_turn();
+        let first = self.context.next_feedback_cursor();
         let mut result = Ok(None);
-        for turn in 0..count {
-            let partition = PartitionId((first % count + turn) % count);
+        for offset in 0..count {
+            let partition = PartitionId((first % count + offset) % count);
             // Skip a partition without a leader instead of retrying.
-            let give_up = tokio::time::Instant::now() + REQUEST_TIMEOUT;
-            match ask::leader_once(&self.context, partition, request.clone(), give_up).await {
+            let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
+            match ask::leader_once(&self.context, partition, request.clone(), deadline).await {
                 Ok(FileOutcome::Locked(lock, notification)) => {
                     let notification = *notification;
                     return Ok(Some(ReceivedFileNotification { lock, notification }));

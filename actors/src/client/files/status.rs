@@ -76,7 +76,7 @@ impl HubClient {
         let in_use = self
             .all_partitions()
             .zip(&usage)
-            .filter(|(_, one)| one.totals.files > 0);
+            .filter(|(_, item)| item.totals.files > 0);
         let replicas = in_use.flat_map(|(id, _)| {
             meta.replicas(context.hub.id(), id)
                 .iter()
@@ -85,13 +85,13 @@ impl HubClient {
         let checks = Vec::from_iter(replicas)
             .into_iter()
             .map(|(partition, node)| async move {
-                let answer = ask::node(
+                let response = ask::node(
                     context,
                     node,
                     CheckFileReplica(partition),
-                    ask::NODE_DEADLINE,
+                    ask::NODE_REQUEST_TIMEOUT,
                 );
-                let missing = answer.await.ok().flatten();
+                let missing = response.await.ok().flatten();
                 FileReplicaStatus {
                     partition,
                     node,
@@ -103,7 +103,7 @@ impl HubClient {
         let routing = self.routing();
         let settings = self.file_settings();
         let endpoint = routing.document.endpoints.named(&settings.object_store);
-        let mut totals: FileTotals = usage.iter().map(|one| one.totals).sum();
+        let mut totals: FileTotals = usage.iter().map(|item| item.totals).sum();
         let unlisted = self.file_usage(true).await.unlisted_bytes();
         totals.local_bytes = totals.local_bytes.saturating_add(unlisted);
         if settings.object_store.is_empty() {
@@ -113,40 +113,43 @@ impl HubClient {
             totals,
             copy_failure: usage
                 .iter()
-                .filter_map(|one| one.copy_failure.clone())
+                .filter_map(|item| item.copy_failure.clone())
                 .min(),
-            is_copy_paused: endpoint.is_some_and(|(_, one)| one.is_paused == Some(true)),
-            is_disk_full: usage.iter().any(|one| one.is_disk_full),
+            is_copy_paused: endpoint.is_some_and(|(_, item)| item.is_paused == Some(true)),
+            is_disk_full: usage.iter().any(|item| item.is_disk_full),
             incomplete,
         })
     }
 
-    /// Returns usage reports up to one second old or, if `is_fresh`, requested after this call began. Concurrent
+    /// Returns usage reports up to one second old or, if `force_refresh`, requested after this call began. Concurrent
     /// callers share one round of requests.
-    pub(super) async fn file_usage(&self, is_fresh: bool) -> HubUsage {
-        let called = Instant::now();
+    pub(super) async fn file_usage(&self, force_refresh: bool) -> HubUsage {
+        let called_at = Instant::now();
         let mut cache = self.context.files.usage.lock().await;
-        let is_recent =
-            |asked: Instant| asked > called || !is_fresh && called - asked < USAGE_LIFETIME;
+        let is_recent = |requested_at: Instant| {
+            requested_at > called_at || !force_refresh && called_at - requested_at < USAGE_LIFETIME
+        };
         if self.context.has_documents()
-            && !cache.as_ref().is_some_and(|(asked, _)| is_recent(*asked))
+            && !cache
+                .as_ref()
+                .is_some_and(|(requested_at, _)| is_recent(*requested_at))
         {
-            let asked = Instant::now();
+            let requested_at = Instant::now();
             let requests = self.all_partitions().map(|id| self.read_usage(id));
-            let answers = join_all(requests).await;
-            let mut known = cache
+            let responses = join_all(requests).await;
+            let mut cached = cache
                 .take()
-                .map_or_else(Vec::new, |(_, known)| known)
+                .map_or_else(Vec::new, |(_, cached)| cached)
                 .into_iter();
-            let merged = answers
+            let merged = responses
                 .into_iter()
-                .map(|answer| answer.ok().or(known.next()).unwrap_or_default());
-            *cache = Some((asked, merged.collect()));
+                .map(|response| response.ok().or(cached.next()).unwrap_or_default());
+            *cache = Some((requested_at, merged.collect()));
         }
         HubUsage(
             cache
                 .as_ref()
-                .map_or_else(Vec::new, |(_, known)| known.clone()),
+                .map_or_else(Vec::new, |(_, cached)| cached.clone()),
         )
     }
 
@@ -162,20 +165,20 @@ impl HubClient {
     }
 
     /// Adds bytes that are not a file's content to the cached usage, until the next refresh.
-    pub(super) async fn note_overhead(&self, partition: PartitionId, bytes: u64) {
-        if let Some((_, known)) = self.context.files.usage.lock().await.as_mut()
-            && let Some((_, overhead)) = known.get_mut(usize::from(partition.get()))
+    pub(super) async fn add_cached_overhead(&self, partition: PartitionId, bytes: u64) {
+        if let Some((_, cached)) = self.context.files.usage.lock().await.as_mut()
+            && let Some((_, overhead)) = cached.get_mut(usize::from(partition.get()))
         {
             overhead.block_bytes = overhead.block_bytes.saturating_add(bytes);
         }
     }
 
     /// Adds a committed file's size to the cached usage, until the next refresh.
-    pub(super) async fn note_commit(&self, partition: PartitionId, bytes: u64) {
+    pub(super) async fn add_cached_content(&self, partition: PartitionId, bytes: u64) {
         let mut cache = self.context.files.usage.lock().await;
         if let Some((usage, _)) = cache
             .as_mut()
-            .and_then(|(_, known)| known.get_mut(usize::from(partition.get())))
+            .and_then(|(_, cached)| cached.get_mut(usize::from(partition.get())))
         {
             usage.totals.local_bytes = usage.totals.local_bytes.saturating_add(bytes);
         }
@@ -187,8 +190,8 @@ impl HubUsage {
     pub(super) fn local_bytes(&self, except: Option<PartitionId>) -> u64 {
         let all = (0..).map(PartitionId).zip(&self.0);
         let counted = all.filter(|(id, _)| Some(*id) != except);
-        counted.fold(0, |sum, (_, (one, _))| {
-            sum.saturating_add(one.totals.local_bytes)
+        counted.fold(0, |sum, (_, (item, _))| {
+            sum.saturating_add(item.totals.local_bytes)
         })
     }
 
@@ -213,6 +216,6 @@ impl HubUsage {
     pub(super) fn is_disk_full(&self, partition: PartitionId) -> bool {
         self.0
             .get(usize::from(partition.get()))
-            .is_some_and(|(one, _)| one.is_disk_full)
+            .is_some_and(|(item, _)| item.is_disk_full)
     }
 }

@@ -33,12 +33,12 @@ use crate::wire::files::ReadUpload;
 /// How long a back end may take to send one file.
 const BACK_END_UPLOAD_TTL: Duration = Duration::from_secs(24 * 3600);
 
-/// What a device needs to write its file.
+/// The name and token with which a device writes its file.
 #[derive(Debug, Clone)]
 pub struct StartedUpload {
     /// The file name, prefixed with the device id.
     pub name: FileName,
-    /// Its `upload` is the correlation id.
+    /// The token, whose `upload` field is the correlation id.
     pub token: UploadToken,
     pub expires_at: Timestamp,
 }
@@ -47,7 +47,7 @@ pub struct StartedUpload {
 #[derive(Debug)]
 pub struct FileBody<S> {
     pub bytes: S,
-    /// If it is known, a body that is too large is refused before it is read.
+    /// The length in bytes. If it is known, a body that is too large is refused before it is read.
     pub length: Option<u64>,
     /// The expected MD5 digest.
     pub md5: Option<[u8; 16]>,
@@ -64,7 +64,7 @@ pub struct OpenUpload {
 
 /// The maximum size of an upload, and the error for exceeding it.
 #[derive(Debug, Clone, Copy)]
-struct Room {
+struct SizeLimit {
     bytes: u64,
     refusal: FileRefusal,
 }
@@ -120,7 +120,7 @@ impl HubClient {
             awaits_copy: !settings.object_store.is_empty(),
         };
         let partition = self.home(&Identity::device(device.clone()))?;
-        let command = if self.resumes_uploads() {
+        let command = if self.supports_resumable_uploads() {
             FileCommand::Report(finish)
         } else {
             FileCommand::Finish(finish)
@@ -187,8 +187,12 @@ impl HubClient {
         self.context.files.store()?;
         let partition = self.partition_of_file(&name)?;
         let settings = self.file_settings();
-        if self.check_room(partition, &settings, false).await.is_err() {
-            self.check_room(partition, &settings, true).await?;
+        if self
+            .check_free_space(partition, &settings, false)
+            .await
+            .is_err()
+        {
+            self.check_free_space(partition, &settings, true).await?;
         }
         Box::pin(self.reserve_space(MAX_FILE_HEADER_BYTES as u64)).await?;
         let start = StartUpload {
@@ -215,13 +219,13 @@ impl HubClient {
         }
     }
 
-    async fn check_room(
+    async fn check_free_space(
         &self,
         partition: PartitionId,
         settings: &FileStoreSettings,
-        is_fresh: bool,
+        force_refresh: bool,
     ) -> Result<(), FileRefusal> {
-        let usage = self.file_usage(is_fresh).await;
+        let usage = self.file_usage(force_refresh).await;
         let limit = settings.max_total_size.bytes();
         if usage.is_disk_full(partition) {
             return Err(FileRefusal::NoSpace);
@@ -257,13 +261,15 @@ impl OpenUpload {
         body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
     ) -> Result<Block, FileError> {
         let store = self.hub.context.files.store()?;
-        let room = self.room(body.length).await?;
-        let expect = self.expect(room, body.md5);
+        let size_limit = self.size_limit(body.length).await?;
+        let expect = self.expect(size_limit, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
         let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
         let bytes = reservation.meter(bytes);
         let block = store.stage_block(self.partition, self.upload.id, id, bytes, expect);
-        let (block, record) = Box::pin(block).await.map_err(|error| room.explain(error))?;
+        let (block, record) = Box::pin(block)
+            .await
+            .map_err(|error| size_limit.map_error(error))?;
         Box::pin(self.stage(record, block.size)).await?;
         Ok(block)
     }
@@ -280,23 +286,23 @@ impl OpenUpload {
     ) -> Result<StoredFile, FileError> {
         self.check(&headers, condition)?;
         let store = self.hub.context.files.store()?;
-        let room = self.room(None).await?;
+        let size_limit = self.size_limit(None).await?;
         let sources = Box::pin(self.block_sources()).await?;
-        let give_up = Instant::now() + ELECTION_TIMEOUT;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         let content = loop {
             let listed = store.put_list_from(
                 self.partition,
                 self.upload.id,
                 entries,
                 &sources,
-                room.bytes,
+                size_limit.bytes,
             );
             match Box::pin(listed).await {
                 Ok(content) => break content,
-                Err(ListError::Write(WriteError::NoMajority(_))) if Instant::now() < give_up => {
+                Err(ListError::Write(WriteError::NoMajority(_))) if Instant::now() < deadline => {
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
-                Err(ListError::Write(error)) => return Err(room.explain(error)),
+                Err(ListError::Write(error)) => return Err(size_limit.map_error(error)),
                 Err(error) => return Err(FileError::List(error)),
             }
         };
@@ -337,15 +343,15 @@ impl OpenUpload {
     ) -> Result<(FileContent, Reservation), FileError> {
         self.check(headers, condition)?;
         let store = self.hub.context.files.store()?;
-        let room = self.room(body.length).await?;
-        let expect = self.expect(room, body.md5);
+        let size_limit = self.size_limit(body.length).await?;
+        let expect = self.expect(size_limit, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
         let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
         let bytes = reservation.meter(bytes);
         let written = store.put_whole(self.partition, self.upload.id, bytes, expect);
         let (content, block) = Box::pin(written)
             .await
-            .map_err(|error| room.explain(error))?;
+            .map_err(|error| size_limit.map_error(error))?;
         headers.md5 = headers.md5.or(block.md5);
         Ok((content, reservation))
     }
@@ -365,38 +371,39 @@ impl OpenUpload {
     }
 
     /// Returns the upload's size limit. Fails if the upload is finished or `length` exceeds the limit.
-    async fn room(&self, length: Option<u64>) -> Result<Room, FileRefusal> {
+    async fn size_limit(&self, length: Option<u64>) -> Result<SizeLimit, FileRefusal> {
         if self.upload.is_finished {
             return Err(FileRefusal::Finished);
         }
         let settings = self.hub.file_settings();
-        let largest = settings.max_file_size.bytes();
+        let max_file_bytes = settings.max_file_size.bytes();
         let total = settings.max_total_size.bytes();
         let replaced = self.file().filter(|file| file.object.is_none());
         let replaced = replaced.map_or(0, |file| file.content.size);
-        let free = async |is_fresh| {
-            let used = self.hub.file_usage(is_fresh).await.local_bytes(None);
+        let free = async |force_refresh| {
+            let used = self.hub.file_usage(force_refresh).await.local_bytes(None);
             total.saturating_sub(used).saturating_add(replaced)
         };
         let mut bytes = free(false).await;
         if length.is_some_and(|length| length > bytes) {
             bytes = free(true).await;
         }
-        let (bytes, refusal) = if bytes < largest && length.is_none_or(|length| length <= largest) {
-            (bytes, FileRefusal::QuotaExceeded(total))
-        } else {
-            (largest, FileRefusal::TooLarge(largest))
-        };
+        let (bytes, refusal) =
+            if bytes < max_file_bytes && length.is_none_or(|length| length <= max_file_bytes) {
+                (bytes, FileRefusal::QuotaExceeded(total))
+            } else {
+                (max_file_bytes, FileRefusal::TooLarge(max_file_bytes))
+            };
         if length.is_none_or(|length| length <= bytes) {
-            Ok(Room { bytes, refusal })
+            Ok(SizeLimit { bytes, refusal })
         } else {
             Err(refusal)
         }
     }
 
-    fn expect(&self, room: Room, md5: Option<[u8; 16]>) -> Expect {
+    fn expect(&self, size_limit: SizeLimit, md5: Option<[u8; 16]>) -> Expect {
         Expect {
-            max_bytes: room.bytes,
+            max_bytes: size_limit.bytes,
             md5,
             stamp: self
                 .hub
@@ -435,9 +442,11 @@ impl OpenUpload {
             .await?
         {
             FileOutcome::Committed(file) => {
-                self.hub.note_commit(self.partition, content.size).await;
                 self.hub
-                    .note_overhead(self.partition, MAX_FILE_HEADER_BYTES as u64)
+                    .add_cached_content(self.partition, content.size)
+                    .await;
+                self.hub
+                    .add_cached_overhead(self.partition, MAX_FILE_HEADER_BYTES as u64)
                     .await;
                 Ok(*file)
             }
@@ -446,8 +455,8 @@ impl OpenUpload {
     }
 }
 
-impl Room {
-    fn explain(self, error: WriteError) -> FileError {
+impl SizeLimit {
+    fn map_error(self, error: WriteError) -> FileError {
         match error {
             WriteError::TooLarge { .. } => self.refusal.into(),
             WriteError::Body(error) => match error.downcast::<FileRefusal>() {

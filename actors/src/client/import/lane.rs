@@ -28,21 +28,21 @@ pub(super) async fn run(
     while let Some(group) = groups.recv().await {
         // The semaphore is never closed.
         let _permit = in_flight.acquire().await;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let operations = Arc::new(group.operations);
         let failures: Vec<(usize, HubError)> =
             match import_with_retries(&hub, partition, &operations).await {
                 Ok(failures) => failures
                     .into_iter()
-                    .map(|(at, failure)| (at as usize, failure.into()))
+                    .map(|(index, failure)| (index as usize, failure.into()))
                     .collect(),
                 Err(error) => (0..operations.len())
-                    .map(|at| (at, error.clone()))
+                    .map(|index| (index, error.clone()))
                     .collect(),
             };
         let failed = failures.len();
-        for (at, error) in failures {
-            if let (Some(line), Some(operation)) = (group.lines.get(at), operations.get(at)) {
+        for (index, error) in failures {
+            if let (Some(line), Some(operation)) = (group.lines.get(index), operations.get(index)) {
                 on_failure(ImportFailure {
                     line: *line,
                     identity: operation.identity().clone(),
@@ -50,8 +50,12 @@ pub(super) async fn run(
                 });
             }
         }
-        tracker.done(lane, group.lines.len(), failed);
-        hub.context.cluster.budget().spend(begun.elapsed()).await;
+        tracker.record_finished(lane, group.lines.len(), failed);
+        hub.context
+            .cluster
+            .budget()
+            .spend(started_at.elapsed())
+            .await;
     }
 }
 
@@ -61,11 +65,11 @@ async fn import_with_retries(
     partition: PartitionId,
     operations: &Arc<Vec<BulkOperation>>,
 ) -> Result<Vec<(u32, ItemFailure)>, HubError> {
-    let give_up = Instant::now() + RETRY_TIMEOUT;
+    let deadline = Instant::now() + RETRY_TIMEOUT;
     let repeatable = operations.iter().all(BulkOperation::is_idempotent);
     loop {
         match hub.import_into(partition, Arc::clone(operations)).await {
-            Err(error) if repeatable && error.is_transient() && Instant::now() < give_up => {
+            Err(error) if repeatable && error.is_transient() && Instant::now() < deadline => {
                 tracing::debug!(%partition, %error, "retrying a group of import operations");
             }
             outcome => return outcome,

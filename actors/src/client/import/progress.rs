@@ -25,29 +25,29 @@ struct State {
     /// The last line received.
     last: u64,
     /// The pending line numbers of each partition, oldest first.
-    open: BTreeMap<usize, VecDeque<u64>>,
+    pending: BTreeMap<usize, VecDeque<u64>>,
     succeeded: u64,
     failed: u64,
 }
 
 impl Tracker {
-    pub(super) fn taken(&self, lane: usize, line: u64) {
+    pub(super) fn record_queued(&self, lane: usize, line: u64) {
         let mut state = self.state.lock();
         state.last = line;
-        state.open.entry(lane).or_default().push_back(line);
+        state.pending.entry(lane).or_default().push_back(line);
     }
 
     /// Records an empty or invalid line, which is never queued.
-    pub(super) fn passed(&self, line: u64, failed: u64) {
+    pub(super) fn record_skipped(&self, line: u64, failed: u64) {
         let mut state = self.state.lock();
         state.last = line;
         state.failed += failed;
     }
 
     /// Marks the oldest `count` lines of a partition as processed.
-    pub(super) fn done(&self, lane: usize, count: usize, failed: usize) {
+    pub(super) fn record_finished(&self, lane: usize, count: usize, failed: usize) {
         let mut state = self.state.lock();
-        if let Some(lines) = state.open.get_mut(&lane) {
+        if let Some(lines) = state.pending.get_mut(&lane) {
             lines.drain(..count.min(lines.len()));
         }
         state.failed += failed as u64;
@@ -56,7 +56,7 @@ impl Tracker {
 
     pub(super) fn progress(&self) -> ImportProgress {
         let state = self.state.lock();
-        let oldest = state.open.values().filter_map(VecDeque::front).min();
+        let oldest = state.pending.values().filter_map(VecDeque::front).min();
         ImportProgress {
             line: oldest.map_or(state.last, |line| line.saturating_sub(1)),
             succeeded: state.succeeded,
@@ -73,19 +73,19 @@ mod tests {
     fn a_line_counts_once_all_before_it_are_done() {
         let tracker = Tracker::default();
         for (lane, line) in [(0, 1), (1, 2), (0, 3), (1, 4)] {
-            tracker.taken(lane, line);
+            tracker.record_queued(lane, line);
         }
         assert_eq!(tracker.progress().line, 0);
-        tracker.done(1, 2, 1);
+        tracker.record_finished(1, 2, 1);
         assert_eq!(tracker.progress().line, 0);
-        tracker.done(0, 1, 0);
+        tracker.record_finished(0, 1, 0);
         let progress = tracker.progress();
         assert_eq!(
             (progress.line, progress.succeeded, progress.failed),
             (2, 2, 1)
         );
-        tracker.done(0, 1, 0);
-        tracker.passed(5, 0);
+        tracker.record_finished(0, 1, 0);
+        tracker.record_skipped(5, 0);
         assert_eq!(tracker.progress().line, 5);
     }
 }

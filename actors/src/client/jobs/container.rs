@@ -34,7 +34,9 @@ impl HubClient {
     pub async fn read_job_input(&self, job: &TransferJob, name: &str) -> io::Result<ContainerFile> {
         let url = job.spec.input_container.as_ref().ok_or_else(no_container)?;
         let origin = job.origin().map_err(io::Error::other)?;
-        let is_confined = self.confines(origin.as_ref()).map_err(io::Error::other)?;
+        let is_confined = self
+            .requires_confinement(origin.as_ref())
+            .map_err(io::Error::other)?;
         let file = self.open_input(url, name, is_confined).await?;
         match origin.as_ref().and_then(|origin| origin.inputs.get(name)) {
             Some(version) if version.as_ref() != Some(&file.version) => {
@@ -60,7 +62,9 @@ impl HubClient {
             .as_ref()
             .ok_or_else(no_container)?;
         let origin = job.origin().map_err(io::Error::other)?;
-        let is_confined = self.confines(origin.as_ref()).map_err(io::Error::other)?;
+        let is_confined = self
+            .requires_confinement(origin.as_ref())
+            .map_err(io::Error::other)?;
         let hub = self.clone();
         // Checked after each chunk is read, so that none contains a change that followed the revocation.
         let bytes = bytes.map(move |chunk| -> io::Result<Bytes> {
@@ -94,7 +98,8 @@ impl HubClient {
                 Err(_) => None,
             }
         } else {
-            let opening = Box::pin(self.open_input(url, name, self.confines(Some(&*origin))?));
+            let opening =
+                Box::pin(self.open_input(url, name, self.requires_confinement(Some(&*origin))?));
             match tokio::time::timeout(DESCRIBE_TIMEOUT, opening).await {
                 Ok(Ok(file)) => Some(file.version),
                 _ => return Ok(()),
@@ -105,7 +110,7 @@ impl HubClient {
     }
 
     /// Returns whether a job must not connect to the nodes' own addresses, even in the first hub.
-    fn confines(&self, origin: Option<&TransferOrigin>) -> Result<bool, HubError> {
+    fn requires_confinement(&self, origin: Option<&TransferOrigin>) -> Result<bool, HubError> {
         let Some(origin) = origin else {
             return Ok(false);
         };
@@ -114,8 +119,11 @@ impl HubClient {
         Ok(!is_owner && self.enforces_least_privilege(permissions, Action::ExportDevices))
     }
 
+    /// Opens a file in a container for reading.
+    ///
     /// # Errors
-    /// The store's error, with the container's signature removed.
+    /// The store's error, with the container's signature
+    /// removed.
     pub async fn read_container(&self, url: &Secret, name: &str) -> io::Result<ContainerFile> {
         self.open_input(url, name, false).await
     }
@@ -147,24 +155,24 @@ impl HubClient {
         let store = store.await.map_err(reason)?;
         let (size, version) = store.describe(name).await.map_err(reason)?;
         let source = (store, name.to_owned(), version.clone());
-        let pieces = futures::stream::try_unfold(0, move |offset| {
+        let chunks = futures::stream::try_unfold(0, move |offset| {
             let (store, name, version) = source.clone();
             async move {
                 if offset == size {
                     return Ok(None);
                 }
-                let piece = store.read(&name, offset..size).await.map_err(reason)?;
+                let chunk = store.read(&name, offset..size).await.map_err(reason)?;
                 if store.describe(&name).await.map_err(reason)?.1 != version {
                     return Err(io::Error::other("it has changed while it was read"));
                 }
-                let next = offset + piece.len() as u64;
-                Ok(Some((piece, next)))
+                let next = offset + chunk.len() as u64;
+                Ok(Some((chunk, next)))
             }
         });
         Ok(ContainerFile {
             size,
             version,
-            bytes: pieces.into_stream().boxed(),
+            bytes: chunks.into_stream().boxed(),
         })
     }
 

@@ -18,7 +18,7 @@ use crate::node::Context;
 use crate::wire::error::HubError;
 
 /// A permit for one download, released on drop.
-struct Slot(Arc<Context>);
+struct DownloadPermit(Arc<Context>);
 
 impl HubClient {
     /// As [`HubClient::read_file`], within `jobs.max_downloads` and `jobs.max_download_bytes_per_second`.
@@ -31,23 +31,26 @@ impl HubClient {
         range: Range<u64>,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, FileError> {
         let settings = self.context.stored::<JobSettings>();
-        let slot = Arc::new(Slot::take(&self.context, settings.max_downloads)?);
+        let permit = Arc::new(DownloadPermit::acquire(
+            &self.context,
+            settings.max_downloads,
+        )?);
         let rate = settings.max_download_bytes_per_second;
-        let paced = self.read_file(file, range).await?.then(move |piece| {
-            let due = slot.reserve(piece.as_ref().map_or(0, Bytes::len), rate);
+        let paced = self.read_file(file, range).await?.then(move |chunk| {
+            let send_at = permit.reserve(chunk.as_ref().map_or(0, Bytes::len), rate);
             async move {
-                if let Some(due) = due {
-                    tokio::time::sleep_until(due).await;
+                if let Some(send_at) = send_at {
+                    tokio::time::sleep_until(send_at).await;
                 }
-                piece
+                chunk
             }
         });
         Ok(self.context.cluster.budget().pace(paced).boxed())
     }
 }
 
-impl Slot {
-    fn take(context: &Arc<Context>, limit: u32) -> Result<Self, HubError> {
+impl DownloadPermit {
+    fn acquire(context: &Arc<Context>, limit: u32) -> Result<Self, HubError> {
         let mut downloads = context.downloads.lock();
         if downloads.open >= limit {
             let reason = format!(
@@ -64,13 +67,13 @@ impl Slot {
         let time = Duration::from_micros((bytes as u64 * 1_000_000).checked_div(rate)?);
         let mut downloads = self.0.downloads.lock();
         let now = Instant::now();
-        let due = downloads.paced_until.unwrap_or(now).max(now);
-        downloads.paced_until = Some(due + time);
-        Some(due)
+        let send_at = downloads.paced_until.unwrap_or(now).max(now);
+        downloads.paced_until = Some(send_at + time);
+        Some(send_at)
     }
 }
 
-impl Drop for Slot {
+impl Drop for DownloadPermit {
     fn drop(&mut self) {
         self.0.downloads.lock().open -= 1;
     }

@@ -34,7 +34,7 @@ pub struct JobDraft {
 }
 
 impl HubClient {
-    pub(super) async fn specify(&self, draft: JobDraft) -> Result<JobSpec, HubError> {
+    pub(super) async fn build_spec(&self, draft: JobDraft) -> Result<JobSpec, HubError> {
         let JobDraft {
             mut targets,
             action,
@@ -94,14 +94,14 @@ impl HubClient {
             .is_some_and(|tags| !named_files(tags).is_empty())
         {
             return Err(invalid(
-                "${file:…} must stand in the desired properties: devices do not see tags",
+                "${file:…} is allowed only in the desired properties: devices do not see tags",
             ));
         }
         let limits = self.limits();
         let hub = self
             .context
             .link_host()
-            .ok_or_else(|| self.context.absent())?;
+            .ok_or_else(|| self.context.missing_hub_error())?;
         let token = LinkToken::new(
             &spec.link_key,
             (CATALOG, 0, Generation(0)),
@@ -115,13 +115,13 @@ impl HubClient {
             .map(|json| JobAction::patch(json, &limits).map_err(invalid));
         let tags = tags?;
         let desired = desired?;
-        let fits = TwinUpdate::check_merge(
+        let checked = TwinUpdate::check_merge(
             &TwinRef::NEW,
             tags.as_ref(),
             desired.as_ref(),
             (&limits).into(),
         );
-        fits.map_err(|error| invalid(format!("no twin can hold updateTwin: {error}")))?;
+        checked.map_err(|error| invalid(format!("no twin can hold updateTwin: {error}")))?;
         Ok([tags, desired])
     }
 
@@ -141,10 +141,10 @@ impl HubClient {
                 ids.sort_by(|a, b| a.as_str().cmp(b.as_str()));
                 ids.dedup();
                 let count = ids.len();
-                let fits = (1..=MAX_JOB_DEVICE_IDS)
+                let checked = (1..=MAX_JOB_DEVICE_IDS)
                     .contains(&count)
                     .then_some(Source::Devices);
-                fits.ok_or_else(|| {
+                checked.ok_or_else(|| {
                     invalid(format!(
                         "deviceIds has {count} ids: it must have 1 to {MAX_JOB_DEVICE_IDS}"
                     ))
@@ -173,7 +173,7 @@ impl HubClient {
             let name = FileName::parse(&name)
                 .map_err(|error| invalid(format!("invalid ${{file:{name:.64}}}: {error}")))?;
             let found = self.file(&name).await?;
-            // Whoever reads a target's twin could follow the link.
+            // Any reader of a target's twin could follow the link.
             let is_export = found
                 .as_ref()
                 .is_some_and(|file| file.export_action().is_some());

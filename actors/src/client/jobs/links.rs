@@ -21,13 +21,13 @@ impl HubClient {
             let forbidden = ErrorCode::OperationNotAvailableInCurrentTier;
             return Err(HubError::new(forbidden, "the hub has issued no such link"));
         }
-        let named = self.ask(token.partition, OpenLink(token)).await?;
+        let job_file = self.ask(token.partition, OpenLink(token)).await?;
         let found = self
-            .file(&named.name)
+            .file(&job_file.name)
             .await?
-            .filter(|file| file.headers.sha256 == Some(named.sha256));
-        let gone = || format!("the file {} was deleted or replaced", named.name);
-        found.ok_or_else(|| HubError::new(ErrorCode::JobNotFound, gone()))
+            .filter(|file| file.headers.sha256 == Some(job_file.sha256));
+        let reason = || format!("the file {} was deleted or replaced", job_file.name);
+        found.ok_or_else(|| HubError::new(ErrorCode::JobNotFound, reason()))
     }
 
     /// Issues a new link. The caller must have authenticated `identity`, and the job must have started for it.
@@ -55,7 +55,7 @@ impl HubClient {
         self.link(token, &file)
     }
 
-    /// Like [`HubClient::renew_link`], but from level 7 the link ends with `credential`.
+    /// Like [`HubClient::renew_link`], but from level 7 revoking `credential` also revokes the link.
     ///
     /// # Errors
     /// As [`HubClient::renew_link`]; 401003 if the credential is no longer valid.
@@ -83,7 +83,7 @@ impl HubClient {
         let host = self
             .context
             .link_host()
-            .ok_or_else(|| self.context.absent())?;
+            .ok_or_else(|| self.context.missing_hub_error())?;
         Ok(token.link(&host, file))
     }
 
@@ -93,7 +93,7 @@ impl HubClient {
         match in_use.into_iter().find(|(used, _)| used == name) {
             Some((_, job)) => Err(HubError::new(
                 ErrorCode::GenericConflict,
-                format!("job {job} hands out links to {name}: wait for its end, or cancel it"),
+                format!("job {job} hands out links to {name}: wait until it ends, or cancel it"),
             )),
             None => Ok(()),
         }

@@ -8,7 +8,7 @@ use roost_partition::CatalogCommand;
 use crate::client::HubClient;
 use crate::node::jobs::CATALOG;
 use crate::wire::error::{HubError, Refused};
-use crate::wire::jobs::{CatalogAnswer, ListTransfers};
+use crate::wire::jobs::{CatalogResponse, ListTransfers};
 
 impl HubClient {
     /// Enqueues an import or export job under a new id.
@@ -23,7 +23,8 @@ impl HubClient {
         self.enqueue_transfer(id, spec, Vec::new()).await
     }
 
-    /// Like [`HubClient::create_transfer`], but from level 7 the job records its origin and ends with its credential.
+    /// Like [`HubClient::create_transfer`], but from level 7 the job records its origin and stops if its creator's
+    /// credential is revoked.
     ///
     /// # Errors
     /// As [`HubClient::create_transfer`].
@@ -90,7 +91,7 @@ impl HubClient {
             .change_catalog(CatalogCommand::PutTransfer { job, max_active })
             .await?
         {
-            CatalogAnswer::Transfer(job) => Ok(*job),
+            CatalogResponse::Transfer(job) => Ok(*job),
             _ => Err(Refused::Unknown.into()),
         }
     }
@@ -110,6 +111,6 @@ impl HubClient {
 
     /// Returns the current term if this node is the coordinator.
     pub fn coordinator_term(&self) -> Option<u64> {
-        self.context.led_replica(CATALOG).map(|(_, term)| term)
+        self.context.leader_replica(CATALOG).map(|(_, term)| term)
     }
 }

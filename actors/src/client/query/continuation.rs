@@ -38,8 +38,8 @@ pub(super) enum Position {
 impl Continuation {
     pub(super) fn write(&self, query: &str) -> String {
         let mut bytes = codec::encode(VERSION, self);
-        let check = check(&bytes, query);
-        bytes.extend_from_slice(&check);
+        let checksum = checksum(&bytes, query);
+        bytes.extend_from_slice(&checksum);
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
@@ -53,7 +53,7 @@ impl Continuation {
             .checked_sub(CHECKSUM_BYTES)
             .and_then(|at| bytes.split_at_checked(at))
             .ok_or_else(invalid_continuation)?;
-        if check(body, query) != found {
+        if checksum(body, query) != found {
             return Err(invalid_continuation());
         }
         codec::decode(VERSION, body)
@@ -77,11 +77,11 @@ pub(super) fn invalid_continuation() -> HubError {
     HubError::new(ErrorCode::ArgumentInvalid, reason)
 }
 
-fn check(body: &[u8], query: &str) -> [u8; CHECKSUM_BYTES] {
+fn checksum(body: &[u8], query: &str) -> [u8; CHECKSUM_BYTES] {
     let all = [body, query.as_bytes()].concat();
-    let mut check = [0; CHECKSUM_BYTES];
-    check.copy_from_slice(&digest(&SHA256, &all).as_ref()[..CHECKSUM_BYTES]);
-    check
+    let mut checksum = [0; CHECKSUM_BYTES];
+    checksum.copy_from_slice(&digest(&SHA256, &all).as_ref()[..CHECKSUM_BYTES]);
+    checksum
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_reads_back_for_its_query() {
+    fn a_token_round_trips_with_the_same_query() {
         for continuation in continuations() {
             let token = continuation.write(QUERY);
             assert!(token.bytes().all(|byte| byte.is_ascii_graphic()));

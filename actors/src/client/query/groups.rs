@@ -13,8 +13,8 @@ use roost_partition::{GroupRow, QueryPart, QuerySlice, SortPlace};
 use tokio::sync::Mutex;
 
 use super::continuation::{Position, invalid_continuation};
-use super::slices::{AT_ONCE, plan_mismatch};
-use super::{Gathered, PAGE_BYTES, Running};
+use super::slices::{MAX_CONCURRENT_PARTITIONS, plan_mismatch};
+use super::{PAGE_BYTES, ResultPage, RunningQuery};
 use crate::node::offload;
 use crate::wire::error::HubError;
 
@@ -25,15 +25,15 @@ struct Groups {
     bytes: usize,
 }
 
-impl Running<'_> {
+impl RunningQuery<'_> {
     /// Returns the page of groups after `from`. Each page recomputes all groups.
     pub(super) async fn groups(
         &self,
         columns: &[Column<GroupTerm>],
         from: Option<Position>,
-    ) -> Result<Gathered, HubError> {
+    ) -> Result<ResultPage, HubError> {
         let after = match from {
-            Some(Position::Place(place)) => Some(place),
+            Some(Position::Place(position)) => Some(position),
             Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
@@ -41,7 +41,7 @@ impl Running<'_> {
         let groups = Mutex::new(Groups::default());
         stream::iter(self.partitions.clone())
             .map(|partition| self.merge_partition_groups(partition, &groups))
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(MAX_CONCURRENT_PARTITIONS)
             .try_for_each(|()| ready(Ok(())))
             .await?;
         let groups = groups.into_inner();
@@ -65,14 +65,14 @@ impl Running<'_> {
             ..QuerySlice::default()
         };
         loop {
-            let answer = self.slice(partition, slice.clone()).await?;
-            let QueryPart::Groups(found) = answer.part else {
+            let response = self.slice(partition, slice.clone()).await?;
+            let QueryPart::Groups(found) = response.part else {
                 return Err(plan_mismatch());
             };
             let mut groups = groups.lock().await;
             *groups = std::mem::take(&mut *groups).merge_all(found).await?;
             drop(groups);
-            match answer.next {
+            match response.next {
                 None => return Ok(()),
                 after => slice.after = after,
             }
@@ -87,7 +87,7 @@ fn page(
     columns: &[Column<GroupTerm>],
     after: Option<&SortPlace>,
     limit: usize,
-) -> Result<Gathered, HubError> {
+) -> Result<ResultPage, HubError> {
     let descending = if order.is_empty() {
         vec![false; roost_model::limits::MAX_QUERY_KEYS]
     } else {
@@ -99,15 +99,15 @@ fn page(
         .map(|group| (sort_position(&group, order), group))
         .collect();
     if let Some(after) = after {
-        sorted.retain(|(place, _)| place.compare(after, &descending).is_gt());
+        sorted.retain(|(position, _)| position.compare(after, &descending).is_gt());
     }
-    sorted.sort_unstable_by(|(one, _), (other, _)| one.compare(other, &descending));
+    sorted.sort_unstable_by(|(left, _), (right, _)| left.compare(right, &descending));
     let mut rows = Vec::new();
     let mut bytes = 0;
     let mut last = None;
-    for (place, group) in sorted {
+    for (position, group) in sorted {
         if rows.len() >= limit || bytes >= PAGE_BYTES as usize {
-            return Ok(Gathered {
+            return Ok(ResultPage {
                 rows,
                 next: last.map(Position::Place),
             });
@@ -115,9 +115,9 @@ fn page(
         let row = json(&group, columns)?;
         bytes += row.len();
         rows.push(row);
-        last = Some(place);
+        last = Some(position);
     }
-    Ok(Gathered { rows, next: None })
+    Ok(ResultPage { rows, next: None })
 }
 
 impl Groups {
@@ -135,14 +135,14 @@ impl Groups {
             Entry::Occupied(mut group) => {
                 let group = group.get_mut();
                 let before = group.size();
-                for (known, more) in group.aggregates.iter_mut().zip(part.aggregates) {
-                    known.merge(more);
+                for (total, partial) in group.aggregates.iter_mut().zip(part.aggregates) {
+                    total.merge(partial);
                 }
                 self.bytes = self.bytes + group.size() - before;
             }
-            Entry::Vacant(free) => {
+            Entry::Vacant(vacant) => {
                 self.bytes += part.size();
-                free.insert(part);
+                vacant.insert(part);
             }
         }
         if self.by_key.len() > MAX_QUERY_GROUPS || self.bytes > MAX_QUERY_GROUP_BYTES {
@@ -252,8 +252,8 @@ mod tests {
     #[test]
     fn the_size_of_merged_groups_is_limited() {
         let mut groups = Groups::default();
-        let room = MAX_QUERY_GROUP_BYTES - group(Vec::new()).size();
-        groups.merge(group(vec![b'x'; room])).unwrap();
+        let remaining = MAX_QUERY_GROUP_BYTES - group(Vec::new()).size();
+        groups.merge(group(vec![b'x'; remaining])).unwrap();
         assert!(groups.merge(group(vec![b'y'])).is_err());
     }
 
@@ -263,20 +263,20 @@ mod tests {
             name: "a".into(),
             value: GroupTerm::Key(0),
         }];
-        let page_after = |place| {
+        let page_after = |position| {
             let mut groups = Groups::default();
             for digit in *b"123" {
                 groups
                     .merge(group(vec![digit; PAGE_BYTES as usize / 2]))
                     .unwrap();
             }
-            page(groups, &[], &columns, place, 100).unwrap()
+            page(groups, &[], &columns, position, 100).unwrap()
         };
         let first = page_after(None);
-        let Some(Position::Place(place)) = &first.next else {
+        let Some(Position::Place(position)) = &first.next else {
             panic!("the first page has no continuation");
         };
-        let second = page_after(Some(place));
+        let second = page_after(Some(position));
         assert_eq!(
             (first.rows.len(), second.rows.len(), second.next),
             (2, 1, None)
@@ -287,10 +287,10 @@ mod tests {
     fn aggregated_strings_count_towards_the_size_limit() {
         let mut groups = Groups::default();
         let large = |number: usize| {
-            let mut most = Accumulator::new(AggregateFunction::Max);
-            most.add(&Value::Text("x".repeat(4096).into()));
+            let mut maximum = Accumulator::new(AggregateFunction::Max);
+            maximum.add(&Value::Text("x".repeat(4096).into()));
             GroupRow {
-                aggregates: vec![most],
+                aggregates: vec![maximum],
                 ..group(number.to_string().into_bytes())
             }
         };

@@ -1,4 +1,4 @@
-//! Answers queries for few rows from this node's own replicas.
+//! Runs small queries from this node's own replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,11 +58,11 @@ impl LocalQuery {
         slice: &QuerySlice,
     ) -> Option<QueryRun> {
         let replica = self.replicas.iter().find(|one| one.id() == partition)?;
-        let begun = self.budget.query(replica.reader(), program, slice);
-        let (run, took) = begun.ok()??;
+        let result = self.budget.query(replica.reader(), program, slice);
+        let (run, elapsed) = result.ok()??;
         // The leader must learn which indexes are used or missing. It does so anyway when it runs
         // the rest.
-        if inline::is_whole(program, &run, slice) {
+        if inline::is_complete(program, &run, slice) {
             let reports = &self.context.index_reports;
             let used = run.used.as_ref();
             let is_report_due = used.is_some_and(|used| reports.take_due(partition, used));
@@ -70,7 +70,7 @@ impl LocalQuery {
                 return None;
             }
         }
-        metrics::query_slice(&self.context.hub, &run.plan, run.looked_at, took);
+        metrics::query_slice(&self.context.hub, &run.plan, run.looked_at, elapsed);
         Some(run)
     }
 }

@@ -8,23 +8,23 @@ use roost_model::PartitionId;
 use roost_partition::{QueryPart, QueryRow, QuerySlice};
 
 use super::continuation::{Position, invalid_continuation};
-use super::slices::{AT_ONCE, plan_mismatch};
-use super::{Gathered, Running};
+use super::slices::{MAX_CONCURRENT_PARTITIONS, plan_mismatch};
+use super::{ResultPage, RunningQuery};
 use crate::node::offload;
 use crate::wire::error::HubError;
 
 /// The byte budget of a page over all partitions. A single leader may have to send all of it.
-const ALL_BYTES: u32 = 8 << 20;
+const TOTAL_PAGE_BYTES: u32 = 8 << 20;
 
-impl Running<'_> {
+impl RunningQuery<'_> {
     /// Fetches each partition's first rows after `from` and merges them into one page.
-    pub(super) async fn ordered(&self, from: Option<Position>) -> Result<Gathered, HubError> {
+    pub(super) async fn ordered(&self, from: Option<Position>) -> Result<ResultPage, HubError> {
         let beyond = match from {
             Some(Position::Place(place)) => Some(place),
             Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
-        let share = ALL_BYTES / u32::try_from(self.partitions.len().max(1)).unwrap_or(1);
+        let share = TOTAL_PAGE_BYTES / u32::try_from(self.partitions.len().max(1)).unwrap_or(1);
         let slice = QuerySlice {
             after: None,
             beyond,
@@ -39,14 +39,14 @@ impl Running<'_> {
                 .map(|one| one.descending)
                 .collect(),
             rows: self.limit,
-            bytes: ALL_BYTES as usize,
+            bytes: TOTAL_PAGE_BYTES as usize,
         };
         let mut parts = stream::iter(self.partitions.clone())
             .map(|partition| self.first_rows(partition, slice.clone(), &bounds))
-            .buffer_unordered(AT_ONCE);
-        let mut first = Part::default();
+            .buffer_unordered(MAX_CONCURRENT_PARTITIONS);
+        let mut first = SortedRows::default();
         while let Some(part) = parts.next().await {
-            first = bounds.first_of(first, part?).await?;
+            first = bounds.merge_offloaded(first, part?).await?;
         }
         Ok(first.into())
     }
@@ -57,19 +57,21 @@ impl Running<'_> {
         partition: PartitionId,
         mut slice: QuerySlice,
         bounds: &Bounds,
-    ) -> Result<Part, HubError> {
+    ) -> Result<SortedRows, HubError> {
         let bounds = Bounds {
             bytes: slice.bytes as usize,
             ..bounds.clone()
         };
-        let mut first = Part::default();
+        let mut first = SortedRows::default();
         loop {
-            let answer = self.slice(partition, slice.clone()).await?;
-            let QueryPart::Rows { rows, more } = answer.part else {
+            let response = self.slice(partition, slice.clone()).await?;
+            let QueryPart::Rows { rows, more } = response.part else {
                 return Err(plan_mismatch());
             };
-            first = bounds.first_of(first, Part { rows, more }).await?;
-            match answer.next {
+            first = bounds
+                .merge_offloaded(first, SortedRows { rows, more })
+                .await?;
+            match response.next {
                 None => return Ok(first),
                 after => slice.after = after,
             }
@@ -79,7 +81,7 @@ impl Running<'_> {
 
 /// A sorted prefix of a set of rows.
 #[derive(Debug, Default)]
-struct Part {
+struct SortedRows {
     rows: Vec<QueryRow>,
     /// Whether more rows follow the last one.
     more: bool,
@@ -97,7 +99,11 @@ struct Bounds {
 // === impl Bounds ===
 
 impl Bounds {
-    async fn first_of(&self, one: Part, other: Part) -> Result<Part, HubError> {
+    async fn merge_offloaded(
+        &self,
+        one: SortedRows,
+        other: SortedRows,
+    ) -> Result<SortedRows, HubError> {
         let bounds = self.clone();
         let count = one.rows.len() + other.rows.len();
         offload::run(count, move || bounds.merge(one, other)).await
@@ -105,7 +111,7 @@ impl Bounds {
 
     /// Merges two sorted parts. The result ends at the last row of a truncated part at the latest,
     /// because the rows after it are unknown.
-    fn merge(&self, one: Part, other: Part) -> Part {
+    fn merge(&self, one: SortedRows, other: SortedRows) -> SortedRows {
         let ends = [&one, &other].into_iter().filter(|part| part.more);
         let ends = ends.filter_map(|part| part.rows.last());
         let end = ends.min_by(|one, other| self.order(one, other));
@@ -114,7 +120,7 @@ impl Bounds {
         rows.extend(other.rows);
         // The stable sort detects the two sorted runs and only merges them.
         rows.sort_by(|one, other| self.order(one, other));
-        let known = end.as_ref().map_or(rows.len(), |end| {
+        let complete_len = end.as_ref().map_or(rows.len(), |end| {
             rows.partition_point(|row| row.place.compare(end, &self.descending).is_le())
         });
         let mut bytes = 0;
@@ -123,10 +129,10 @@ impl Bounds {
             bytes += row.json.len();
             fits
         });
-        let kept = fitting.count().min(known).min(self.rows);
+        let kept = fitting.count().min(complete_len).min(self.rows);
         let more = end.is_some() || kept < rows.len();
         rows.truncate(kept);
-        Part { rows, more }
+        SortedRows { rows, more }
     }
 
     fn order(&self, one: &QueryRow, other: &QueryRow) -> Ordering {
@@ -134,12 +140,12 @@ impl Bounds {
     }
 }
 
-// === impl Gathered ===
+// === impl ResultPage ===
 
-impl From<Part> for Gathered {
-    fn from(part: Part) -> Gathered {
+impl From<SortedRows> for ResultPage {
+    fn from(part: SortedRows) -> ResultPage {
         let last = part.rows.last().filter(|_| part.more);
-        Gathered {
+        ResultPage {
             next: last.map(|row| Position::Place(row.place.clone())),
             rows: part.rows.into_iter().map(|row| row.json).collect(),
         }
@@ -153,7 +159,7 @@ mod tests {
 
     use super::*;
 
-    fn part(values: &[i64], more: bool) -> Part {
+    fn part(values: &[i64], more: bool) -> SortedRows {
         let row = |value: &i64| QueryRow {
             place: SortPlace {
                 values: vec![SortValue::Number(Number::Int(*value))],
@@ -161,7 +167,7 @@ mod tests {
             },
             json: value.to_string().into_bytes(),
         };
-        Part {
+        SortedRows {
             rows: values.iter().map(row).collect(),
             more,
         }
@@ -175,12 +181,12 @@ mod tests {
         }
     }
 
-    fn merged(parts: Vec<Part>, bounds: &Bounds) -> (Vec<String>, bool) {
+    fn merged(parts: Vec<SortedRows>, bounds: &Bounds) -> (Vec<String>, bool) {
         let merge = |one, other| bounds.merge(one, other);
-        let gathered = Gathered::from(parts.into_iter().fold(Part::default(), merge));
+        let result = ResultPage::from(parts.into_iter().fold(SortedRows::default(), merge));
         let text = |json| String::from_utf8(json).unwrap();
-        let rows = gathered.rows.into_iter().map(text).collect();
-        (rows, gathered.next.is_some())
+        let rows = result.rows.into_iter().map(text).collect();
+        (rows, result.next.is_some())
     }
 
     #[test]
@@ -211,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_rows_are_kept_than_a_page_has_room_for() {
+    fn merged_rows_are_truncated_to_the_page_size() {
         let parts = || (0..50).map(|number| part(&[number + 100, number + 10], false));
         let (rows, more) = merged(parts().collect(), &bounds(100, 8));
         assert_eq!(rows, ["149", "148", "147"]);

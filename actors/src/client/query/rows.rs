@@ -13,89 +13,90 @@ use tokio::time::Instant;
 
 use super::continuation::{Position, invalid_continuation};
 use super::local::LocalQuery;
-use super::slices::{AT_ONCE, plan_mismatch};
-use super::{Gathered, PAGE_BYTES, PAGE_TIMEOUT, Running};
+use super::slices::{MAX_CONCURRENT_PARTITIONS, plan_mismatch};
+use super::{PAGE_BYTES, PAGE_TIMEOUT, ResultPage, RunningQuery};
 use crate::wire::error::HubError;
 
 /// After this time a partial page is returned, with a continuation.
-const PAGE_TIME: Duration = Duration::from_secs(5);
+const PARTIAL_PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The rows found in one partition.
-struct Found {
+struct PartitionRows {
     partition: PartitionId,
     rows: Vec<QueryRow>,
     /// The key after which to resume, or `None` at the end of the partition.
     next: Option<Vec<u8>>,
 }
 
-impl Running<'_> {
+impl RunningQuery<'_> {
     /// Scans the partitions in order, with growing read-ahead: the first may fill the page.
-    pub(super) async fn rows(&self, from: Option<Position>) -> Result<Gathered, HubError> {
+    pub(super) async fn rows(&self, from: Option<Position>) -> Result<ResultPage, HubError> {
         let is_resumed = from.is_some();
         let (first, mut after) = match from {
             Some(Position::Key { partition, after }) => (PartitionId(partition), after),
             Some(Position::Place(_)) => return Err(invalid_continuation()),
             None => (PartitionId(0), None),
         };
-        let mut left: Vec<_> = self.partitions.clone();
-        left.retain(|partition| *partition >= first);
-        if left.first() != Some(&first) {
+        let mut remaining: Vec<_> = self.partitions.clone();
+        remaining.retain(|partition| *partition >= first);
+        if remaining.first() != Some(&first) {
             after = None;
         }
         let deadline = PageDeadline::new(Instant::now());
-        let local = LocalQuery::prepare(self.client, self.text, &self.program, &left).await;
+        let local = LocalQuery::prepare(self.client, self.text, &self.program, &remaining).await;
         let mut width = match &self.program {
-            // Rows are many or slow to find, and those after an unfinished partition are discarded.
+            // A resumed query has many rows or a slow scan. Do not read ahead, because rows after an unfinished
+            // partition are discarded.
             _ if is_resumed => 1,
             // An index lookup finds few rows per partition, so use full concurrency.
-            program if program.asks_for_values() => AT_ONCE,
+            program if program.asks_for_values() => MAX_CONCURRENT_PARTITIONS,
             program if program.is_filtered() => 4,
             _ => 1,
         };
         let mut page = Page::default();
-        while let Some(next) = left.first() {
-            if deadline.is_over(Instant::now(), page.rows.len()) {
+        while let Some(next) = remaining.first() {
+            if deadline.is_expired(Instant::now(), page.rows.len()) {
                 let next = Position::Key {
                     partition: next.get(),
                     after: None,
                 };
                 return Ok(page.unfinished(next));
             }
-            let asked: Vec<_> = left.drain(..width.min(left.len())).collect();
-            let wanted = self.limit - page.rows.len() + 1;
-            let begun = Instant::now();
-            let finds = Finds::new(page.rows.len(), asked.len());
-            let looked = asked.into_iter().enumerate().map(|(index, partition)| {
+            let batch: Vec<_> = remaining.drain(..width.min(remaining.len())).collect();
+            let max_rows = self.limit - page.rows.len() + 1;
+            let started_at = Instant::now();
+            let counts = RowCounts::new(page.rows.len(), batch.len());
+            let scans = batch.into_iter().enumerate().map(|(index, partition)| {
                 let after = if index == 0 { after.take() } else { None };
-                let is_over = {
-                    let finds = &finds;
+                let is_expired = {
+                    let counts = &counts;
                     let deadline = &deadline;
-                    move |rows| deadline.is_over(Instant::now(), finds.up_to(index, rows))
+                    move |rows| deadline.is_expired(Instant::now(), counts.up_to(index, rows))
                 };
-                self.scan_partition(&local, partition, after, wanted, is_over)
+                self.scan_partition(&local, partition, after, max_rows, is_expired)
             });
-            for found in try_join_all(looked.collect::<Vec<_>>()).await? {
+            for found in try_join_all(scans.collect::<Vec<_>>()).await? {
                 match page.add_rows(found, self.limit) {
-                    Taken::Whole => {}
-                    Taken::Full => return Ok(page.full()),
-                    Taken::Unfinished(next) => return Ok(page.unfinished(next)),
+                    AddOutcome::Complete => {}
+                    AddOutcome::Full => return Ok(page.full()),
+                    AddOutcome::Unfinished(next) => return Ok(page.unfinished(next)),
                 }
             }
-            width = next_width(width, begun.elapsed());
+            width = next_width(width, started_at.elapsed());
         }
         Ok(page.end(None))
     }
 
-    /// Scans a partition until `wanted` rows are found, the page's bytes are used up or the partition ends. Stops early
-    /// when `is_over`, called with the row count, reports that time is up.
+    /// Scans a partition until `max_rows` rows are found, the page's bytes are used up or the partition ends. Stops
+    /// early when `is_expired`, called with the row count, reports that time is up.
     async fn scan_partition(
         &self,
         local: &LocalQuery,
         partition: PartitionId,
         mut after: Option<Vec<u8>>,
-        wanted: usize,
-        is_over: impl Fn(usize) -> bool,
-    ) -> Result<Found, HubError> {
+        max_rows: usize,
+        is_expired: impl Fn(usize) -> bool,
+    ) -> Result<PartitionRows, HubError> {
         let mut rows = Vec::new();
         let mut bytes = PAGE_BYTES;
         let mut local = Some(local);
@@ -103,20 +104,21 @@ impl Running<'_> {
             let slice = QuerySlice {
                 after,
                 beyond: None,
-                limit: u32::try_from(wanted - rows.len()).unwrap_or(u32::MAX),
+                limit: u32::try_from(max_rows - rows.len()).unwrap_or(u32::MAX),
                 bytes,
             };
-            // Only the first slice runs locally; longer scans are the leader's.
+            // Only the first slice runs locally; the leader runs the rest.
             let local = local.take();
-            let seen = local.and_then(|local| local.run_slice(partition, &self.program, &slice));
-            let (part, next) = match seen {
+            let local_run =
+                local.and_then(|local| local.run_slice(partition, &self.program, &slice));
+            let (part, next) = match local_run {
                 Some(run) => {
                     self.explanation.lock().add(&run.plan, run.looked_at);
                     (run.part, run.next)
                 }
                 None => {
-                    let answer = self.slice(partition, slice).await?;
-                    (answer.part, answer.next)
+                    let response = self.slice(partition, slice).await?;
+                    (response.part, response.next)
                 }
             };
             let QueryPart::Rows { rows: more, .. } = part else {
@@ -125,9 +127,9 @@ impl Running<'_> {
             let size = more.iter().map(|row| row.json.len()).sum::<usize>();
             bytes = bytes.saturating_sub(u32::try_from(size).unwrap_or(u32::MAX));
             rows.extend(more);
-            let enough = rows.len() >= wanted || bytes == 0 || is_over(rows.len());
+            let enough = rows.len() >= max_rows || bytes == 0 || is_expired(rows.len());
             if enough || next.is_none() {
-                return Ok(Found {
+                return Ok(PartitionRows {
                     partition,
                     rows,
                     next,
@@ -138,13 +140,13 @@ impl Running<'_> {
     }
 }
 
-/// The number of partitions to scan next, after `width` of them took `took`. Rows after an
+/// The number of partitions to scan next, after `width` of them took `elapsed`. Rows after an
 /// unfinished partition are discarded when the page's time is over, so slow scans get less
 /// read-ahead.
-fn next_width(width: usize, took: Duration) -> usize {
-    if took < PAGE_TIME / 4 {
-        (width * 2).min(AT_ONCE)
-    } else if took < PAGE_TIME / 2 {
+fn next_width(width: usize, elapsed: Duration) -> usize {
+    if elapsed < PARTIAL_PAGE_TIMEOUT / 4 {
+        (width * 2).min(MAX_CONCURRENT_PARTITIONS)
+    } else if elapsed < PARTIAL_PAGE_TIMEOUT / 2 {
         width
     } else {
         (width / 2).max(1)
@@ -154,14 +156,14 @@ fn next_width(width: usize, took: Duration) -> usize {
 /// How long a page may take.
 #[derive(Debug, Clone, Copy)]
 struct PageDeadline {
-    begun: Instant,
+    started_at: Instant,
 }
 
 /// The row counts of partitions that are scanned concurrently.
 #[derive(Debug)]
-struct Finds {
+struct RowCounts {
     before: usize,
-    each: Vec<AtomicUsize>,
+    per_partition: Vec<AtomicUsize>,
 }
 
 /// The rows of the page so far.
@@ -175,14 +177,14 @@ struct Page {
 struct Row {
     json: Vec<u8>,
     /// The position at which to resume after this row.
-    behind: Position,
+    resume_after: Position,
 }
 
 /// The result of adding a partition's rows to the page.
 #[derive(Debug, PartialEq, Eq)]
-enum Taken {
+enum AddOutcome {
     /// All rows were added, and the partition has no more.
-    Whole,
+    Complete,
     /// The page is full, and at least one more row exists.
     Full,
     /// All rows were added, but the partition may have more.
@@ -192,70 +194,73 @@ enum Taken {
 // === impl PageDeadline ===
 
 impl PageDeadline {
-    fn new(begun: Instant) -> PageDeadline {
-        PageDeadline { begun }
+    fn new(started_at: Instant) -> PageDeadline {
+        PageDeadline { started_at }
     }
 
     /// Whether a page with `rows` rows is returned now. One of them is kept back for the next page.
-    fn is_over(self, now: Instant, rows: usize) -> bool {
-        let took = now.saturating_duration_since(self.begun);
-        took >= PAGE_TIMEOUT || (took >= PAGE_TIME && rows > 1)
+    fn is_expired(self, now: Instant, rows: usize) -> bool {
+        let elapsed = now.saturating_duration_since(self.started_at);
+        elapsed >= PAGE_TIMEOUT || (elapsed >= PARTIAL_PAGE_TIMEOUT && rows > 1)
     }
 }
 
-// === impl Finds ===
+// === impl RowCounts ===
 
-impl Finds {
-    fn new(before: usize, partitions: usize) -> Finds {
-        Finds {
+impl RowCounts {
+    fn new(before: usize, partitions: usize) -> RowCounts {
+        RowCounts {
             before,
-            each: (0..partitions).map(|_| AtomicUsize::new(0)).collect(),
+            per_partition: (0..partitions).map(|_| AtomicUsize::new(0)).collect(),
         }
     }
 
     /// Records the row count of partition `index` and returns the total up to and including it. Only those rows can be
     /// returned while that partition is unfinished.
     fn up_to(&self, index: usize, rows: usize) -> usize {
-        if let Some(own) = self.each.get(index) {
-            own.store(rows, Ordering::Relaxed);
+        if let Some(count) = self.per_partition.get(index) {
+            count.store(rows, Ordering::Relaxed);
         }
-        let each = self.each.iter().take(index + 1);
-        self.before + each.map(|rows| rows.load(Ordering::Relaxed)).sum::<usize>()
+        let per_partition = self.per_partition.iter().take(index + 1);
+        self.before
+            + per_partition
+                .map(|rows| rows.load(Ordering::Relaxed))
+                .sum::<usize>()
     }
 }
 
 // === impl Page ===
 
 impl Page {
-    fn add_rows(&mut self, found: Found, limit: usize) -> Taken {
+    fn add_rows(&mut self, found: PartitionRows, limit: usize) -> AddOutcome {
         let partition = found.partition.get();
         for row in found.rows {
             if self.rows.len() >= limit || self.bytes >= PAGE_BYTES as usize {
-                return Taken::Full;
+                return AddOutcome::Full;
             }
             self.bytes += row.json.len();
             self.rows.push(Row {
                 json: row.json,
-                behind: Position::Key {
+                resume_after: Position::Key {
                     partition,
                     after: Some(row.place.key),
                 },
             });
         }
         match found.next {
-            None => Taken::Whole,
-            after => Taken::Unfinished(Position::Key { partition, after }),
+            None => AddOutcome::Complete,
+            after => AddOutcome::Unfinished(Position::Key { partition, after }),
         }
     }
 
     /// Ends a page that is known to be followed by another row.
-    fn full(self) -> Gathered {
-        let next = self.rows.last().map(|row| row.behind.clone());
+    fn full(self) -> ResultPage {
+        let next = self.rows.last().map(|row| row.resume_after.clone());
         self.end(next)
     }
 
     /// Ends a page when no row from `next` on is known: its last row is kept for the next page.
-    fn unfinished(mut self, next: Position) -> Gathered {
+    fn unfinished(mut self, next: Position) -> ResultPage {
         if self.rows.len() < 2 {
             return self.end(Some(next));
         }
@@ -263,8 +268,8 @@ impl Page {
         self.full()
     }
 
-    fn end(self, next: Option<Position>) -> Gathered {
-        Gathered {
+    fn end(self, next: Option<Position>) -> ResultPage {
+        ResultPage {
             rows: self.rows.into_iter().map(|row| row.json).collect(),
             next,
         }
@@ -277,7 +282,7 @@ mod tests {
 
     use super::*;
 
-    fn found(partition: u16, keys: &[&str], next: Option<&str>) -> Found {
+    fn found(partition: u16, keys: &[&str], next: Option<&str>) -> PartitionRows {
         let row = |key: &&str| QueryRow {
             place: SortPlace {
                 values: Vec::new(),
@@ -285,68 +290,81 @@ mod tests {
             },
             json: key.as_bytes().to_vec(),
         };
-        Found {
+        PartitionRows {
             partition: PartitionId(partition),
             rows: keys.iter().map(row).collect(),
             next: next.map(|key| key.as_bytes().to_vec()),
         }
     }
 
-    fn behind(partition: u16, key: &str) -> Position {
+    fn resume_after(partition: u16, key: &str) -> Position {
         Position::Key {
             partition,
             after: Some(key.as_bytes().to_vec()),
         }
     }
 
-    fn rows(gathered: &Gathered) -> Vec<&str> {
-        let rows = gathered.rows.iter();
+    fn rows(result: &ResultPage) -> Vec<&str> {
+        let rows = result.rows.iter();
         rows.map(|row| std::str::from_utf8(row).unwrap()).collect()
     }
 
     #[test]
     fn a_full_page_has_a_continuation_only_if_another_row_exists() {
         let mut page = Page::default();
-        assert_eq!(page.add_rows(found(0, &["a", "b"], None), 2), Taken::Whole);
-        assert_eq!(page.add_rows(found(1, &[], None), 2), Taken::Whole);
-        assert_eq!(page.add_rows(found(2, &["c"], Some("c")), 2), Taken::Full);
-        let gathered = page.full();
-        assert_eq!(rows(&gathered), ["a", "b"]);
-        assert_eq!(gathered.next, Some(behind(0, "b")));
+        assert_eq!(
+            page.add_rows(found(0, &["a", "b"], None), 2),
+            AddOutcome::Complete
+        );
+        assert_eq!(page.add_rows(found(1, &[], None), 2), AddOutcome::Complete);
+        assert_eq!(
+            page.add_rows(found(2, &["c"], Some("c")), 2),
+            AddOutcome::Full
+        );
+        let result = page.full();
+        assert_eq!(rows(&result), ["a", "b"]);
+        assert_eq!(result.next, Some(resume_after(0, "b")));
     }
 
     #[test]
     fn a_page_that_ran_out_of_time_leaves_a_row_for_the_next_one() {
         let mut page = Page::default();
-        assert_eq!(page.add_rows(found(0, &["a", "b"], None), 9), Taken::Whole);
-        let Taken::Unfinished(next) = page.add_rows(found(1, &["c"], Some("x")), 9) else {
-            panic!("more of partition 1 is not known");
+        assert_eq!(
+            page.add_rows(found(0, &["a", "b"], None), 9),
+            AddOutcome::Complete
+        );
+        let AddOutcome::Unfinished(next) = page.add_rows(found(1, &["c"], Some("x")), 9) else {
+            panic!("expected partition 1 to be unfinished");
         };
-        let gathered = page.unfinished(next);
-        assert_eq!(rows(&gathered), ["a", "b"]);
-        assert_eq!(gathered.next, Some(behind(0, "b")));
+        let result = page.unfinished(next);
+        assert_eq!(rows(&result), ["a", "b"]);
+        assert_eq!(result.next, Some(resume_after(0, "b")));
     }
 
     #[test]
     fn an_empty_page_is_the_last_resort_and_resumes_where_it_stopped() {
         let mut page = Page::default();
-        let taken = page.add_rows(found(1, &[], Some("x")), 9);
-        assert_eq!(taken, Taken::Unfinished(behind(1, "x")));
-        let gathered = page.unfinished(behind(1, "x"));
-        assert!(gathered.rows.is_empty());
-        assert_eq!(gathered.next, Some(behind(1, "x")));
+        let outcome = page.add_rows(found(1, &[], Some("x")), 9);
+        assert_eq!(outcome, AddOutcome::Unfinished(resume_after(1, "x")));
+        let result = page.unfinished(resume_after(1, "x"));
+        assert!(result.rows.is_empty());
+        assert_eq!(result.next, Some(resume_after(1, "x")));
 
-        let begun = Instant::now();
-        let deadline = PageDeadline::new(begun);
-        for (seconds, rows, is_over) in [
+        let started_at = Instant::now();
+        let deadline = PageDeadline::new(started_at);
+        for (seconds, rows, is_expired) in [
             (4, 50, false),
             (5, 2, true),
             (5, 1, false),
             (19, 0, false),
             (20, 0, true),
         ] {
-            let now = begun + Duration::from_secs(seconds);
-            assert_eq!(deadline.is_over(now, rows), is_over, "{seconds} s, {rows}");
+            let now = started_at + Duration::from_secs(seconds);
+            assert_eq!(
+                deadline.is_expired(now, rows),
+                is_expired,
+                "{seconds} s, {rows}"
+            );
         }
     }
 
@@ -355,22 +373,22 @@ mod tests {
         for (seconds, width, next) in [
             (0, 1, 2),
             (1, 4, 8),
-            (1, AT_ONCE, AT_ONCE),
+            (1, MAX_CONCURRENT_PARTITIONS, MAX_CONCURRENT_PARTITIONS),
             (2, 4, 4),
-            (3, AT_ONCE, AT_ONCE / 2),
+            (3, MAX_CONCURRENT_PARTITIONS, MAX_CONCURRENT_PARTITIONS / 2),
             (3, 1, 1),
         ] {
-            let took = Duration::from_secs(seconds);
-            assert_eq!(next_width(width, took), next, "{seconds} s, {width}");
+            let elapsed = Duration::from_secs(seconds);
+            assert_eq!(next_width(width, elapsed), next, "{seconds} s, {width}");
         }
     }
 
     #[test]
     fn rows_after_an_unfinished_partition_are_not_counted() {
-        let finds = Finds::new(1, 3);
-        assert_eq!(finds.up_to(2, 7), 8);
-        assert_eq!(finds.up_to(0, 0), 1);
-        assert_eq!(finds.up_to(1, 2), 3);
-        assert_eq!(finds.up_to(2, 7), 10);
+        let counts = RowCounts::new(1, 3);
+        assert_eq!(counts.up_to(2, 7), 8);
+        assert_eq!(counts.up_to(0, 0), 1);
+        assert_eq!(counts.up_to(1, 2), 3);
+        assert_eq!(counts.up_to(2, 7), 10);
     }
 }

@@ -6,7 +6,7 @@ use std::num::NonZero;
 use roost_model::{ErrorCode, PartitionId};
 use roost_partition::{QueryPlan, QuerySlice};
 
-use super::{QueryExplanation, Running};
+use super::{QueryExplanation, RunningQuery};
 use crate::client::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::query::{QueryAnswer, RunQuerySlice};
@@ -15,9 +15,9 @@ use crate::wire::query::{QueryAnswer, RunQuerySlice};
 /// has gone, and the wait of other queries.
 const WORK_MS: u32 = 200;
 /// The maximum number of partitions queried concurrently.
-pub(super) const AT_ONCE: usize = 16;
+pub(super) const MAX_CONCURRENT_PARTITIONS: usize = 16;
 
-impl Running<'_> {
+impl RunningQuery<'_> {
     /// Runs one slice at a partition's leader.
     pub(super) async fn slice(
         &self,
@@ -25,31 +25,35 @@ impl Running<'_> {
         slice: QuerySlice,
     ) -> Result<QueryAnswer, HubError> {
         // A query that needs more than one slice is expensive, so limit its concurrency.
-        let _turn = match slice.after {
-            Some(_) => self.further.acquire().await.ok(),
+        let _permit = match slice.after {
+            Some(_) => self.follow_up_permits.acquire().await.ok(),
             None => None,
         };
         let request = RunQuerySlice {
             text: self.text.to_owned(),
             slice,
             work_ms: WORK_MS,
-            wanted: self.interest.wanted(),
+            wanted: self.cancel_guard.wanted(),
         };
-        let answer = self.client.ask(partition, request).await?;
-        self.explanation.lock().add(&answer.plan, answer.looked_at);
-        Ok(answer)
+        let response = self.client.ask(partition, request).await?;
+        self.explanation
+            .lock()
+            .add(&response.plan, response.looked_at);
+        Ok(response)
     }
 }
 
 impl HubClient {
     /// Returns the concurrency limit for a query's follow-up slices: enough to keep all CPUs of the partitions' leaders
     /// busy. More would only delay other queries.
-    pub(super) fn further_at_once(&self, partitions: &[PartitionId]) -> usize {
+    pub(super) fn follow_up_concurrency(&self, partitions: &[PartitionId]) -> usize {
         let hub = &self.context.hub;
-        let leaders = partitions.iter().filter_map(|one| hub.route(*one));
+        let leaders = partitions
+            .iter()
+            .filter_map(|partition| hub.route(*partition));
         let leaders = leaders.collect::<BTreeSet<_>>().len().max(1);
         let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-        (leaders * (processors + 1)).min(AT_ONCE)
+        (leaders * (processors + 1)).min(MAX_CONCURRENT_PARTITIONS)
     }
 }
 

@@ -18,7 +18,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The timeout of one renewal.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a reader's departure is retried. After that, the lease expires at the leader.
+/// How long the release of a closed reader's lease is retried. After that, the lease expires at the leader.
 const DEPARTURE_WINDOW: Duration = Duration::from_secs(10);
 
 /// The next renewal of each partition.
@@ -27,7 +27,7 @@ struct RenewalSchedule {
     /// The renewal time of each partition that has, or recently had, a reader on this node.
     due: BTreeMap<PartitionId, Instant>,
     /// Partitions with a renewal in flight; one at a time, so that the newest arrives last.
-    busy: BTreeSet<PartitionId>,
+    in_flight: BTreeSet<PartitionId>,
     /// The end of retries for partitions whose last reader has left.
     departures: BTreeMap<PartitionId, Instant>,
 }
@@ -37,7 +37,7 @@ pub(crate) async fn renew_leases(context: Arc<Context>) {
     let mut schedule = RenewalSchedule::default();
     let mut renewals = JoinSet::new();
     loop {
-        schedule.note_changes(&context, Instant::now());
+        schedule.schedule_changed(&context, Instant::now());
         for partition in schedule.take_due(Instant::now()) {
             let context = Arc::clone(&context);
             renewals.spawn(async move {
@@ -50,21 +50,21 @@ pub(crate) async fn renew_leases(context: Arc<Context>) {
         let next = schedule.next();
         tokio::select! {
             biased;
-            () = context.readers.news.notified() => {}
+            () = context.readers.renewal_needed.notified() => {}
             () = sleep_until(next) => {}
             Some(joined) = renewals.join_next(), if !renewals.is_empty() => {
                 // Renewals neither panic nor are aborted.
                 if let Ok((partition, renewed)) = joined {
-                    let reads = context.readers.partitions().contains(&partition);
-                    schedule.finish_renewal(partition, renewed, reads, Instant::now());
+                    let has_readers = context.readers.partitions().contains(&partition);
+                    schedule.finish_renewal(partition, renewed, has_readers, Instant::now());
                 }
             }
         }
     }
 }
 
-/// Renews this node's leases of a partition. False when no leader answered.
-async fn renew_once(context: &Arc<Context>, partition: PartitionId, within: Duration) -> bool {
+/// Renews this node's leases of a partition. Returns `false` if no leader responded.
+async fn renew_once(context: &Arc<Context>, partition: PartitionId, timeout: Duration) -> bool {
     let (below, claims) = context.readers.claims(partition);
     let numbers: Vec<u64> = claims.iter().map(|claim| claim.number).collect();
     let request = RenewLeases {
@@ -72,9 +72,9 @@ async fn renew_once(context: &Arc<Context>, partition: PartitionId, within: Dura
         below,
         claims,
     };
-    let give_up = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
 
-    let Ok(verdicts) = ask::leader_once(context, partition, request, give_up).await else {
+    let Ok(verdicts) = ask::leader_once(context, partition, request, deadline).await else {
         return false;
     };
     for (number, verdict) in numbers.into_iter().zip(verdicts) {
@@ -96,7 +96,7 @@ async fn sleep_until(at: Option<Instant>) {
 
 impl RenewalSchedule {
     /// Schedules the partitions whose readers have changed.
-    fn note_changes(&mut self, context: &Context, now: Instant) {
+    fn schedule_changed(&mut self, context: &Context, now: Instant) {
         for partition in context.readers.partitions() {
             self.due.entry(partition).or_insert(now + RENEWAL_INTERVAL);
             self.departures.remove(&partition);
@@ -110,26 +110,32 @@ impl RenewalSchedule {
     /// Returns the partitions that are due for renewal and marks them as in flight.
     fn take_due(&mut self, now: Instant) -> Vec<PartitionId> {
         let due = self.due.iter();
-        let due = due.filter(|(partition, at)| **at <= now && !self.busy.contains(partition));
+        let due = due.filter(|(partition, at)| **at <= now && !self.in_flight.contains(partition));
         let due: Vec<_> = due.map(|(partition, _)| *partition).collect();
         for partition in &due {
             // A change from now on makes the partition due again.
             self.due.insert(*partition, now + RENEWAL_INTERVAL);
-            self.busy.insert(*partition);
+            self.in_flight.insert(*partition);
         }
         due
     }
 
-    fn finish_renewal(&mut self, partition: PartitionId, renewed: bool, reads: bool, now: Instant) {
-        self.busy.remove(&partition);
-        let over = self
+    fn finish_renewal(
+        &mut self,
+        partition: PartitionId,
+        renewed: bool,
+        has_readers: bool,
+        now: Instant,
+    ) {
+        self.in_flight.remove(&partition);
+        let is_expired = self
             .departures
             .get(&partition)
             .is_none_or(|end| *end <= now);
         let changed = self.due.get(&partition).is_some_and(|at| *at <= now);
-        if !renewed && (reads || !over) {
+        if !renewed && (has_readers || !is_expired) {
             self.due.insert(partition, now + RETRY_BACKOFF);
-        } else if !reads && !changed {
+        } else if !has_readers && !changed {
             self.due.remove(&partition);
             self.departures.remove(&partition);
         }
@@ -137,7 +143,7 @@ impl RenewalSchedule {
 
     fn next(&self) -> Option<Instant> {
         let idle = self.due.iter();
-        let idle = idle.filter(|(partition, _)| !self.busy.contains(partition));
+        let idle = idle.filter(|(partition, _)| !self.in_flight.contains(partition));
         idle.map(|(_, at)| *at).min()
     }
 }

@@ -19,7 +19,7 @@ impl HubClient {
         let checked = join_all(operations.iter().map(|one| self.check_parent_of(one))).await;
         let mut errors: Vec<_> = checked.into_iter().map(Result::err).collect();
         let valid: Vec<usize> = (0..operations.len())
-            .filter(|at| matches!(errors.get(*at), Some(None)))
+            .filter(|position| matches!(errors.get(*position), Some(None)))
             .collect();
         let operations = operations
             .into_iter()
@@ -27,8 +27,8 @@ impl HubClient {
             .filter(|(_, error)| error.is_none())
             .map(|(operation, _)| operation)
             .collect();
-        for (at, error) in valid.into_iter().zip(self.import(operations).await) {
-            if let Some(slot) = errors.get_mut(at) {
+        for (position, error) in valid.into_iter().zip(self.import(operations).await) {
+            if let Some(slot) = errors.get_mut(position) {
                 *slot = error;
             }
         }
@@ -38,34 +38,35 @@ impl HubClient {
     /// Like [`HubClient::bulk`], but does not validate parents, which may be imported later.
     pub async fn import(&self, operations: Vec<BulkOperation>) -> Vec<Option<HubError>> {
         let mut errors = vec![None; operations.len()];
-        let mut homes: BTreeMap<PartitionId, (Vec<usize>, Vec<BulkOperation>)> = BTreeMap::new();
-        for (at, operation) in operations.into_iter().enumerate() {
+        let mut by_partition: BTreeMap<PartitionId, (Vec<usize>, Vec<BulkOperation>)> =
+            BTreeMap::new();
+        for (position, operation) in operations.into_iter().enumerate() {
             match self.home(operation.identity()) {
                 Ok(home) => {
-                    let (indexes, group) = homes.entry(home).or_default();
-                    indexes.push(at);
+                    let (indexes, group) = by_partition.entry(home).or_default();
+                    indexes.push(position);
                     group.push(operation);
                 }
-                Err(error) => set(&mut errors, at, error),
+                Err(error) => set_error(&mut errors, position, error),
             }
         }
-        let asked = homes
+        let requests = by_partition
             .into_iter()
             .map(|(home, (indexes, group))| async move {
                 (indexes, self.import_into(home, Arc::new(group)).await)
             });
-        for (indexes, outcome) in join_all(asked).await {
+        for (indexes, outcome) in join_all(requests).await {
             match outcome {
                 Ok(failures) => {
-                    for (at, failure) in failures {
-                        if let Some(index) = indexes.get(at as usize) {
-                            set(&mut errors, *index, failure.into());
+                    for (position, failure) in failures {
+                        if let Some(index) = indexes.get(position as usize) {
+                            set_error(&mut errors, *index, failure.into());
                         }
                     }
                 }
                 Err(error) => {
                     for index in indexes {
-                        set(&mut errors, index, error.clone());
+                        set_error(&mut errors, index, error.clone());
                     }
                 }
             }
@@ -83,8 +84,8 @@ impl HubClient {
     }
 }
 
-fn set(errors: &mut [Option<HubError>], at: usize, error: HubError) {
-    if let Some(slot) = errors.get_mut(at) {
+fn set_error(errors: &mut [Option<HubError>], position: usize, error: HubError) {
+    if let Some(slot) = errors.get_mut(position) {
         *slot = Some(error);
     }
 }

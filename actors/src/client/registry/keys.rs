@@ -22,17 +22,17 @@ impl HubClient {
         which: WhichKey,
     ) -> Vec<(Identity, Regenerated)> {
         let mut results = Vec::with_capacity(identities.len());
-        let mut homes: BTreeMap<PartitionId, Vec<Identity>> = BTreeMap::new();
+        let mut by_partition: BTreeMap<PartitionId, Vec<Identity>> = BTreeMap::new();
         for identity in identities {
             match self.home(&identity) {
-                Ok(home) => homes.entry(home).or_default().push(identity),
+                Ok(home) => by_partition.entry(home).or_default().push(identity),
                 Err(error) => results.push((identity, Err(error))),
             }
         }
-        let asked = homes
+        let requests = by_partition
             .into_iter()
             .map(|(home, group)| self.regenerate_in(home, group, which));
-        results.extend(join_all(asked).await.into_iter().flatten());
+        results.extend(join_all(requests).await.into_iter().flatten());
         results
     }
 

@@ -19,9 +19,9 @@ impl HubClient {
     }
 
     /// Refuses a parent that is not an Edge device of this hub or would form a cycle. An unchanged parent is accepted
-    /// even if it has been deleted. Free text in the scope of a leaf names no parent.
+    /// even if it has been deleted. A leaf device's scope may be free text, which does not refer to a parent.
     pub(super) async fn check_parent(&self, draft: &IdentityDraft) -> Result<(), HubError> {
-        let named = if draft.iot_edge {
+        let parent_scope = if draft.iot_edge {
             draft.parent_scopes.first()
         } else {
             draft
@@ -29,7 +29,7 @@ impl HubClient {
                 .as_ref()
                 .filter(|scope| !EdgeScope::is_free_text(scope))
         };
-        let Some(parent) = named else {
+        let Some(parent) = parent_scope else {
             return Ok(());
         };
         let Err(refusal) = self.check_ancestors(&draft.identity, parent).await else {

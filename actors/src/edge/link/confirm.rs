@@ -2,7 +2,7 @@
 //!
 //! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed by
 //! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Below level 7
-//! all are listed. Lists go in pages, with pauses that grow when the nodes are busy.
+//! all are listed. Lists are sent in pages, with pauses that grow when the nodes are busy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::ask;
 use crate::edge::twin::desired::catch_up_all;
 use crate::node::Context;
-use crate::node::metrics::{self, Member};
+use crate::node::metrics::{self, InstanceGuard};
 use crate::node::session::EdgeSession;
 use crate::wire::error::Refused;
 use crate::wire::request::Request;
@@ -22,7 +22,7 @@ use crate::wire::session::{CompareDesired, CompareSessions, ConfirmEpochs, Confi
 
 const PAGE_SESSIONS: usize = 1024;
 const PAGE_BLOCKS: usize = 4096;
-const PAGE_DEADLINE: Duration = Duration::from_secs(8);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(8);
 /// After each page, sleep this multiple of the time that it took, up to [`MAX_SLEEP`].
 const SLEEP_FACTOR: u32 = 3;
 const MAX_SLEEP: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub(super) async fn confirm_sessions(
         if let Some(reason) =
             verdict.filter(|_| context.session(&session.identity, session.epoch).is_some())
         {
-            tracing::info!(identity = %session.identity, %reason, "a session did not survive");
+            tracing::info!(identity = %session.identity, %reason, "closing a session that the leader has ended");
             session.close(reason);
         }
     }
@@ -56,7 +56,11 @@ pub(super) async fn confirm_sessions(
 
 /// Confirms all sessions of a partition, then fetches the changes of desired properties whose notifications may have
 /// been lost with the previous leader.
-pub(super) async fn confirm_all(context: Arc<Context>, partition: PartitionId, confirming: Member) {
+pub(super) async fn confirm_all(
+    context: Arc<Context>,
+    partition: PartitionId,
+    confirming: InstanceGuard,
+) {
     let context = &context;
     let has_digests = context.meta.borrow().level >= Level::V0_4;
     let sessions = if has_digests {
@@ -65,25 +69,25 @@ pub(super) async fn confirm_all(context: Arc<Context>, partition: PartitionId, c
         context.sessions.of(partition)
     };
     for page in sessions.chunks(PAGE_SESSIONS) {
-        let begun = Instant::now();
-        while confirm_sessions(context, partition, page, Instant::now() + PAGE_DEADLINE)
+        let started_at = Instant::now();
+        while confirm_sessions(context, partition, page, Instant::now() + PAGE_TIMEOUT)
             .await
             .is_err()
         {
             sleep(MAX_SLEEP).await;
         }
-        throttle_since(begun).await;
+        throttle_since(started_at).await;
     }
     drop(confirming);
     let sessions = if has_digests {
-        possibly_behind(context, partition).await
+        possibly_stale_sessions(context, partition).await
     } else {
         sessions
     };
     for page in sessions.chunks(PAGE_SESSIONS) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         catch_up_all(context, partition, page).await;
-        throttle_since(begun).await;
+        throttle_since(started_at).await;
     }
 }
 
@@ -98,7 +102,7 @@ async fn confirm_by_digest(
         node,
         digests: sessions.with_summary(partition, |summary| summary.epoch_digests().clone()),
     };
-    let differing = ask_until_answered(context, partition, compare).await;
+    let differing = request_with_retries(context, partition, compare).await;
     metrics::buckets_differed(&context.hub, differing.len());
     let blocks: Vec<_> = sessions.with_summary(partition, |summary| {
         summary.epochs().blocks_in(differing).collect()
@@ -109,7 +113,7 @@ async fn confirm_by_digest(
             node,
             blocks: page.to_vec(),
         };
-        unknown.extend(ask_until_answered(context, partition, confirm).await);
+        unknown.extend(request_with_retries(context, partition, confirm).await);
     }
     if unknown.is_empty() {
         return Vec::new();
@@ -118,13 +122,16 @@ async fn confirm_by_digest(
 }
 
 /// Returns the sessions of the buckets in which a change of desired properties may be missing.
-async fn possibly_behind(context: &Arc<Context>, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
+async fn possibly_stale_sessions(
+    context: &Arc<Context>,
+    partition: PartitionId,
+) -> Vec<Arc<EdgeSession>> {
     let sessions = &context.sessions;
     let compare = || CompareDesired {
         node: context.cluster.me(),
         digests: sessions.with_summary(partition, |summary| summary.desired_digests().clone()),
     };
-    let differing = ask_until_answered(context, partition, compare).await;
+    let differing = request_with_retries(context, partition, compare).await;
     metrics::buckets_differed(&context.hub, differing.len());
     if differing.is_empty() {
         return Vec::new();
@@ -134,20 +141,20 @@ async fn possibly_behind(context: &Arc<Context>, partition: PartitionId) -> Vec<
     })
 }
 
-async fn ask_until_answered<R: Request<Address = PartitionId>>(
+async fn request_with_retries<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
     request: impl Fn() -> R,
 ) -> R::Answer {
     loop {
-        let deadline = Instant::now() + PAGE_DEADLINE;
-        if let Ok(answer) = ask::leader_once(context, partition, request(), deadline).await {
-            return answer;
+        let deadline = Instant::now() + PAGE_TIMEOUT;
+        if let Ok(response) = ask::leader_once(context, partition, request(), deadline).await {
+            return response;
         }
         sleep(MAX_SLEEP).await;
     }
 }
 
-async fn throttle_since(begun: Instant) {
-    sleep((SLEEP_FACTOR * begun.elapsed()).min(MAX_SLEEP)).await;
+async fn throttle_since(started_at: Instant) {
+    sleep((SLEEP_FACTOR * started_at.elapsed()).min(MAX_SLEEP)).await;
 }

@@ -11,7 +11,7 @@ pub(super) const FRAME_BYTES: usize = 128 << 10;
 
 /// The link state machine's view of a record and its receipt.
 pub(super) trait LinkRecord {
-    /// Its encoded size in bytes.
+    /// Returns the record's encoded size in bytes.
     fn size(&self) -> usize;
     fn is_session_closed(&self) -> bool;
 }
@@ -94,8 +94,8 @@ impl<R> AnsweredFrame<R> {
     pub(super) fn outcomes(self) -> impl Iterator<Item = (R, Option<AppendRejection>)> {
         let mut rejected = self.exceptions.into_iter().peekable();
         let records = self.records.into_iter().enumerate();
-        records.map(move |(at, record)| {
-            let rejection = rejected.next_if(|(index, _)| *index as usize == at);
+        records.map(move |(position, record)| {
+            let rejection = rejected.next_if(|(index, _)| *index as usize == position);
             (record, rejection.map(|(_, rejection)| rejection))
         })
     }

@@ -63,8 +63,12 @@ pub(super) enum LinkAction {
     Reattach { leader: NodeId, timeout: Duration },
     /// Produces `PipeOpened` or `LeaderUnreachable`.
     OpenPipe(NodeId),
-    /// Send the frames from index `send_from`, then wait. Produces `Answered`, `PipeEnded` or, if `has_room`, `Queued`.
-    Exchange { send_from: usize, has_room: bool },
+    /// Send the frames from index `send_from`, then wait. Produces `Answered`, `PipeEnded` or, if `has_capacity`,
+    /// `Queued`.
+    Exchange {
+        send_from: usize,
+        has_capacity: bool,
+    },
     /// Drop the pipe and back off. Produces `Ready`.
     Disconnect,
 }
@@ -76,10 +80,10 @@ pub(super) enum LinkEffect<R> {
     /// Fail the receipt of a record whose session is closed.
     Cancel(R),
     CountRetry,
-    ReportDisorder,
+    ReportOutOfOrder,
     /// An outage has ended, with `unanswered` frames left.
     ReportRecovery {
-        took: Duration,
+        elapsed: Duration,
         unanswered: usize,
     },
 }
@@ -89,7 +93,7 @@ pub(super) enum LinkEffect<R> {
 pub(super) struct LinkMachine<R> {
     unanswered: Frames<R>,
     /// The start of the current outage.
-    broken_since: Option<Instant>,
+    outage_since: Option<Instant>,
     attach_timeout: Duration,
     /// A buffer that is reused, so that effects need no allocation.
     effects: Vec<LinkEffect<R>>,
@@ -99,7 +103,7 @@ impl<R: LinkRecord> LinkMachine<R> {
     pub(super) fn new() -> Self {
         Self {
             unanswered: Frames::new(),
-            broken_since: None,
+            outage_since: None,
             attach_timeout: FIRST_ATTACH_TIMEOUT,
             effects: Vec::new(),
         }
@@ -120,7 +124,7 @@ impl<R: LinkRecord> LinkMachine<R> {
             LinkEvent::Woken(message) => {
                 self.pack_messages([message]);
                 // Idle time does not count as an outage.
-                self.broken_since = None;
+                self.outage_since = None;
                 LinkAction::FindLeader
             }
             LinkEvent::LeaderFound(leader) => LinkAction::Reattach {
@@ -179,7 +183,7 @@ impl<R: LinkRecord> LinkMachine<R> {
         let mut rejections = exceptions.iter().map(|(_, rejection)| rejection);
         if rejections.any(|rejection| matches!(rejection, AppendRejection::OutOfOrder { .. })) {
             // An earlier frame was lost with a deposed leader; all frames are resent in order.
-            self.effects.push(LinkEffect::ReportDisorder);
+            self.effects.push(LinkEffect::ReportOutOfOrder);
             return self.begin_outage(now);
         }
         let Some(frame) = self.unanswered.pop_answered(exceptions) else {
@@ -201,10 +205,10 @@ impl<R: LinkRecord> LinkMachine<R> {
 
     fn exchange_from(&self, send_from: usize) -> LinkAction {
         debug_assert!(send_from <= self.unanswered.len());
-        let has_room = self.unanswered.len() < FRAMES_IN_FLIGHT;
+        let has_capacity = self.unanswered.len() < FRAMES_IN_FLIGHT;
         LinkAction::Exchange {
             send_from,
-            has_room,
+            has_capacity,
         }
     }
 
@@ -214,16 +218,18 @@ impl<R: LinkRecord> LinkMachine<R> {
     }
 
     fn begin_outage(&mut self, now: Instant) -> LinkAction {
-        self.broken_since.get_or_insert(now);
+        self.outage_since.get_or_insert(now);
         LinkAction::Disconnect
     }
 
     fn end_outage(&mut self, now: Instant) {
-        if let Some(since) = self.broken_since.take() {
-            let took = now - since;
+        if let Some(since) = self.outage_since.take() {
+            let elapsed = now - since;
             let unanswered = self.unanswered.len();
-            self.effects
-                .push(LinkEffect::ReportRecovery { took, unanswered });
+            self.effects.push(LinkEffect::ReportRecovery {
+                elapsed,
+                unanswered,
+            });
         }
     }
 }

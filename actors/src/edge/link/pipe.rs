@@ -12,17 +12,17 @@ use tokio::sync::{oneshot, watch};
 
 use crate::node::Context;
 use crate::wire::stream::StreamPurpose;
-use crate::wire::telemetry::AppendAnswer;
+use crate::wire::telemetry::AppendResponse;
 
 /// The pipe has ended; its unanswered frames must be resent through a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct PipeEnd;
+pub(super) struct PipeClosed;
 
 /// Carries frames to the leader and responses back, both in order.
 pub(super) enum Pipe {
     /// The leader is on this node, so frames go directly to its proposer.
     Local(Box<Local>),
-    /// The leader is elsewhere.
+    /// The leader is on another node.
     Remote {
         leader: NodeId,
         sender: StreamSender,
@@ -31,7 +31,7 @@ pub(super) enum Pipe {
 }
 
 pub(super) struct Local {
-    me: NodeId,
+    node: NodeId,
     replica: PartitionHandle,
     term: u64,
     pending: VecDeque<oneshot::Receiver<Result<Exceptions, ProposeError>>>,
@@ -46,11 +46,11 @@ impl Pipe {
         partition: PartitionId,
         leader: NodeId,
     ) -> Option<Pipe> {
-        if leader == context.cluster.me() {
-            let (replica, term) = context.led_replica(partition)?;
+        if leader == context.cluster.node() {
+            let (replica, term) = context.leader_replica(partition)?;
             let role = replica.role();
             let local = Local {
-                me: leader,
+                node: leader,
                 replica,
                 term,
                 pending: VecDeque::new(),
@@ -71,15 +71,15 @@ impl Pipe {
     /// The node at the other end.
     pub(super) fn leader(&self) -> NodeId {
         match self {
-            Pipe::Local(local) => local.me,
+            Pipe::Local(local) => local.node,
             Pipe::Remote { leader, .. } => *leader,
         }
     }
 
     /// Sends a frame of `count` records: `[count u32][records]`.
-    pub(super) async fn send(&mut self, count: u32, frame: Bytes) -> Result<(), PipeEnd> {
+    pub(super) async fn send(&mut self, count: u32, frame: Bytes) -> Result<(), PipeClosed> {
         match self {
-            Pipe::Remote { sender, .. } => sender.send(frame).await.map_err(|_| PipeEnd),
+            Pipe::Remote { sender, .. } => sender.send(frame).await.map_err(|_| PipeClosed),
             Pipe::Local(local) => {
                 let append = AppendEvents {
                     count,
@@ -87,20 +87,24 @@ impl Pipe {
                 };
 
                 let pending = local.replica.append(local.term, append).await;
-                local.pending.push_back(pending.map_err(|_| PipeEnd)?);
+                local.pending.push_back(pending.map_err(|_| PipeClosed)?);
                 Ok(())
             }
         }
     }
 
     /// Waits for the response to the oldest unanswered frame. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Result<Exceptions, PipeEnd> {
+    pub(super) async fn next(&mut self) -> Result<Exceptions, PipeClosed> {
         match self {
             Pipe::Remote { receiver, .. } => {
-                let bytes = receiver.recv().await.map_err(|_| PipeEnd)?.ok_or(PipeEnd)?;
-                match AppendAnswer::decode(bytes) {
-                    Some(AppendAnswer::Taken(exceptions)) => Ok(exceptions),
-                    _ => Err(PipeEnd),
+                let bytes = receiver
+                    .recv()
+                    .await
+                    .map_err(|_| PipeClosed)?
+                    .ok_or(PipeClosed)?;
+                match AppendResponse::decode(bytes) {
+                    Some(AppendResponse::Stored(exceptions)) => Ok(exceptions),
+                    _ => Err(PipeClosed),
                 }
             }
             Pipe::Local(local) => local.next().await,
@@ -111,15 +115,15 @@ impl Pipe {
 // === impl Local ===
 
 impl Local {
-    async fn next(&mut self) -> Result<Exceptions, PipeEnd> {
+    async fn next(&mut self) -> Result<Exceptions, PipeClosed> {
         let Some(oldest) = self.pending.front_mut() else {
             // With nothing pending, the only possible event is the loss of leadership.
-            let led = Role::Leader { term: self.term };
-            let _ = self.role.wait_for(|role| *role != led).await;
-            return Err(PipeEnd);
+            let leader_role = Role::Leader { term: self.term };
+            let _ = self.role.wait_for(|role| *role != leader_role).await;
+            return Err(PipeClosed);
         };
-        let answer = oldest.await;
+        let response = oldest.await;
         self.pending.pop_front();
-        answer.map_err(|_| PipeEnd)?.map_err(|_| PipeEnd)
+        response.map_err(|_| PipeClosed)?.map_err(|_| PipeClosed)
     }
 }

@@ -37,33 +37,33 @@ impl LinkRecord for Record {
 
 type Row = (LinkEvent<Record>, Vec<LinkEffect<Record>>, LinkAction);
 
-struct Story {
+struct Scenario {
     machine: LinkMachine<Record>,
     now: Instant,
 }
 
-impl Story {
-    fn new() -> Story {
-        Story {
+impl Scenario {
+    fn new() -> Scenario {
+        Scenario {
             machine: LinkMachine::new(),
             now: Instant::now(),
         }
     }
 
-    fn connected() -> Story {
-        let mut story = Story::new();
-        story.assert_rows(connect());
-        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
-        story
+    fn connected() -> Scenario {
+        let mut scenario = Scenario::new();
+        scenario.assert_rows(connect());
+        scenario.assert_rows([(PipeOpened, vec![], send_from(0))]);
+        scenario
     }
 
     #[track_caller]
     fn assert_rows(&mut self, rows: impl IntoIterator<Item = Row>) {
         for (row, (event, effects, action)) in rows.into_iter().enumerate() {
             self.now += Duration::from_secs(1);
-            let (given, next) = self.machine.on(event, self.now);
+            let (actual, next) = self.machine.on(event, self.now);
             assert_eq!(
-                (Vec::from_iter(given), next),
+                (Vec::from_iter(actual), next),
                 (effects, action),
                 "row {row}"
             );
@@ -106,7 +106,7 @@ fn reattach(seconds: u64) -> LinkAction {
 fn send_from(send_from: usize) -> LinkAction {
     Exchange {
         send_from,
-        has_room: true,
+        has_capacity: true,
     }
 }
 
@@ -118,13 +118,16 @@ fn stored(sizes: &[usize]) -> LinkEffect<Record> {
 }
 
 fn recovered(seconds: u64, unanswered: usize) -> LinkEffect<Record> {
-    let took = Duration::from_secs(seconds);
-    ReportRecovery { took, unanswered }
+    let elapsed = Duration::from_secs(seconds);
+    ReportRecovery {
+        elapsed,
+        unanswered,
+    }
 }
 
 #[test]
 fn a_link_connects_only_for_sessions_or_unanswered_records() {
-    Story::new().assert_rows([
+    Scenario::new().assert_rows([
         (ready(false), vec![], Idle),
         (Woken(Attached), vec![], FindLeader),
         (LeaderUnreachable, vec![CountRetry], Disconnect),
@@ -137,14 +140,14 @@ fn a_link_connects_only_for_sessions_or_unanswered_records() {
 
 #[test]
 fn the_attach_timeout_doubles_up_to_a_limit_and_is_reset_by_success() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     for seconds in [2, 4, 8, 16, 16] {
-        story.assert_rows([
+        scenario.assert_rows([
             (LeaderFound(LEADER), vec![], reattach(seconds)),
             (AttachFailed(TimedOut), vec![CountRetry], Disconnect),
         ]);
     }
-    story.assert_rows([
+    scenario.assert_rows([
         (LeaderFound(LEADER), vec![], reattach(16)),
         (Reattached(LEADER), vec![], OpenPipe(LEADER)),
         (LeaderUnreachable, vec![CountRetry], Disconnect),
@@ -154,7 +157,7 @@ fn the_attach_timeout_doubles_up_to_a_limit_and_is_reset_by_success() {
 
 #[test]
 fn frames_are_sent_once_and_completed_in_order() {
-    Story::connected().assert_rows([
+    Scenario::connected().assert_rows([
         (queued(&[1, 2]), vec![], send_from(0)),
         (Queued(vec![Attached]), vec![], send_from(1)),
         (queued(&[3]), vec![], send_from(1)),
@@ -170,9 +173,9 @@ fn a_frame_ends_with_the_record_that_fills_it() {
         vec![vec![FRAME_BYTES - 1, 1], vec![5, 6]],
         vec![vec![2 * FRAME_BYTES], vec![1, FRAME_BYTES]],
     ] {
-        let mut story = Story::connected();
-        story.assert_rows([(queued(&frames.concat()), vec![], send_from(0))]);
-        assert_eq!(story.frames(), frames);
+        let mut scenario = Scenario::connected();
+        scenario.assert_rows([(queued(&frames.concat()), vec![], send_from(0))]);
+        assert_eq!(scenario.frames(), frames);
     }
 }
 
@@ -181,51 +184,51 @@ fn the_queue_is_not_read_while_too_many_frames_are_in_flight() {
     let last = FRAMES_IN_FLIGHT - 1;
     let full = Exchange {
         send_from: last,
-        has_room: false,
+        has_capacity: false,
     };
-    let mut story = Story::connected();
-    story.assert_rows((0..last).map(|sent| (queued(&[1]), vec![], send_from(sent))));
-    story.assert_rows([
+    let mut scenario = Scenario::connected();
+    scenario.assert_rows((0..last).map(|sent| (queued(&[1]), vec![], send_from(sent))));
+    scenario.assert_rows([
         (queued(&[2]), vec![], full),
         (Answered(vec![]), vec![stored(&[1])], send_from(last)),
     ]);
 }
 
 #[test]
-fn unanswered_frames_are_resent_after_every_kind_of_break() {
-    let disorder = Answered(vec![(0, Superseded), (1, OutOfOrder { expected: 1 })]);
+fn pending_frames_are_resent_after_every_kind_of_failure() {
+    let out_of_order = Answered(vec![(0, Superseded), (1, OutOfOrder { expected: 1 })]);
     let confirm = Queued(vec![Confirm, Append(record(3))]);
     for (event, effects, frames) in [
         (PipeEnded, vec![], vec![vec![1, 2]]),
-        (disorder, vec![ReportDisorder], vec![vec![1, 2]]),
+        (out_of_order, vec![ReportOutOfOrder], vec![vec![1, 2]]),
         (confirm, vec![], vec![vec![1, 2], vec![3]]),
     ] {
-        let mut story = Story::connected();
-        story.assert_rows([
+        let mut scenario = Scenario::connected();
+        scenario.assert_rows([
             (queued(&[1, 2]), vec![], send_from(0)),
             (event, effects, Disconnect),
         ]);
-        story.assert_rows(connect());
-        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
-        assert_eq!(story.frames(), frames);
+        scenario.assert_rows(connect());
+        scenario.assert_rows([(PipeOpened, vec![], send_from(0))]);
+        assert_eq!(scenario.frames(), frames);
     }
 }
 
 #[test]
-fn an_answer_without_a_frame_ends_the_pipe() {
-    Story::connected().assert_rows([(Answered(vec![]), vec![], Disconnect)]);
+fn an_unexpected_response_closes_the_pipe() {
+    Scenario::connected().assert_rows([(Answered(vec![]), vec![], Disconnect)]);
 }
 
 #[test]
-fn only_the_records_that_an_answer_lists_are_rejected() {
+fn only_the_records_listed_in_the_response_are_rejected() {
     let frame = || AnsweredFrame {
         records: (1..=4).map(record).collect(),
         exceptions: vec![(0, Superseded), (2, Superseded)],
     };
-    let answer = Answered(frame().exceptions);
-    Story::connected().assert_rows([
+    let response = Answered(frame().exceptions);
+    Scenario::connected().assert_rows([
         (queued(&[1, 2, 3, 4]), vec![], send_from(0)),
-        (answer, vec![Complete(frame())], send_from(0)),
+        (response, vec![Complete(frame())], send_from(0)),
     ]);
     let stored = frame().outcomes().map(|(_, rejection)| rejection.is_none());
     assert_eq!(Vec::from_iter(stored), [false, true, false, true]);
@@ -233,39 +236,39 @@ fn only_the_records_that_an_answer_lists_are_rejected() {
 
 #[test]
 fn records_of_a_closed_session_are_neither_sent_nor_resent() {
-    let doomed = record(9);
-    let append = || Append(doomed.clone());
-    let cancel = || Cancel(doomed.clone());
+    let closing_record = record(9);
+    let append = || Append(closing_record.clone());
+    let cancel = || Cancel(closing_record.clone());
     let mixed = Queued(vec![append(), Append(record(1))]);
-    let mut story = Story::connected();
-    story.assert_rows([
+    let mut scenario = Scenario::connected();
+    scenario.assert_rows([
         (Queued(vec![append()]), vec![], send_from(0)),
         (mixed, vec![], send_from(1)),
     ]);
-    doomed.closed.set(true);
-    story.assert_rows([
+    closing_record.closed.set(true);
+    scenario.assert_rows([
         (Queued(vec![append()]), vec![cancel()], send_from(2)),
         (PipeEnded, vec![], Disconnect),
     ]);
-    story.assert_rows(connect());
-    story.assert_rows([(PipeOpened, vec![cancel(), cancel()], send_from(0))]);
-    assert_eq!(story.frames(), [[1]]);
+    scenario.assert_rows(connect());
+    scenario.assert_rows([(PipeOpened, vec![cancel(), cancel()], send_from(0))]);
+    assert_eq!(scenario.frames(), [[1]]);
 }
 
 #[test]
-fn an_outage_lasts_from_the_first_break_to_the_first_answer() {
-    let mut story = Story::connected();
-    story.assert_rows([
+fn an_outage_lasts_from_the_first_failure_to_the_first_response() {
+    let mut scenario = Scenario::connected();
+    scenario.assert_rows([
         (queued(&[1]), vec![], send_from(0)),
         (queued(&[2]), vec![], send_from(1)),
     ]);
     for _ in 0..2 {
-        story.assert_rows([(PipeEnded, vec![], Disconnect)]);
-        story.assert_rows(connect());
-        story.assert_rows([(PipeOpened, vec![], send_from(0))]);
+        scenario.assert_rows([(PipeEnded, vec![], Disconnect)]);
+        scenario.assert_rows(connect());
+        scenario.assert_rows([(PipeOpened, vec![], send_from(0))]);
     }
     let first = vec![stored(&[1]), recovered(10, 1)];
-    story.assert_rows([
+    scenario.assert_rows([
         (Answered(vec![]), first, send_from(1)),
         (Answered(vec![]), vec![stored(&[2])], send_from(0)),
     ]);
@@ -273,10 +276,10 @@ fn an_outage_lasts_from_the_first_break_to_the_first_answer() {
 
 #[test]
 fn an_outage_without_frames_ends_on_reconnect_and_excludes_idle_time() {
-    let mut story = Story::connected();
-    story.assert_rows([(PipeEnded, vec![], Disconnect)]);
-    story.assert_rows(connect());
-    story.assert_rows([
+    let mut scenario = Scenario::connected();
+    scenario.assert_rows([(PipeEnded, vec![], Disconnect)]);
+    scenario.assert_rows(connect());
+    scenario.assert_rows([
         (PipeOpened, vec![recovered(4, 0)], send_from(0)),
         (PipeEnded, vec![], Disconnect),
         (ready(false), vec![], Idle),

@@ -19,7 +19,7 @@ const DETACH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff between attempts while there is no leader.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a disconnected device's last events may take to be stored: longer than a failover.
-const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The longest cause that is stored.
 const MAX_CAUSE_BYTES: usize = 512;
@@ -41,7 +41,7 @@ impl DeviceClient {
         let partition = session.partition;
         let context = Arc::clone(&self.context);
         self.context.spawn(async move {
-            let _turn = context.cleanup_turn(partition).await;
+            let _permit = context.cleanup_permit(partition).await;
             let stored = Box::pin(ask::leader(&context, partition, request, DETACH_TIMEOUT));
             if let Err(error) = stored.await {
                 tracing::debug!(%error, "cannot store why a connection was closed");
@@ -57,14 +57,11 @@ impl DeviceClient {
         // The log refuses a session's events after its detach.
         let answered = async {
             tokio::select! {
-                () = session.all_answered() => {}
+                () = session.wait_until_flushed() => {}
                 _ = session.closed() => {}
             }
         };
-        if tokio::time::timeout(FLUSH_DEADLINE, answered)
-            .await
-            .is_err()
-        {
+        if tokio::time::timeout(FLUSH_TIMEOUT, answered).await.is_err() {
             let identity = &session.identity;
             tracing::warn!(%identity, "timed out storing a disconnected device's last events");
         }
@@ -75,7 +72,7 @@ impl DeviceClient {
             self.context.charge(&Demand::will(&session.identity));
         }
         let why = match session.close_reason() {
-            // Only the edge tracks credential expiry, so the leader must be told.
+            // Only the edge tracks credential expiry, so it must notify the leader.
             Some(CloseReason::TokenExpired | CloseReason::CertificateExpired) => {
                 DetachReason::Expired
             }
@@ -110,7 +107,7 @@ async fn send_detach(
     partition: PartitionId,
     request: DetachSession,
 ) -> Result<(), HubError> {
-    let _turn = context.cleanup_turn(partition).await;
+    let _permit = context.cleanup_permit(partition).await;
     ask::leader(context, partition, request, DETACH_TIMEOUT).await
 }
 

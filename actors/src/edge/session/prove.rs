@@ -13,7 +13,7 @@ use crate::wire::error::HubError;
 use crate::wire::session::{ProveCredential, Proved};
 use crate::wire::trouble::TroubleKind;
 
-const PROVE_DEADLINE: Duration = Duration::from_secs(8);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl DeviceClient {
     /// Verifies a device's credential at its leader and returns its expiry.
@@ -25,7 +25,7 @@ impl DeviceClient {
         identity: &Identity,
         credential: Credential,
     ) -> Result<Timestamp, HubError> {
-        let proved = self.prove_at_leader(identity, credential, None).await?;
+        let proved = self.verify_at_leader(identity, credential, None).await?;
         Ok(proved.expires_at)
     }
 
@@ -35,40 +35,40 @@ impl DeviceClient {
     /// As [`DeviceClient::attach`], in which case the session keeps its old credential; 400027 if it has ended.
     pub async fn renew(
         &self,
-        slot: &EdgeSession,
+        session: &EdgeSession,
         credential: Credential,
     ) -> Result<Timestamp, HubError> {
-        let session = Some(slot.epoch);
+        let session_epoch = Some(session.epoch);
         let proved = self
-            .prove_at_leader(&slot.identity, credential, session)
+            .verify_at_leader(&session.identity, credential, session_epoch)
             .await;
-        let proved = proved.inspect_err(|error| close_if_superseded(slot, error))?;
-        slot.renewed(proved.auth, Some(proved.expires_at));
-        self.context.sessions.note_expiry(slot);
+        let proved = proved.inspect_err(|error| close_if_superseded(session, error))?;
+        session.renewed(proved.auth, Some(proved.expires_at));
+        self.context.sessions.track_expiry(session);
         Ok(proved.expires_at)
     }
 
-    async fn prove_at_leader(
+    async fn verify_at_leader(
         &self,
         identity: &Identity,
         credential: Credential,
-        session: Option<ConnectionEpoch>,
+        session_epoch: Option<ConnectionEpoch>,
     ) -> Result<Proved, HubError> {
         let partition = self.context.home(identity)?;
-        let _turn = match session {
-            Some(_) => self.context.attached_turn(partition).await,
-            None => self.context.newcomer_turn(partition).await?,
+        let _permit = match session_epoch {
+            Some(_) => self.context.session_permit(partition).await,
+            None => self.context.connect_permit(partition).await?,
         };
         let request = ProveCredential {
             identity: identity.clone(),
             credential: credential.clone(),
-            session,
+            session: session_epoch,
         };
-        let answer = ask::leader(&self.context, partition, request, PROVE_DEADLINE).await;
+        let response = ask::leader(&self.context, partition, request, VERIFY_TIMEOUT).await;
         let refused = |error| {
             self.refused(identity, TroubleKind::ConnectionRefused, &error);
             conceal_identity(&self.context, identity, &credential, error)
         };
-        answer.map_err(refused)
+        response.map_err(refused)
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! A notification may be lost with its leader. The edge asks the next leader about its subscribed
 //! sessions, and gets their missed changes. If the leader no longer has these, it sends all
-//! properties: the device then has every property, but is not told which were removed.
+//! properties: the device then has every property, but receives no removals.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::node::session::EdgeSession;
 use crate::node::twin::desired::DesiredFeed;
 use crate::node::{Context, Delivery, ServeAtNode, metrics};
 use crate::wire::reply::ReplyPort;
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 use crate::wire::twin::{DeliverDesired, MissedChanges, ReadMissedDesired};
 
 /// How long to wait for a missing change before fetching it. Notifications can arrive out of order.
@@ -36,29 +36,29 @@ const BATCH_SESSIONS: usize = 256;
 impl ServeAtNode for DeliverDesired {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let Some(session) = context.session(&self.identity, self.epoch) else {
-            return reply.send(EdgeAnswer::NoSession);
+            return reply.send(EdgeResponse::NoSession);
         };
         session
             .desired
             .lock()
             .change(self.version, self.patch.into());
-        forward_due(context, &session);
-        reply.send(EdgeAnswer::Accepted);
+        deliver_ready(context, &session);
+        reply.send(EdgeResponse::Accepted);
     }
 }
 
-/// Moves due changes into the inbox, and starts a catch-up if some are missing.
-pub(crate) fn forward_due(context: &Arc<Context>, session: &Arc<EdgeSession>) {
+/// Moves the changes that are next in version order into the inbox, and starts a catch-up if some are missing.
+pub(crate) fn deliver_ready(context: &Arc<Context>, session: &Arc<EdgeSession>) {
     let mut feed = session.desired.lock();
-    push_due(context, &mut feed, session);
-    if feed.is_behind() && !feed.asking {
-        feed.asking = true;
+    push_ready(context, &mut feed, session);
+    if feed.is_behind() && !feed.is_catching_up {
+        feed.is_catching_up = true;
         let task = catch_up(Arc::clone(context), Arc::clone(session));
         context.runtime.spawn(task);
     }
 }
 
-fn push_due(context: &Context, feed: &mut DesiredFeed, session: &EdgeSession) {
+fn push_ready(context: &Context, feed: &mut DesiredFeed, session: &EdgeSession) {
     let before = feed.version();
     feed.advance(|version, patch| {
         let delivery = Delivery::Desired { version, patch };
@@ -80,16 +80,16 @@ async fn catch_up(context: Arc<Context>, session: Arc<EdgeSession>) {
         delay = RETRY_BACKOFF;
         let version = {
             let mut feed = session.desired.lock();
-            push_due(&context, &mut feed, &session);
+            push_ready(&context, &mut feed, &session);
             if !feed.is_behind() {
-                feed.asking = false;
+                feed.is_catching_up = false;
                 return;
             }
             feed.version()
         };
         if let Some(version) = version {
-            let known = vec![(Arc::clone(&session), version)];
-            fetch_missed(&context, session.partition, &known).await;
+            let versions = vec![(Arc::clone(&session), version)];
+            fetch_missed(&context, session.partition, &versions).await;
         }
     }
 }
@@ -105,14 +105,18 @@ pub(crate) async fn catch_up_all(
         Some((Arc::clone(session), version))
     });
     let subscribed = Vec::from_iter(subscribed);
-    let mut rest = &subscribed[..];
-    while !rest.is_empty() {
-        let answered =
-            fetch_missed(context, partition, &rest[..rest.len().min(BATCH_SESSIONS)]).await;
-        if answered == 0 {
+    let mut remaining = &subscribed[..];
+    while !remaining.is_empty() {
+        let covered = fetch_missed(
+            context,
+            partition,
+            &remaining[..remaining.len().min(BATCH_SESSIONS)],
+        )
+        .await;
+        if covered == 0 {
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
-        rest = rest.get(answered..).unwrap_or_default();
+        remaining = remaining.get(covered..).unwrap_or_default();
     }
 }
 
@@ -122,33 +126,33 @@ async fn fetch_missed(
     partition: PartitionId,
     sessions: &[(Arc<EdgeSession>, u64)],
 ) -> usize {
-    let known = sessions
+    let versions = sessions
         .iter()
         .map(|(session, version)| (session.identity.clone(), session.epoch, *version));
     let request = ReadMissedDesired {
-        sessions: known.collect(),
+        sessions: versions.collect(),
     };
-    let Ok(answers) = ask::leader(context, partition, request, FETCH_TIMEOUT).await else {
+    let Ok(responses) = ask::leader(context, partition, request, FETCH_TIMEOUT).await else {
         return 0;
     };
-    for ((session, _), answer) in sessions.iter().zip(&answers) {
+    for ((session, _), response) in sessions.iter().zip(&responses) {
         let mut feed = session.desired.lock();
-        if !answer.notices.is_empty() {
+        if !response.notices.is_empty() {
             metrics::desired_caught_up(&context.hub);
         }
-        feed.missed(notices_of(answer), answer.more);
-        push_due(context, &mut feed, session);
-        let behind = feed.is_behind();
+        feed.missed(notices_of(response), response.more);
+        push_ready(context, &mut feed, session);
+        let has_gap = feed.is_behind();
         drop(feed);
-        if behind {
-            forward_due(context, session);
+        if has_gap {
+            deliver_ready(context, session);
         }
     }
-    answers.len()
+    responses.len()
 }
 
-fn notices_of(answer: &MissedChanges) -> Vec<(u64, Bytes)> {
-    let notices = answer.notices.iter();
+fn notices_of(response: &MissedChanges) -> Vec<(u64, Bytes)> {
+    let notices = response.notices.iter();
     let notices = notices.map(|(version, body)| (*version, Bytes::copy_from_slice(body)));
     notices.collect()
 }

@@ -26,16 +26,17 @@ impl DeviceClient {
         patch: Patch,
         expected: Option<u64>,
     ) -> impl Future<Output = Result<u64, HubError>> + Send + use<> {
-        let answer = self
+        let response = self
             .throttle_twin(session)
             .map(|()| session.reports.push(Report { expected, patch }));
         let devices = self.clone();
-        let session = Arc::clone(session);
+        // Delays the session's detach, after which the log would refuse the report.
+        let session = session.track_record();
         async move {
-            let mut answer = answer?;
-            let _turn = session.reports.turn.lock().await;
+            let mut response = response?;
+            let _guard = session.reports.request_lock.lock().await;
             loop {
-                match answer.try_recv() {
+                match response.try_recv() {
                     Ok(reported) => return reported,
                     Err(oneshot::error::TryRecvError::Empty) => devices.report_next(&session).await,
                     // The call that had this report in its batch was cancelled.
@@ -57,11 +58,11 @@ impl DeviceClient {
     ) -> oneshot::Receiver<Result<u64, HubError>> {
         let reporting = self.report(session, patch, expected);
         if roost_model::experiment!("TWIN_SHORT", 1) == 0 {
-            let (done, answer) = oneshot::channel();
+            let (sender, response) = oneshot::channel();
             self.context
                 .runtime
-                .spawn(async move { drop(done.send(reporting.await)) });
-            return answer;
+                .spawn(async move { drop(sender.send(reporting.await)) });
+            return response;
         }
         self.context.short_tasks().spawn_with_output(reporting)
     }
@@ -73,25 +74,25 @@ impl DeviceClient {
             epoch: session.epoch,
             reports,
         };
-        let answers = match self.ask_for_session(session, request).await {
-            Ok(answers) => answers
+        let responses = match self.send_session_request(session, request).await {
+            Ok(responses) => responses
                 .into_iter()
-                .map(|answer| {
-                    let answer = answer.map_err(HubError::from);
+                .map(|response| {
+                    let response = response.map_err(HubError::from);
                     let refused = |error: &_| {
                         self.refused(&session.identity, TroubleKind::RequestRefused, error)
                     };
-                    answer.inspect_err(refused)
+                    response.inspect_err(refused)
                 })
                 .collect(),
 
             Err(error) => vec![Err(error); callers.len()],
         };
 
-        for (caller, answer) in callers.into_iter().zip(answers) {
-            self.record_twin_operation(session, "updateTwin", answer.as_ref().err());
+        for (caller, response) in callers.into_iter().zip(responses) {
+            self.record_twin_operation(session, "updateTwin", response.as_ref().err());
             // The device may have disconnected.
-            let _ = caller.send(answer);
+            let _ = caller.send(response);
         }
     }
 }

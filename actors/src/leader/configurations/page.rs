@@ -9,7 +9,7 @@ use super::Update;
 pub(super) const MAX_UPDATE_BYTES: usize = 9 << 20;
 /// A page is full once its updates have this size.
 const PAGE_BYTES: usize = 4 << 20;
-/// The most that the encoding adds to a path that a twin can hold, and to the id of a configuration.
+/// The maximum encoding overhead of a twin path, and of a configuration's status.
 const PATH_OVERHEAD_BYTES: usize = 3;
 const STATUS_OVERHEAD_BYTES: usize = 20;
 
@@ -35,7 +35,7 @@ impl Page {
 }
 
 impl Update {
-    /// Returns the approximate number of bytes that it takes in a log entry.
+    /// Returns the approximate size of the update in a log entry.
     pub(super) fn size(&self) -> usize {
         let (patch, statuses) = &self.result;
         let paths = statuses.iter().flat_map(|one| &one.paths);

@@ -29,9 +29,9 @@ async fn trim_events(leadership: &Leadership) {
     let Some(settings) = leadership.settings() else {
         return;
     };
-    let kept = &settings.configuration.retention;
+    let limits = &settings.configuration.retention;
     let age = if leadership.may_drop_by_age() {
-        kept.age
+        limits.age
     } else {
         Duration::MAX
     };
@@ -39,7 +39,7 @@ async fn trim_events(leadership: &Leadership) {
         leadership.reader(),
         leadership.now(),
         age,
-        kept.partition_size.bytes(),
+        limits.partition_size.bytes(),
     );
     let before = match point {
         Ok(None) => return,

@@ -1,4 +1,4 @@
-//! Copies devices' files to the hub's object store, if it has one. The nodes drop their bytes afterwards.
+//! Copies devices' files to the hub's object store, if it has one. The nodes then delete their local copies.
 //!
 //! A failed copy is retried in every later pass and does not block other files. Objects are never replaced or deleted,
 //! so neither a restored hub nor a second hub in the same bucket can destroy data.
@@ -34,7 +34,7 @@ pub(crate) async fn copy_files(leadership: Leadership) {
         let page = next_page(&leadership, &settings, cursor).await;
         let Some(last) = page.last() else {
             if !std::mem::take(&mut has_failed) {
-                note_recovery(&leadership);
+                record_recovery(&leadership);
                 backoff = POLL_INTERVAL;
             }
             cursor = ETag(0);
@@ -45,7 +45,7 @@ pub(crate) async fn copy_files(leadership: Leadership) {
         let results = copy_page(&leadership, &settings, page).await;
         if let Some(failure) = results.iter().find_map(|result| result.as_ref().err()) {
             has_failed = true;
-            note_failure(&leadership, failure);
+            record_failure(&leadership, failure);
         }
         if results.iter().any(Result::is_ok) {
             backoff = POLL_INTERVAL;
@@ -65,12 +65,12 @@ async fn next_page(
     let totals = leadership.reader().file_totals().unwrap_or_default();
     let routing = leadership.context.routing().unwrap_or_default();
     let endpoint = routing.document.endpoints.named(&settings.object_store);
-    let waiting = match endpoint {
+    let pending = match endpoint {
         _ if settings.object_store.is_empty() => totals.withheld_notifications,
         Some((_, endpoint)) if endpoint.is_paused == Some(true) => 0,
         _ => totals.uncopied_files,
     };
-    if waiting == 0 {
+    if pending == 0 {
         return Vec::new();
     }
     let page = leadership.read(move |reader| reader.uncopied_files_after(after, PAGE_FILES));
@@ -161,18 +161,20 @@ fn internal(error: impl std::fmt::Display) -> Failure {
     Failure::new(FailureKind::InternalError, error.to_string())
 }
 
-fn note_failure(leadership: &Leadership, failure: &Failure) {
-    let mut noted = leadership.state.copy_failure.lock();
-    if noted.is_none() {
+fn record_failure(leadership: &Leadership, failure: &Failure) {
+    let mut last_failure = leadership.state.copy_failure.lock();
+    if last_failure.is_none() {
         let hub = leadership.context.hub.label();
         let partition = leadership.partition();
         tracing::warn!(%hub, %partition, reason = failure.reason, "cannot copy files to the object store; they stay on the nodes until it works");
     }
-    let since = noted.as_ref().map_or(leadership.now(), |(since, _)| *since);
-    *noted = Some((since, failure.reason.clone()));
+    let since = last_failure
+        .as_ref()
+        .map_or(leadership.now(), |(since, _)| *since);
+    *last_failure = Some((since, failure.reason.clone()));
 }
 
-fn note_recovery(leadership: &Leadership) {
+fn record_recovery(leadership: &Leadership) {
     if leadership.state.copy_failure.lock().take().is_some() {
         let hub = leadership.context.hub.label();
         let partition = leadership.partition();

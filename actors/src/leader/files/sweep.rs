@@ -21,7 +21,7 @@ const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
 /// The maximum number of uploads or files removed per log entry.
 const BATCH: usize = 256;
 
-/// Where the next scans begin: before that there are only tombstones.
+/// The start positions of the next scans. Only tombstones precede them.
 #[derive(Default)]
 struct Cursors {
     expiry: Timestamp,
@@ -29,12 +29,12 @@ struct Cursors {
 }
 
 /// The gauges set in this term. They are zeroed on drop, because the next leader reports the same files.
-struct Published(Option<FileMetrics>);
+struct PublishedGauges(Option<FileMetrics>);
 
 /// Duty: sweeps once a second.
 pub(crate) async fn sweep_files(leadership: Leadership) {
     let mut cursors = Cursors::default();
-    let mut published = Published(None);
+    let mut published = PublishedGauges(None);
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         if let Err(refused) = sweep(&leadership, &mut cursors, &mut published).await {
@@ -46,7 +46,7 @@ pub(crate) async fn sweep_files(leadership: Leadership) {
 async fn sweep(
     leadership: &Leadership,
     cursors: &mut Cursors,
-    published: &mut Published,
+    published: &mut PublishedGauges,
 ) -> Result<(), Refused> {
     let reader = leadership.reader();
     let mut totals = reader.file_totals().map_err(damaged)?;
@@ -84,14 +84,14 @@ async fn expire_uploads(
     loop {
         let from = *cursor;
         let now = leadership.now();
-        let (uploads, has_spent) = leadership
+        let (uploads, has_expired) = leadership
             .read(move |reader| {
-                let has_spent =
+                let has_expired =
                     reader.has_file_notification(|one| one.is_spent(now, max_deliveries))?;
-                Ok((reader.expired_uploads(from, now, BATCH)?, has_spent))
+                Ok((reader.expired_uploads(from, now, BATCH)?, has_expired))
             })
             .await?;
-        if uploads.is_empty() && !has_spent {
+        if uploads.is_empty() && !has_expired {
             *cursor = now.saturating_sub(CLOCK_OVERLAP);
             return Ok(());
         }
@@ -128,7 +128,7 @@ async fn delete_older(
             &leadership.context,
             CATALOG,
             ListJobFiles,
-            ask::NODE_DEADLINE,
+            ask::NODE_REQUEST_TIMEOUT,
         )
         .await?;
         let count = old.len();
@@ -151,14 +151,14 @@ async fn delete_older(
     }
 }
 
-impl Published {
+impl PublishedGauges {
     fn set(&mut self, series: Option<FileMetrics>, totals: &FileTotals, failing_for: Duration) {
-        if let Some(former) = self
+        if let Some(previous) = self
             .0
             .take()
-            .filter(|former| Some(former) != series.as_ref())
+            .filter(|previous| Some(previous) != series.as_ref())
         {
-            former.set_totals(&FileTotals::default(), Duration::ZERO);
+            previous.set_totals(&FileTotals::default(), Duration::ZERO);
         }
         series
             .iter()
@@ -167,7 +167,7 @@ impl Published {
     }
 }
 
-impl Drop for Published {
+impl Drop for PublishedGauges {
     fn drop(&mut self) {
         self.set(None, &FileTotals::default(), Duration::ZERO);
     }

@@ -11,7 +11,7 @@ use crate::node::Context;
 use crate::wire::encoding::InnerTag;
 use crate::wire::error::Refused;
 use crate::wire::method::{DeliverMethod, Invocation, InvocationResult};
-use crate::wire::session::EdgeAnswer;
+use crate::wire::session::EdgeResponse;
 
 /// Extra time for a result to arrive after the device's timeout.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,31 +39,31 @@ pub(super) enum CallResult {
 }
 
 impl Call {
-    pub(super) async fn make(self, context: &Arc<Context>) -> CallResult {
-        let mut waiting = context.invocations.begin();
+    pub(super) async fn invoke(self, context: &Arc<Context>) -> CallResult {
+        let mut pending = context.invocations.begin();
         let request = DeliverMethod {
             identity: self.identity,
             epoch: self.epoch,
             tag: InnerTag,
             invocation: Invocation {
                 caller: context.cluster.me(),
-                number: waiting.number,
+                number: pending.number,
                 name: self.name,
                 payload: self.payload.into_bytes(),
                 connect_ms: 0,
                 response_ms: u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX),
             },
         };
-        match ask::node(context, self.node, request, ask::NODE_DEADLINE).await {
-            Ok(EdgeAnswer::Accepted) => {}
-            Ok(EdgeAnswer::NoSession | EdgeAnswer::Full) | Err(Refused::NotLeader(_)) => {
+        match ask::node(context, self.node, request, ask::NODE_REQUEST_TIMEOUT).await {
+            Ok(EdgeResponse::Accepted) => {}
+            Ok(EdgeResponse::NoSession | EdgeResponse::Full) | Err(Refused::NotLeader(_)) => {
                 return CallResult::NotCalled;
             }
             Err(_) => {
                 return CallResult::Unknown("the node of the device's connection did not answer");
             }
         }
-        match tokio::time::timeout(self.timeout + RESULT_TIMEOUT, &mut waiting.result).await {
+        match tokio::time::timeout(self.timeout + RESULT_TIMEOUT, &mut pending.result).await {
             Ok(Ok(InvocationResult::Answered { status, payload })) => {
                 CallResult::Answered(MethodResponse::new(status, &payload))
             }

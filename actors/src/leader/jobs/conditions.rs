@@ -54,8 +54,8 @@ impl Conditions {
         }
         let is_current = |lookup: &Lookup| reported_at(twin, lookup).is_none_or(|at| at >= start);
         // The whole twin must match too, or hiding a value would satisfy `NOT IS_DEFINED(…)`.
-        let holds = twin.matches(condition) && twin.matches_visible(condition, is_current);
-        holds.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
+        let is_met = twin.matches(condition) && twin.matches_visible(condition, is_current);
+        is_met.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
     }
 
     pub(super) fn meets_succeed_when(&self, twin: &TwinRow<'_>) -> bool {

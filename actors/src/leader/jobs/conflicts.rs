@@ -104,9 +104,10 @@ impl Conflicts {
                 continue;
             };
             if has_written(&record) || record.state == TargetState::Completed {
-                let (_, rest) = partial.get_or_insert_with(|| (&job.id, self.own.writes.clone()));
-                rest.remove_conflicts(&job.writes);
-                if rest.is_empty() || self.is_exclusive_with(job) {
+                let (_, remaining) =
+                    partial.get_or_insert_with(|| (&job.id, self.own.writes.clone()));
+                remaining.remove_conflicts(&job.writes);
+                if remaining.is_empty() || self.is_exclusive_with(job) {
                     return Ok(Precedence::Superseded(job.id.clone()));
                 }
             } else if record.state == TargetState::Pending && self.is_exclusive_with(job) {
@@ -115,7 +116,7 @@ impl Conflicts {
         }
         Ok(match partial {
             _ if is_deferred => Precedence::Deferred,
-            Some((job, rest)) => Precedence::Partial(job.clone(), rest.into_action()),
+            Some((job, remaining)) => Precedence::Partial(job.clone(), remaining.into_action()),
             None => Precedence::Unaffected,
         })
     }
@@ -134,7 +135,7 @@ impl Conflicts {
         Ok(false)
     }
 
-    /// Returns whether only one of the two jobs can have a twin. The desired properties of a job with `succeedWhen`
+    /// Returns whether only one of the two jobs may write a twin. The desired properties of a job with `succeedWhen`
     /// are never split: a device must not get one job's version with another's image.
     fn is_exclusive_with(&self, other: &Writer) -> bool {
         self.own.rollout.succeed_when.is_some()

@@ -21,7 +21,7 @@ use crate::wire::jobs::{RemoveShare, SyncShares};
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
-const FORGOTTEN_PER_ROUND: usize = 64;
+const MAX_PRUNED_PER_ROUND: usize = 64;
 
 /// The coordinator's state. Its gauges are zeroed on drop, because the next coordinator reports the same jobs.
 struct Coordinator {
@@ -49,7 +49,7 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     loop {
         let mut round = coordinator.round().await;
         if history_due <= Instant::now() {
-            round = round.and(coordinator.forget_history().await);
+            round = round.and(coordinator.prune_history().await);
             history_due = Instant::now() + HISTORY_INTERVAL;
         }
         if let Err(refused) = &round {
@@ -77,15 +77,15 @@ impl Coordinator {
         for job in &jobs {
             self.load_spec(job).await?;
         }
-        let known = Vec::from_iter(
+        let with_specs = Vec::from_iter(
             jobs.iter()
                 .filter_map(|job| Some((job, self.specs.get(&job.number)?))),
         );
-        let (started, queued): (Vec<_>, Vec<_>) = known
+        let (started, queued): (Vec<_>, Vec<_>) = with_specs
             .into_iter()
             .partition(|(job, _)| job.directive(CATALOG).is_some());
         let partitions = (0..leadership.context.partition_count()).map(PartitionId);
-        let asked_at = leadership.now();
+        let requested_at = leadership.now();
         let synced = join_all(partitions.map(|partition| self.sync(partition, &started))).await;
         let synced: Result<Vec<_>, Refused> = synced.into_iter().collect();
 
@@ -101,7 +101,7 @@ impl Coordinator {
                 all.and_then(|all| all.iter().map(|reports| *reports.get(index)?).collect());
             // Only reports that were requested after the end of a soak cover all of it.
             let now = if job.soak_until.is_some() {
-                asked_at
+                requested_at
             } else {
                 now
             };
@@ -187,18 +187,19 @@ impl Coordinator {
     }
 
     /// Removes jobs past the history retention, except those whose failed targets an active job retries.
-    async fn forget_history(&self) -> Result<(), Refused> {
+    async fn prune_history(&self) -> Result<(), Refused> {
         let leadership = &self.leadership;
         let context = &self.leadership.context;
         if !leadership.may_drop_by_age() {
             return Ok(());
         }
-        let kept = Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
-        let before = leadership.now().saturating_sub(kept);
+        let retention =
+            Duration::from_secs(context.stored::<JobSettings>().job_history_seconds.into());
+        let before = leadership.now().saturating_sub(retention);
         let old = leadership
             .read(move |reader| Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?)));
         let (jobs, transfers) = old.await?;
-        for Job { id, number, .. } in jobs.into_iter().take(FORGOTTEN_PER_ROUND) {
+        for Job { id, number, .. } in jobs.into_iter().take(MAX_PRUNED_PER_ROUND) {
             if self.specs.values().any(|spec| retried(spec) == Some(&id)) {
                 continue;
             }
@@ -250,12 +251,12 @@ impl Coordinator {
 
     fn publish(&mut self, jobs: &[Job]) {
         let label = (!jobs.is_empty()).then(|| self.leadership.context.hub.label());
-        if let Some(former) = self
+        if let Some(previous) = self
             .published
             .take()
-            .filter(|former| Some(former) != label.as_ref())
+            .filter(|previous| Some(previous) != label.as_ref())
         {
-            set_active(former, 0, 0);
+            set_active(previous, 0, 0);
         }
         if let Some(label) = &label {
             set_active(

@@ -18,7 +18,7 @@ use super::rules::Rules;
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
-/// A record changes at most this often between two reports: by the method's response, and by a success.
+/// The retry limit. A record changes at most twice between two reports: on the method's response, and on success.
 const MAX_CONFLICTS: usize = 2;
 
 /// Detects the failures of one rollout's targets in one partition.
@@ -65,10 +65,10 @@ impl FailureCheck {
             && (!is_last_wave || now.since(record.updated_at) < soak)
     }
 
-    /// Learns of the jobs that have started since the last call.
+    /// Updates the conflicts with the jobs that have started since the last call.
     pub(super) async fn refresh(&self, leadership: &Leadership) -> Result<(), Refused> {
-        let known = Arc::clone(&self.conflicts.lock());
-        let current = leadership.refresh_conflicts(&known).await?;
+        let cached = Arc::clone(&self.conflicts.lock());
+        let current = leadership.refresh_conflicts(&cached).await?;
         *self.conflicts.lock() = current;
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::leader::credential::{is_revoked, session_credential};
 use crate::wire::error::{Refused, damaged};
 
 const VERSION: u8 = 1;
-/// How many credentials are stored for an identity. The links of the least recently used one end when it is evicted.
+/// How many credentials are stored for an identity. Evicting the least recently used one revokes its links.
 const MAX_CREDENTIALS: usize = 4;
 
 /// The argument of [`LinkToken::bind`].
@@ -52,12 +52,12 @@ pub(super) fn call_credential(
         return Ok(None);
     }
     // The grant of a plain MQTT gateway ends with its connection, which a link must outlast.
-    let is_lasting = |session: &&SessionState| match &session.grant {
+    let outlives_connection = |session: &&SessionState| match &session.grant {
         Grant::Gateway(grant) => matches!(grant.proof, GatewayProof::Key(_)),
         _ => true,
     };
     session
-        .filter(is_lasting)
+        .filter(outlives_connection)
         .map(|session| session_credential(reader, identity, session))
         .transpose()
 }

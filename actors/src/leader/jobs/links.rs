@@ -23,16 +23,16 @@ impl ServeAtLeader for OpenLink {
             .reader()
             .link_targets(token.job, token.generation)
             .map_err(damaged)?;
-        let mut answer = Err(unknown_link());
+        let mut response = Err(unknown_link());
         for (id, identity) in targets {
-            answer = open(leadership, &token, &id, &identity).await;
+            response = open(leadership, &token, &id, &identity).await;
             // Only a mismatched or revoked credential suggests that the link is another target's.
-            let refusal = answer.as_ref().err().cloned().map(HubError::from);
+            let refusal = response.as_ref().err().cloned().map(HubError::from);
             if refusal.is_none_or(|refusal| refusal.code() != ErrorCode::DeviceDisabled) {
                 break;
             }
         }
-        answer
+        response
     }
 }
 
@@ -83,11 +83,14 @@ impl ServeAtLeader for RenewLink {
         } = self;
         leadership.barrier().await?;
         let found = find(leadership, &job, &identity)?.filter(|(.., record)| record.attempts > 0);
-        let absent = |reason| Refused::rejected(ErrorCode::JobNotFound, reason);
+        let not_found = |reason| Refused::rejected(ErrorCode::JobNotFound, reason);
         let (share, spec, record) =
-            found.ok_or_else(|| absent(format!("no job {job} has started for {identity}")))?;
-        let named = (0..).zip(&spec.files).find(|(_, known)| known.name == file);
-        let (index, file) = named.ok_or_else(|| absent(format!("job {job} has no file {file}")))?;
+            found.ok_or_else(|| not_found(format!("no job {job} has started for {identity}")))?;
+        let entry = (0..)
+            .zip(&spec.files)
+            .find(|(_, candidate)| candidate.name == file);
+        let (index, file) =
+            entry.ok_or_else(|| not_found(format!("job {job} has no file {file}")))?;
         check_job(&share, &record)?;
         check_identity(leadership, &identity, &record)?;
         let target = (leadership.partition(), share.number, record.generation);

@@ -77,8 +77,8 @@ pub(super) fn expired_jobs(reader: &Reader, time: Timestamp) -> Result<Vec<Job>,
     for job in ended {
         // A job of equal order is the original of a retry.
         let is_needed = Order::of_job(reader, &job.id)?.is_some_and(|(order, writes)| {
-            writers.iter().any(|(other, theirs)| {
-                *other == order || (*other < order && writes.conflicts_with(theirs))
+            writers.iter().any(|(other, other_writes)| {
+                *other == order || (*other < order && writes.conflicts_with(other_writes))
             })
         });
         if is_needed {

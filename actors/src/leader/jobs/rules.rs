@@ -16,7 +16,8 @@ use super::link_binding::Binding;
 use super::selection::{Selection, is_window_open};
 use crate::wire::error::Refused;
 
-/// A target that is connected, but whose node cannot be reached or does not know it, is tried again after this time.
+/// A target that is connected, but whose node is unreachable or does not have its session, is tried again after this
+/// time.
 pub(super) const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(2);
 /// A target that waits for a newer job is examined again after this time, in case that job has stopped.
 const DEFERRAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,7 +35,7 @@ pub(super) struct Rules {
 
 /// The inputs shared by all targets in one round.
 #[derive(Debug)]
-pub(super) struct Moment {
+pub(super) struct RoundContext {
     pub(super) now: Timestamp,
     pub(super) share: JobShare,
     pub(super) partition: PartitionId,
@@ -48,7 +49,7 @@ pub(super) struct Moment {
 /// The current state of one target.
 pub(super) struct Target<'a> {
     pub(super) record: &'a TargetRecord,
-    /// None if its identity is gone.
+    /// The target's twin, or `None` if its identity was deleted.
     pub(super) twin: Option<&'a TwinRow<'a>>,
     pub(super) session: Option<&'a SessionState>,
     pub(super) precedence: &'a Precedence,
@@ -62,14 +63,14 @@ pub(super) enum Decision {
     /// Do nothing until the target changes, connects or becomes due.
     Wait,
     /// Examine the pending target again at this time.
-    LookAgainAt(Timestamp),
+    RecheckAt(Timestamp),
     /// Start an attempt. For a method, the string is its payload.
     Start(StepAction, Option<String>),
     Step(StepAction),
 }
 
 /// Why a target cannot start now.
-enum Obstacle {
+enum BlockReason {
     Offline,
     /// Blocked until this time.
     Until(Timestamp),
@@ -99,13 +100,13 @@ impl Rules {
     }
 
     /// Decides the next step of an unfinished target. This runner must have no call in flight to it.
-    pub(super) fn decide(&self, moment: &Moment, target: &Target<'_>) -> Decision {
+    pub(super) fn decide(&self, round_context: &RoundContext, target: &Target<'_>) -> Decision {
         let record = target.record;
-        let mode = moment.share.directive.mode;
+        let mode = round_context.share.directive.mode;
         if let TargetState::Calling { .. } = record.state {
             let reason = "the partition's leader changed during the call";
             return Decision::Step(self.after_call(
-                moment.now,
+                round_context.now,
                 record,
                 CallResult::Unknown(reason),
             ));
@@ -120,8 +121,8 @@ impl Rules {
             return end(TargetState::Canceled, Some(TargetError::superseded(job)));
         }
         if !target.is_outdated && self.conditions.has_succeeded(record, twin) {
-            let note = record.error.clone().filter(TargetError::is_superseded);
-            return end(TargetState::Completed, note);
+            let superseded = record.error.clone().filter(TargetError::is_superseded);
+            return end(TargetState::Completed, superseded);
         }
         if mode == ShareMode::Cancel {
             return end(TargetState::Canceled, record.failure());
@@ -129,11 +130,11 @@ impl Rules {
         if matches!(record.state, TargetState::Awaiting { .. })
             && let Some(error) = self.conditions.failure(record, twin)
         {
-            return Decision::Step(self.fail(moment.now, record, error, None));
+            return Decision::Step(self.fail(round_context.now, record, error, None));
         }
         match record.state {
             _ if mode == ShareMode::Expire => end(TargetState::Failed, Some(self.expiry(target))),
-            TargetState::Awaiting { deadline, .. } if deadline <= moment.now => {
+            TargetState::Awaiting { deadline, .. } if deadline <= round_context.now => {
                 let reason = format!(
                     "succeedWhen did not hold within {} s",
                     self.rollout.timeout_seconds
@@ -141,20 +142,20 @@ impl Rules {
                 let error = record
                     .failure()
                     .unwrap_or(TargetError::new(TargetFault::TimedOut, reason));
-                Decision::Step(self.fail(moment.now, record, error, None))
+                Decision::Step(self.fail(round_context.now, record, error, None))
             }
-            TargetState::Pending => match self.start(moment, target, twin) {
+            TargetState::Pending => match self.start(round_context, target, twin) {
                 Ok(start) => start,
-                Err(Obstacle::Offline) => Decision::Wait,
-                Err(Obstacle::Until(at)) => Decision::LookAgainAt(at),
-                Err(Obstacle::Never(error)) => end(TargetState::Failed, Some(error)),
+                Err(BlockReason::Offline) => Decision::Wait,
+                Err(BlockReason::Until(at)) => Decision::RecheckAt(at),
+                Err(BlockReason::Never(error)) => end(TargetState::Failed, Some(error)),
             },
             TargetState::Retrying {
                 not_before,
                 due,
                 deadline,
-            } if not_before <= moment.now => {
-                self.retry(moment, target, twin, [not_before, due, deadline])
+            } if not_before <= round_context.now => {
+                self.retry(round_context, target, twin, [not_before, due, deadline])
             }
             _ => Decision::Wait,
         }
@@ -225,21 +226,21 @@ impl Rules {
     /// Starts, defers or fails a retry. Time during which retries are blocked does not count against the deadline.
     fn retry(
         &self,
-        moment: &Moment,
+        round_context: &RoundContext,
         target: &Target<'_>,
         twin: &TwinRow<'_>,
         times: [Timestamp; 3],
     ) -> Decision {
         let [not_before, due, deadline] = times;
-        let now = moment.now;
-        let start = match moment.share.directive.mode {
-            ShareMode::Run => self.start(moment, target, twin),
-            _ => Err(Obstacle::Until(now.saturating_add(MINUTE))),
+        let now = round_context.now;
+        let start = match round_context.share.directive.mode {
+            ShareMode::Run => self.start(round_context, target, twin),
+            _ => Err(BlockReason::Until(now.saturating_add(MINUTE))),
         };
         let (next, deadline) = match start {
             Ok(start) => return start,
-            Err(Obstacle::Never(error)) => return end(TargetState::Failed, Some(error)),
-            Err(Obstacle::Offline) if deadline <= now => {
+            Err(BlockReason::Never(error)) => return end(TargetState::Failed, Some(error)),
+            Err(BlockReason::Offline) if deadline <= now => {
                 let offline = || {
                     TargetError::new(
                         TargetFault::DeviceNotOnline,
@@ -251,8 +252,8 @@ impl Rules {
                     Some(target.record.error.clone().unwrap_or_else(offline)),
                 );
             }
-            Err(Obstacle::Offline) => (deadline, deadline),
-            Err(Obstacle::Until(at)) => {
+            Err(BlockReason::Offline) => (deadline, deadline),
+            Err(BlockReason::Until(at)) => {
                 (at, deadline.max(at.saturating_add(self.rollout.timeout())))
             }
         };
@@ -273,42 +274,44 @@ impl Rules {
 
     fn start(
         &self,
-        moment: &Moment,
+        round_context: &RoundContext,
         target: &Target<'_>,
         twin: &TwinRow<'_>,
-    ) -> Result<Decision, Obstacle> {
-        self.check_window(moment.now, twin)?;
+    ) -> Result<Decision, BlockReason> {
+        self.check_window(round_context.now, twin)?;
         let is_method = matches!(self.spec.action, JobAction::InvokeMethod { .. });
         if self.spec.needs_connection() {
             let session = target
                 .session
                 .filter(|one| !is_method || one.channels.contains(Channel::Methods));
-            if !moment
+            if !round_context
                 .reachable
-                .contains(&session.ok_or(Obstacle::Offline)?.node)
+                .contains(&session.ok_or(BlockReason::Offline)?.node)
             {
-                return Err(Obstacle::Until(
-                    moment.now.saturating_add(UNREACHABLE_BACKOFF),
+                return Err(BlockReason::Until(
+                    round_context.now.saturating_add(UNREACHABLE_BACKOFF),
                 ));
             }
         }
         let action = match target.precedence {
             Precedence::Deferred => {
-                return Err(Obstacle::Until(
-                    moment.now.saturating_add(DEFERRAL_INTERVAL),
+                return Err(BlockReason::Until(
+                    round_context.now.saturating_add(DEFERRAL_INTERVAL),
                 ));
             }
-            Precedence::Partial(_, rest) => rest,
+            Precedence::Partial(_, remaining) => remaining,
             _ => &self.spec.action,
         };
         if is_method {
             return Ok(Decision::Start(
                 StepAction::Call,
-                Some(self.with_links(action, moment, target)),
+                Some(self.with_links(action, round_context, target)),
             ));
         }
-        let own = (!self.spec.files.is_empty()).then(|| self.with_links(action, moment, target));
-        let desired = patch(own.as_deref(), &moment.limits).map_err(Obstacle::Never)?;
+        let rendered =
+            (!self.spec.files.is_empty()).then(|| self.with_links(action, round_context, target));
+        let desired =
+            patch(rendered.as_deref(), &round_context.limits).map_err(BlockReason::Never)?;
         let is_up_to_date = target.is_outdated && self.conditions.is_up_to_date(twin);
         let awaits_report = self.rollout.succeed_when.is_some() && !is_up_to_date;
         let timeout = awaits_report.then(|| self.rollout.timeout());
@@ -318,24 +321,29 @@ impl Rules {
         ))
     }
 
-    fn check_window(&self, now: Timestamp, twin: &TwinRow<'_>) -> Result<(), Obstacle> {
+    fn check_window(&self, now: Timestamp, twin: &TwinRow<'_>) -> Result<(), BlockReason> {
         let Some(window) = &self.rollout.window else {
             return Ok(());
         };
-        if is_window_open(window, now, twin).map_err(Obstacle::Never)? {
+        if is_window_open(window, now, twin).map_err(BlockReason::Never)? {
             return Ok(());
         }
         let next_minute = Timestamp::from_secs((now.as_secs() / 60 + 1) * 60);
-        Err(Obstacle::Until(next_minute))
+        Err(BlockReason::Until(next_minute))
     }
 
-    fn with_links(&self, action: &JobAction, moment: &Moment, target: &Target<'_>) -> String {
+    fn with_links(
+        &self,
+        action: &JobAction,
+        round_context: &RoundContext,
+        target: &Target<'_>,
+    ) -> String {
         let address = (
-            moment.partition,
-            moment.share.number,
+            round_context.partition,
+            round_context.share.number,
             target.record.generation,
         );
-        let expires_at = link_expiry(&self.spec, moment.now);
+        let expires_at = link_expiry(&self.spec, round_context.now);
         with_links(action.template(), |name| {
             let (index, file) = (0..)
                 .zip(&self.spec.files)
@@ -344,7 +352,7 @@ impl Rules {
             if let Some(binding) = &target.link_binding {
                 token = token.bind(&self.spec.link_key, binding);
             }
-            Some(token.link(&moment.hub, file))
+            Some(token.link(&round_context.hub, file))
         })
     }
 
@@ -447,7 +455,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_twin_decides_after_a_method_times_out() {
+    fn a_method_timeout_fails_the_target_only_without_succeed_when() {
         let now = Timestamp(1);
         for (succeed_when, expected) in [
             (Some("properties.reported.v = 2"), "running"),

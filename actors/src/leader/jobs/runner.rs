@@ -3,7 +3,7 @@
 //! ```text
 //!  change feed ───┐
 //!  due targets ───┼─► examine ─► steps ─► log ─► calls ─► their results ─► log
-//!  passes ────────┘      └─► ready, until the allowance has room
+//!  scans ─────────┘      └─► ready queue, until the coordinator allows more starts
 //! ```
 //!
 //! A runner keeps at most a few pages of targets in memory. All its state can be rebuilt from the tables, so after an
@@ -39,7 +39,7 @@ const BATCH_BYTES: usize = 256 << 10;
 const MAX_READY: usize = 1024;
 const MAX_CALLS: usize = 1024;
 /// Before a paced scan repeats, it waits this multiple of the time that the previous scan took.
-const PASS_DUTY_CYCLE: u32 = 10;
+const SCAN_DELAY_FACTOR: u32 = 10;
 /// Scans for due targets overlap by this time, because clocks may be set back a little.
 const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
 
@@ -51,12 +51,12 @@ struct Runner {
     feed: Option<ChangeFeed>,
     /// Pending targets that could start when they were examined.
     ready: VecDeque<Identity>,
-    pending: Pass,
-    running: Pass,
+    pending: Scan,
+    running: Scan,
     /// Finds devices that now match a continuous job but that the change feed missed.
-    joining: Pass,
+    joining: Scan,
     /// When to rescan the pending targets.
-    look_again_at: Option<Timestamp>,
+    recheck_at: Option<Timestamp>,
     /// No running target is due before this.
     due_from: Timestamp,
     calls: JoinSet<(Identity, TargetRecord, CallResult)>,
@@ -68,12 +68,12 @@ struct Runner {
 
 /// A scan that is done page by page.
 #[derive(Debug, Default)]
-struct Pass {
+struct Scan {
     cursor: Option<Vec<u8>>,
     /// Whether another scan is requested.
-    is_wanted: bool,
+    is_requested: bool,
     /// The time that the latest scan spent on its pages.
-    took: Duration,
+    busy_time: Duration,
     ended: Option<Instant>,
 }
 
@@ -135,24 +135,24 @@ impl Runner {
             share,
             feed,
             ready: VecDeque::new(),
-            pending: Pass::default(),
-            running: Pass::default(),
-            joining: Pass::default(),
-            look_again_at: None,
+            pending: Scan::default(),
+            running: Scan::default(),
+            joining: Scan::default(),
+            recheck_at: None,
             due_from: Timestamp(0),
             calls: JoinSet::new(),
             calling: BTreeSet::new(),
             is_throttled: false,
         };
-        runner.want_all_passes();
+        runner.request_all_scans();
         Ok(runner)
     }
 
     async fn run(mut self) -> Result<(), Refused> {
         let mut directives = self.leadership.state.jobs.directives.subscribe();
         while self.refresh()? {
-            let begun = Instant::now();
-            let has_worked = self.round().await?;
+            let started_at = Instant::now();
+            let made_progress = self.round().await?;
             self.leadership
                 .state
                 .jobs
@@ -160,14 +160,14 @@ impl Runner {
                 .lock()
                 .insert(self.share.number, self.ready.len() as u64);
             let is_throttled = std::mem::take(&mut self.is_throttled);
-            if has_worked && !is_throttled {
-                self.leadership.budget().spend(begun.elapsed()).await;
+            if made_progress && !is_throttled {
+                self.leadership.budget().spend(started_at.elapsed()).await;
                 continue;
             }
             tokio::select! {
                 biased;
                 Some(result) = self.calls.join_next() => {
-                    self.log_results(vec![result.map_err(|_| Refused::Unknown)?]).await?;
+                    self.commit_results(vec![result.map_err(|_| Refused::Unknown)?]).await?;
                 }
                 _ = directives.changed() => {}
                 () = sleep(IDLE_INTERVAL) => {}
@@ -187,11 +187,11 @@ impl Runner {
             return Ok(false);
         };
         if share.directive.mode != self.share.directive.mode {
-            self.running.is_wanted = true;
+            self.running.is_requested = true;
             if !share.directive.mode.is_open() {
-                self.pending = Pass::default();
+                self.pending = Scan::default();
                 self.ready = VecDeque::new();
-                self.pending.is_wanted = true;
+                self.pending.is_requested = true;
             }
         }
         self.share = share;
@@ -205,27 +205,27 @@ impl Runner {
         if let Some(after) = self.share.cursor.clone().filter(|_| mode.is_open()) {
             return self.select(after, true).await.map(|_| true);
         }
-        let mut has_worked = self.log_results(Vec::new()).await?;
+        let mut made_progress = self.commit_results(Vec::new()).await?;
         if self.feed.as_ref().is_some_and(ChangeFeed::take_overflow) {
-            self.want_all_passes();
+            self.request_all_scans();
         }
         if let Some(after) = self.joining.next_page(true).filter(|_| mode.is_open()) {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let cursor = self.select(after, false).await?;
-            self.joining.advance(cursor, begun);
-            has_worked = true;
+            self.joining.advance(cursor, started_at);
+            made_progress = true;
         }
         let changed = self.feed.as_ref().map(|feed| feed.take(self.capacity()));
         let changed = changed.unwrap_or_default();
-        has_worked |= !changed.is_empty();
+        made_progress |= !changed.is_empty();
         self.examine(changed).await?;
-        has_worked |= self.examine_running().await?;
+        made_progress |= self.examine_running().await?;
         let room = usize::try_from(self.share.room()).unwrap_or(usize::MAX);
         let count = room.min(self.capacity()).min(self.ready.len());
         let startable = Vec::from_iter(self.ready.drain(..count));
-        has_worked |= count > 0;
+        made_progress |= count > 0;
         self.examine(startable).await?;
-        Ok(self.examine_pending().await? || has_worked)
+        Ok(self.examine_pending().await? || made_progress)
     }
 
     /// Adds a page of targets and returns the next cursor. Only the initial selection persists its cursor.
@@ -243,7 +243,7 @@ impl Runner {
         if is_first || !identities.is_empty() {
             self.add_targets(identities, cursor.clone().filter(|_| is_first))
                 .await?;
-            self.pending.is_wanted = true;
+            self.pending.is_requested = true;
         }
         Ok(cursor)
     }
@@ -265,7 +265,7 @@ impl Runner {
             .map(drop)
     }
 
-    /// Examines the running targets that are due, or else a page of a pass over all of them.
+    /// Examines the running targets that are due, or else a page of a scan over all of them.
     async fn examine_running(&mut self) -> Result<bool, Refused> {
         let id = self.share.id.clone();
         let limit = self.capacity();
@@ -273,30 +273,30 @@ impl Runner {
         if limit == 0 || self.share.counts.running == 0 {
             return Ok(false);
         }
-        let pass = self.running.next_page(false);
+        let scan_cursor = self.running.next_page(false);
         let from = self.due_from;
-        let begun = Instant::now();
-        let is_pass = pass.is_some();
-        let page = self.leadership.read(move |reader| match pass {
+        let started_at = Instant::now();
+        let is_scan = scan_cursor.is_some();
+        let page = self.leadership.read(move |reader| match scan_cursor {
             Some(after) => {
                 reader.running_targets(&id, Timestamp(0)..=Timestamp::MAX, &after, limit)
             }
             None => reader.running_targets(&id, from..=now, &[], limit),
         });
         let (targets, cursor) = page.await?;
-        if is_pass {
-            self.running.advance(cursor, begun);
+        if is_scan {
+            self.running.advance(cursor, started_at);
         } else if targets.is_empty() {
             self.due_from = now.saturating_sub(CLOCK_OVERLAP);
         }
-        Ok(self.examine(targets).await? || is_pass)
+        Ok(self.examine(targets).await? || is_scan)
     }
 
     async fn examine_pending(&mut self) -> Result<bool, Refused> {
         let id = self.share.id.clone();
         let limit = self.capacity();
         let now = self.leadership.now();
-        self.pending.is_wanted |= self.look_again_at.take_if(|at| *at <= now).is_some();
+        self.pending.is_requested |= self.recheck_at.take_if(|at| *at <= now).is_some();
         let is_open = self.share.directive.mode.is_open();
         let is_blocked =
             is_open && (self.ready.len() + limit > MAX_READY || self.rules.is_closed_for_all(now));
@@ -306,15 +306,21 @@ impl Runner {
         let Some(after) = self.pending.next_page(is_open) else {
             return Ok(false);
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let (targets, cursor) = self
             .leadership
             .read(move |reader| reader.pending_targets(&id, &after, limit))
             .await?;
-        let has_logged = self.examine(targets).await?;
+        let has_committed = self.examine(targets).await?;
         // Only pages that produced no work count against the duty cycle.
-        self.pending
-            .advance(cursor, if has_logged { Instant::now() } else { begun });
+        self.pending.advance(
+            cursor,
+            if has_committed {
+                Instant::now()
+            } else {
+                started_at
+            },
+        );
         Ok(true)
     }
 
@@ -327,34 +333,34 @@ impl Runner {
             .min(MAX_CALLS.saturating_sub(self.calling.len()))
     }
 
-    fn want_all_passes(&mut self) {
-        self.pending.is_wanted = true;
-        self.running.is_wanted = true;
-        self.joining.is_wanted = self.share.is_continuous && self.share.cursor.is_none();
+    fn request_all_scans(&mut self) {
+        self.pending.is_requested = true;
+        self.running.is_requested = true;
+        self.joining.is_requested = self.share.is_continuous && self.share.cursor.is_none();
     }
 
-    fn look_again(&mut self, at: Timestamp) {
-        self.look_again_at = Some(self.look_again_at.map_or(at, |earlier| earlier.min(at)));
+    fn schedule_recheck(&mut self, at: Timestamp) {
+        self.recheck_at = Some(self.recheck_at.map_or(at, |earlier| earlier.min(at)));
     }
 }
 
-impl Pass {
+impl Scan {
     /// Returns the cursor of the next page, if a scan is in progress or may start.
     fn next_page(&mut self, is_paced: bool) -> Option<Vec<u8>> {
         let is_due = self
             .ended
-            .is_none_or(|ended| ended.elapsed() >= self.took * PASS_DUTY_CYCLE);
-        if self.cursor.is_none() && self.is_wanted && (is_due || !is_paced) {
-            *self = Pass {
+            .is_none_or(|ended| ended.elapsed() >= self.busy_time * SCAN_DELAY_FACTOR);
+        if self.cursor.is_none() && self.is_requested && (is_due || !is_paced) {
+            *self = Scan {
                 cursor: Some(Vec::new()),
-                ..Pass::default()
+                ..Scan::default()
             };
         }
         self.cursor.clone()
     }
 
-    fn advance(&mut self, cursor: Option<Vec<u8>>, begun: Instant) {
-        self.took += begun.elapsed();
+    fn advance(&mut self, cursor: Option<Vec<u8>>, started_at: Instant) {
+        self.busy_time += started_at.elapsed();
         self.ended = cursor.is_none().then(Instant::now);
         self.cursor = cursor;
     }

@@ -48,10 +48,10 @@ impl Selection {
             (JobTargets::FailedOf(id), _) => reader.failed_targets(id, after, limit),
             // The list is sorted.
             (JobTargets::Devices(all), _) => {
-                let rest = all
+                let remaining = all
                     .iter()
                     .filter(|device| device.as_str().as_bytes() > after);
-                let page = Vec::from_iter(rest.take(limit).cloned().map(Identity::device));
+                let page = Vec::from_iter(remaining.take(limit).cloned().map(Identity::device));
                 let last = page.last().filter(|_| page.len() == limit);
                 let cursor = last.map(|last| last.device.as_str().into());
                 Ok((page, cursor))

@@ -15,7 +15,7 @@ use super::failures::FailureCheck;
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
-/// Partitions are not told when a job completes, so a watcher is dropped after this time without a check.
+/// Partitions are not notified when a job completes, so a watcher is dropped after this time without a check.
 pub(super) const WATCHER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const SCAN_RECORDS: usize = 8192;
 const FAILURES_PER_ENTRY: usize = 1024;
@@ -38,7 +38,8 @@ pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bo
         return Ok(true);
     }
     let mut watchers = leadership.state.jobs.watchers.lock().await;
-    // An error or a cancellation drops the watcher, and its successor's scan finds what was lost from the feed.
+    // An error or a cancellation drops the watcher, and the next watcher's scan finds the changes that were lost with
+    // the feed.
     let mut watcher = match watchers.remove(&share.number) {
         Some(watcher) => watcher,
         None => Watcher::open(leadership, &share)?,
@@ -96,10 +97,10 @@ impl Watcher {
         });
         let (mut watcher, steps) = found.await?;
         for steps in steps.chunks(FAILURES_PER_ENTRY) {
-            let taken = leadership
+            let applied = leadership
                 .propose_steps(share, [None, None], steps.to_vec())
                 .await?;
-            if taken.contains(&false) {
+            if applied.contains(&false) {
                 watcher.cursor = Some(Vec::new());
             }
         }

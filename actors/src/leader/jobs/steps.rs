@@ -1,4 +1,4 @@
-//! Proposes steps so that a lasting rejection fails only the target that causes it.
+//! Proposes steps so that a permanent rejection fails only the target that causes it.
 
 use roost_model::ErrorCode;
 use roost_model::job::{JobKind, TargetError, TargetFault, TargetState};
@@ -13,29 +13,29 @@ pub(super) async fn propose_or_fail<F: Future<Output = Result<Vec<bool>, Refused
     propose: impl Fn(Vec<TargetStep>) -> F,
 ) -> Result<Vec<bool>, Refused> {
     match propose(steps.clone()).await {
-        Err(refused) if is_lasting(&refused) && !steps.is_empty() => {}
+        Err(refused) if is_permanent(&refused) && !steps.is_empty() => {}
         result => return result,
     }
-    let mut taken = Vec::new();
+    let mut applied = Vec::new();
     for step in steps {
         match propose(vec![step.clone()]).await {
-            Err(refused) if is_lasting(&refused) => {
+            Err(refused) if is_permanent(&refused) => {
                 let action = failure(kind, refused);
                 propose(vec![TargetStep { action, ..step }]).await?;
-                taken.push(false);
+                applied.push(false);
             }
-            result => taken.push(result?.contains(&true)),
+            result => applied.push(result?.contains(&true)),
         }
     }
-    Ok(taken)
+    Ok(applied)
 }
 
 pub(super) fn is_patch(step: &TargetStep) -> bool {
     matches!(step.action, StepAction::Patch { .. })
 }
 
-/// Returns whether a retry cannot succeed. A conflict ends with the cluster's upgrade.
-fn is_lasting(refused: &Refused) -> bool {
+/// Returns whether a retry cannot succeed. A conflict is temporary: it clears when the cluster's upgrade is finished.
+fn is_permanent(refused: &Refused) -> bool {
     let code = HubError::from(refused.clone()).code();
     !code.is_transient() && code != ErrorCode::GenericConflict
 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_lasting_rejection_fails_a_target_and_the_others_proceed() {
+    fn a_permanent_rejection_fails_only_its_own_target() {
         let kind = JobKind::InvokeMethod;
         let steps = ["a", "b", "c"].map(|id| TargetStep {
             identity: Identity::device(DeviceId::parse(id).unwrap()),
@@ -86,11 +86,11 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(run(Refused::Unknown), Err(Refused::Unknown));
-        let lasting = Refused::rejected(ErrorCode::MessageTooLarge, "too large");
-        assert_eq!(run(lasting.clone()), Ok(vec![true, false, true]));
+        let permanent = Refused::rejected(ErrorCode::MessageTooLarge, "too large");
+        assert_eq!(run(permanent.clone()), Ok(vec![true, false, true]));
         assert_eq!(
             log.take(),
-            [StepAction::Call, failure(kind, lasting), StepAction::Call]
+            [StepAction::Call, failure(kind, permanent), StepAction::Call]
         );
     }
 }

@@ -9,7 +9,7 @@ use crate::leader::Leadership;
 use crate::wire::error::{Refused, damaged};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How far a poll looks behind the previous one. Further back the index has mostly deleted rows, which are slow to skip
+/// The overlap between consecutive polls. Further back the index has mostly deleted rows, which are slow to skip
 /// until they are compacted.
 const LOOK_BACK: Duration = Duration::from_secs(10);
 /// One in this many polls reads the whole index, for wills that were applied more than [`LOOK_BACK`] after their time.

@@ -1,6 +1,6 @@
 //! Ends the sessions that no edge holds any more.
 //!
-//! A session is lost when its edge says so, or is out of reach. An edge that is only slow is asked again.
+//! A session is lost if its edge reports it missing or is unreachable. An edge that is only slow is asked again.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use crate::leader::ending::BATCH;
 use crate::node::metrics;
 use crate::wire::session::{CheckSessionsHeld, CloseReason};
 
-const ASK_DEADLINE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Cleanup has low priority: after each full batch, sleep this multiple of its duration, up to [`RETRY_BACKOFF`].
 const SLEEP_FACTOR: u32 = 3;
 /// Extra delay while devices wait to connect. Most of them are about to replace the sessions being cleaned up.
 const BUSY_DELAY: Duration = Duration::from_secs(4);
-/// The most delays between two batches, so that cleanup also advances under lasting load.
+/// The maximum number of delays between two batches, so that cleanup also advances under sustained load.
 const MAX_BUSY_DELAYS: u64 = 4;
 
 /// Detaches those of an edge's sessions that it does not hold. Runs until that is done, or the term ends.
@@ -32,7 +32,7 @@ pub(super) async fn detach_if_lost(
 ) {
     let mut count = 0;
     for batch in sessions.chunks(BATCH) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         count += loop {
             match detach_batch(&leadership, edge, batch).await {
                 Some(count) => break count,
@@ -40,7 +40,7 @@ pub(super) async fn detach_if_lost(
             }
         };
         if batch.len() == BATCH {
-            sleep((SLEEP_FACTOR * begun.elapsed()).min(RETRY_BACKOFF)).await;
+            sleep((SLEEP_FACTOR * started_at.elapsed()).min(RETRY_BACKOFF)).await;
             for _ in 0..roost_model::experiment!("CLEANUP_DELAYS", MAX_BUSY_DELAYS).max(1) {
                 if leadership.context.admission.waiting.count() == 0 {
                     break;
@@ -62,9 +62,9 @@ async fn detach_batch(
     batch: &[EndedSession],
 ) -> Option<usize> {
     let context = &leadership.context;
-    let was_reachable = leadership.context.reaches(edge);
+    let was_reachable = leadership.context.is_reachable(edge);
     let lost = if was_reachable {
-        not_held(leadership, edge, batch).await?
+        missing_at_edge(leadership, edge, batch).await?
     } else {
         current(leadership, batch)
     };
@@ -81,7 +81,7 @@ async fn detach_batch(
             &format!("node {edge} no longer holds the connection"),
         ));
     }
-    // An edge that has come back meanwhile must not believe that the hub still has its sessions.
+    // If the edge has reconnected in the meantime, it must close these sessions too.
     if !was_reachable {
         leadership
             .close_sessions(lost, CloseReason::Unreachable)
@@ -98,7 +98,7 @@ fn current(leadership: &Leadership, sessions: &[EndedSession]) -> Vec<EndedSessi
 }
 
 /// Returns the sessions that are current but not held by `edge`, or `None` if it does not respond.
-pub(super) async fn not_held(
+pub(super) async fn missing_at_edge(
     leadership: &Leadership,
     edge: NodeId,
     sessions: &[EndedSession],
@@ -112,7 +112,7 @@ pub(super) async fn not_held(
             partition: leadership.partition(),
             sessions: names.collect(),
         };
-        let mut held = ask::node(&leadership.context, edge, request, ASK_DEADLINE)
+        let mut held = ask::node(&leadership.context, edge, request, REQUEST_TIMEOUT)
             .await
             .ok()?
             .into_iter();

@@ -4,8 +4,8 @@
 //! epochs that the edge confirms, so it need not list sessions. If any are left after the grace period, they are
 //! [checked, and detached if they are lost](super::lost). The same happens when the link to an edge breaks.
 //!
-//! Nodes have one link in each direction, and either can break alone. The leader may thus lose an edge that sees no
-//! reason to confirm its sessions, so it prompts every reachable edge that has not confirmed since.
+//! Nodes have one link in each direction, and either can break alone. An edge may thus not detect a break that the
+//! leader has detected, so the leader prompts every reachable edge that has not confirmed since.
 //!
 //! An edge may miss the grant of a session: the entry took too long, or the answer was lost with a link. So each grant
 //! is checked once with its edge, after the edge's deadline.
@@ -21,15 +21,15 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::PartitionMessage;
-use super::lost::{detach_if_lost, not_held};
+use super::lost::{detach_if_lost, missing_at_edge};
 use crate::ask;
 use crate::leader::Leadership;
 use crate::leader::ending::BATCH;
-use crate::wire::session::{ATTACH_DEADLINE, CloseReason, ConfirmSessions, PromptConfirmation};
+use crate::wire::session::{ATTACH_TIMEOUT, CloseReason, ConfirmSessions, PromptConfirmation};
 
-const PROMPT_DEADLINE: Duration = Duration::from_secs(1);
+const PROMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum time for a grant to reach its edge.
-const GRANT_TIMEOUT: Duration = ATTACH_DEADLINE.saturating_add(Duration::from_secs(2));
+const GRANT_TIMEOUT: Duration = ATTACH_TIMEOUT.saturating_add(Duration::from_secs(2));
 
 /// The sessions that await confirmation. Deadlines exclude this node's own stalls, so that a stall ends no sessions.
 #[derive(Debug)]
@@ -38,9 +38,9 @@ pub(super) struct UnconfirmedSessions {
     rounds: Vec<Round>,
     /// Individual sessions with their check times: newly granted ones, and those that their edge did not confirm.
     granted: VecDeque<(Instant, EndedSession)>,
-    suspects: VecDeque<(Instant, EndedSession)>,
+    to_recheck: VecDeque<(Instant, EndedSession)>,
     /// Edges that have not confirmed their sessions since they were lost. They may hold sessions that have ended.
-    unheard: BTreeSet<NodeId>,
+    unconfirmed_edges: BTreeSet<NodeId>,
     /// The incarnation in each edge's latest confirmation.
     incarnations: BTreeMap<NodeId, Incarnation>,
     /// Checks in progress. They are aborted when the term ends.
@@ -58,14 +58,14 @@ struct Round {
 }
 
 impl Round {
-    fn awaits(&self, epoch: ConnectionEpoch) -> bool {
+    fn is_pending(&self, epoch: ConnectionEpoch) -> bool {
         epoch <= self.newest
             && !self.confirmed_buckets.contains(&SessionBucket::of(epoch))
             && !self.confirmed.contains(epoch)
     }
 
-    /// Returns whether [`Round::awaits`] holds for any session of `summary`. Skips the confirmed buckets.
-    fn awaits_any(&self, summary: &SessionSummary) -> bool {
+    /// Returns whether [`Round::is_pending`] holds for any session of `summary`. Skips the confirmed buckets.
+    fn has_pending(&self, summary: &SessionSummary) -> bool {
         let buckets = summary.epoch_digests().buckets();
         summary
             .epochs()
@@ -83,8 +83,8 @@ impl UnconfirmedSessions {
             leadership,
             rounds: Vec::new(),
             granted: VecDeque::new(),
-            suspects: VecDeque::new(),
-            unheard: BTreeSet::new(),
+            to_recheck: VecDeque::new(),
+            unconfirmed_edges: BTreeSet::new(),
             incarnations: BTreeMap::new(),
             tasks: JoinSet::new(),
         };
@@ -94,8 +94,8 @@ impl UnconfirmedSessions {
 
     fn now(&self) -> Instant {
         let now = Instant::now();
-        let late = self.leadership.context.cluster.lateness().total();
-        now.checked_sub(late).unwrap_or(now)
+        let stall_time = self.leadership.context.cluster.lateness().total();
+        now.checked_sub(stall_time).unwrap_or(now)
     }
 
     fn deadline(&self) -> Instant {
@@ -104,7 +104,7 @@ impl UnconfirmedSessions {
 
     /// Marks every session at an edge as unconfirmed.
     pub(super) fn mark_edge(&mut self, edge: NodeId) {
-        self.unheard.insert(edge);
+        self.unconfirmed_edges.insert(edge);
         self.rounds.push(Round {
             edge,
             newest: self.leadership.reader().last_epoch(),
@@ -116,7 +116,7 @@ impl UnconfirmedSessions {
 
     pub(super) fn mark(&mut self, sessions: Vec<EndedSession>) {
         let deadline = self.deadline();
-        self.suspects
+        self.to_recheck
             .extend(sessions.into_iter().map(|session| (deadline, session)));
     }
 
@@ -131,8 +131,8 @@ impl UnconfirmedSessions {
     pub(super) fn confirm(&mut self, request: &ConfirmSessions) -> Vec<Option<CloseReason>> {
         let edge = request.node;
         let incarnation = request.incarnation;
-        if self.leadership.context.reaches(edge) {
-            self.unheard.remove(&edge);
+        if self.leadership.context.is_reachable(edge) {
+            self.unconfirmed_edges.remove(&edge);
         }
         if self.incarnations.insert(edge, incarnation) != Some(incarnation)
             && self
@@ -178,11 +178,11 @@ impl UnconfirmedSessions {
         let now = self.now();
         for round in Vec::from_iter(self.rounds.extract_if(.., |round| round.deadline <= now)) {
             let reader = self.leadership.reader();
-            if reader.with_session_summary(round.edge, |summary| round.awaits_any(summary)) {
-                self.check_where(round.edge, move |session| round.awaits(session.epoch));
+            if reader.with_session_summary(round.edge, |summary| round.has_pending(summary)) {
+                self.check_where(round.edge, move |session| round.is_pending(session.epoch));
             }
         }
-        for (edge, sessions) in take_due(&mut self.suspects, now) {
+        for (edge, sessions) in take_due(&mut self.to_recheck, now) {
             self.tasks
                 .spawn(detach_if_lost(self.leadership.clone(), edge, sessions));
         }
@@ -191,9 +191,9 @@ impl UnconfirmedSessions {
                 .spawn(check_granted(self.leadership.clone(), edge, sessions));
         }
         for edge in self
-            .unheard
+            .unconfirmed_edges
             .iter()
-            .filter(|edge| self.leadership.context.reaches(**edge))
+            .filter(|edge| self.leadership.context.is_reachable(**edge))
         {
             self.tasks
                 .spawn(prompt_confirmation(self.leadership.clone(), *edge));
@@ -204,12 +204,12 @@ impl UnconfirmedSessions {
     fn check_where(
         &mut self,
         edge: NodeId,
-        wanted: impl Fn(&SessionState) -> bool + Send + 'static,
+        predicate: impl Fn(&SessionState) -> bool + Send + 'static,
     ) {
         let leadership = self.leadership.clone();
         self.tasks.spawn(async move {
             let found = leadership.read(move |reader| {
-                reader.session_names_where(|one| one.node == edge && wanted(one))
+                reader.session_names_where(|session| session.node == edge && predicate(session))
             });
             let found = found.await.unwrap_or_default();
             detach_if_lost(leadership, edge, found).await;
@@ -233,7 +233,7 @@ async fn prompt_confirmation(leadership: Leadership, edge: NodeId) {
     let request = PromptConfirmation {
         partition: leadership.partition(),
     };
-    if let Err(refused) = ask::node(&leadership.context, edge, request, PROMPT_DEADLINE).await {
+    if let Err(refused) = ask::node(&leadership.context, edge, request, PROMPT_TIMEOUT).await {
         tracing::debug!(%edge, ?refused, "cannot prompt an edge to confirm sessions");
     }
 }
@@ -242,7 +242,7 @@ async fn prompt_confirmation(leadership: Leadership, edge: NodeId) {
 /// again after the grace period.
 async fn check_granted(leadership: Leadership, edge: NodeId, granted: Vec<EndedSession>) {
     for batch in granted.chunks(BATCH) {
-        let missing = not_held(&leadership, edge, batch).await;
+        let missing = missing_at_edge(&leadership, edge, batch).await;
         if let Some(session) = missing.iter().flatten().next() {
             let identity = &session.identity;
             tracing::info!(%identity, %edge, "an edge does not know of a session that it was granted");

@@ -92,8 +92,8 @@ impl DeliveryPump {
                 }
                 PumpAction::ReadReceiver
             }
-            PumpEvent::LockProposed { most } => {
-                self.reserved.push_back(most);
+            PumpEvent::LockProposed { limit } => {
+                self.reserved.push_back(limit);
                 self.locking = true;
                 // A message that is enqueued meanwhile sets it again.
                 self.backlog = false;
@@ -123,10 +123,10 @@ impl DeliveryPump {
     fn on_command<R>(&mut self, command: PumpCommand<R>) -> PumpAction<R> {
         match command {
             PumpCommand::Wake => self.backlog = true,
-            PumpCommand::Settled { lock, again } => {
+            PumpCommand::Settled { lock, is_requeued } => {
                 self.held.remove(lock);
                 self.outbox.remove(lock);
-                self.backlog |= again;
+                self.backlog |= is_requeued;
             }
             PumpCommand::Enqueue(request) => {
                 // A receiver that holds all earlier messages gets its lock in the same log entry.
@@ -204,7 +204,7 @@ impl DeliveryPump {
     fn expire_locks<R>(&mut self, now: Now) -> PumpAction<R> {
         if self.held.remove_expired(now.cluster) {
             self.backlog = true;
-            self.resyncing |= !self.outbox.is_within(&self.held);
+            self.resyncing |= !self.outbox.has_all_locks(&self.held);
         }
         self.backlog |= self.recheck_at.take_if(|at| *at <= now.local).is_some();
         if self.receiver.is_none() {
@@ -231,7 +231,7 @@ impl DeliveryPump {
             Some(Receiver { epoch, .. }) if self.backlog && self.may_lock() => {
                 PumpAction::ProposeLock {
                     epoch,
-                    most: self.free_window(),
+                    limit: self.free_window(),
                 }
             }
             _ => self.wait(now),
@@ -245,7 +245,7 @@ impl DeliveryPump {
         let retry = self.outbox.retry_at().filter(|_| delivers);
         PumpAction::Wait(Wait {
             until: [expiry, retry, self.recheck_at].into_iter().flatten().min(),
-            takes_commands: self.reserved.len() < PROPOSALS_IN_FLIGHT,
+            accepts_commands: self.reserved.len() < PROPOSALS_IN_FLIGHT,
             is_idle: self.held.is_empty() && self.reserved.is_empty() && self.recheck_at.is_none(),
         })
     }

@@ -1,4 +1,4 @@
-//! Messages on the way to the edge that holds the device's socket.
+//! Messages waiting to be sent to the edge that holds the device's socket.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::wire::queue::ReceivedMessage;
 
 /// The size limit of a batch; a larger message goes alone.
 const BATCH_BYTES: usize = 1 << 20;
-/// The first back-off. An edge may not know the session yet, or its inbox may be full.
+/// The first back-off. An edge may not have registered the session yet, or its inbox may be full.
 const MIN_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// First in, first out; one call at a time, so that messages stay in order.
+/// A FIFO queue with one request in flight at a time, so that messages stay in order.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     messages: VecDeque<ReceivedMessage>,
@@ -34,7 +34,7 @@ impl Outbox {
     }
 
     /// Whether the session still holds the lock of every message.
-    pub(super) fn is_within(&self, held: &HeldLocks) -> bool {
+    pub(super) fn has_all_locks(&self, held: &HeldLocks) -> bool {
         let mut messages = self.messages.iter();
         messages.all(|message| held.contains(message.lock))
     }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_as_much_as_fits_and_one_message_at_least() {
+    fn a_batch_is_limited_in_size_but_never_empty() {
         let mut outbox = Outbox::default();
         assert!(!outbox.is_due(Instant::now()));
         outbox.push(message(BATCH_BYTES + 1));

@@ -34,13 +34,13 @@ impl FinishedProposal {
 }
 
 fn acknowledge_enqueue(request: EnqueueRequest, enqueued: Enqueued) -> StoredMessage {
-    let answer = EnqueuedMessage {
+    let response = EnqueuedMessage {
         sequence: enqueued.sequence,
         enqueued_at: enqueued.message.enqueued_at,
         expires_at: enqueued.message.expires_at,
         waiting: enqueued.depth,
     };
-    request.reply.send(answer);
+    request.reply.send(response);
     drop(request.work);
     StoredMessage {
         sequence: enqueued.sequence,

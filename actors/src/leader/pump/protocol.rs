@@ -15,8 +15,8 @@ use crate::wire::queue::ReceivedMessage;
 pub(crate) enum PumpCommand<R> {
     /// A back end sends a message.
     Enqueue(R),
-    /// A message was settled, which frees a slot in the window. If `again` is set, it was requeued.
-    Settled { lock: LockToken, again: bool },
+    /// A message was settled, which frees a slot in the window. If `is_requeued` is set, it was requeued.
+    Settled { lock: LockToken, is_requeued: bool },
     /// The session, its subscriptions or the queue may have changed.
     Wake,
 }
@@ -40,7 +40,7 @@ pub(super) enum PumpEvent<R> {
     /// The oldest proposal has stored this message, or was refused. Its sender has been answered.
     Enqueued(Option<Box<StoredMessage>>),
     LockProposed {
-        most: usize,
+        limit: usize,
     },
     /// No lock was proposed, because the queue is empty.
     QueueEmpty,
@@ -71,7 +71,10 @@ pub(super) enum PumpAction<R> {
         lock_for: Option<ConnectionEpoch>,
     },
     /// Propose to lock queued messages. Produces `LockProposed`, `QueueEmpty` or `LockFailed`.
-    ProposeLock { epoch: ConnectionEpoch, most: usize },
+    ProposeLock {
+        epoch: ConnectionEpoch,
+        limit: usize,
+    },
     /// Send a batch to the edge. Produces `Delivered` or `DeliveryFailed`.
     Deliver {
         to: Receiver,
@@ -117,7 +120,7 @@ pub(super) struct Load {
     pub(super) cause: LoadCause,
 }
 
-/// The reason for a [`Load`]. It comes back with the result and says where the pump continues.
+/// The reason for a [`Load`]. It is returned with the result and determines where the pump continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LoadCause {
     NewReceiver,
@@ -130,7 +133,7 @@ pub(super) enum LoadCause {
 pub(super) struct Wait {
     pub(super) until: Option<Instant>,
     /// False applies back-pressure: commands stay in their queue.
-    pub(super) takes_commands: bool,
+    pub(super) accepts_commands: bool,
     /// The pump has no work, so the device's actor may be deactivated.
     pub(super) is_idle: bool,
 }

@@ -6,11 +6,11 @@ use super::machine::{PROPOSALS_IN_FLIGHT, WINDOW};
 use super::protocol::PumpEvent::{DeliveryFailed, Enqueued, LockFailed, QueueEmpty, Tick};
 use crate::wire::error::Refused;
 use story::Input::*;
-use story::Story;
+use story::Scenario;
 
 #[test]
 fn without_a_receiver_messages_are_stored_and_not_locked() {
-    Story::new().assert_rows([
+    Scenario::new().assert_rows([
         (Event(Tick), "idle"),
         (Enqueue, "enqueue"),
         (Done, "wait"),
@@ -21,7 +21,7 @@ fn without_a_receiver_messages_are_stored_and_not_locked() {
 
 #[test]
 fn a_caught_up_receiver_gets_its_lock_in_the_entry_of_the_message() {
-    Story::caught_up().assert_rows([
+    Scenario::caught_up().assert_rows([
         (Enqueue, "enqueue locked for 1"),
         (Done, "wait"),
         (Stored(1, Some(1)), "deliver [1] to 1"),
@@ -32,7 +32,7 @@ fn a_caught_up_receiver_gets_its_lock_in_the_entry_of_the_message() {
 
 #[test]
 fn a_new_message_does_not_overtake_a_lock_in_flight() {
-    Story::locking().assert_rows([
+    Scenario::locking().assert_rows([
         (Enqueue, "enqueue"),
         (Done, "wait"),
         (Granted(1, 1..2, None), "load [1]"),
@@ -44,7 +44,7 @@ fn a_new_message_does_not_overtake_a_lock_in_flight() {
 #[test]
 fn a_message_that_was_not_locked_for_the_receiver_is_backlog() {
     for holder in [None, Some(7)] {
-        Story::caught_up().assert_rows([
+        Scenario::caught_up().assert_rows([
             (Enqueue, "enqueue locked for 1"),
             (Done, "wait"),
             (Stored(1, holder), "lock 48 for 1"),
@@ -53,8 +53,8 @@ fn a_message_that_was_not_locked_for_the_receiver_is_backlog() {
 }
 
 #[test]
-fn a_refused_message_frees_its_place_in_the_window() {
-    Story::caught_up().assert_rows([
+fn a_refused_message_frees_its_window_slot() {
+    Scenario::caught_up().assert_rows([
         (Enqueue, "enqueue locked for 1"),
         (Done, "wait"),
         (Wake, "lock 47 for 1"),
@@ -66,14 +66,14 @@ fn a_refused_message_frees_its_place_in_the_window() {
 
 #[test]
 fn proposals_fill_the_window_and_then_hold_back_commands() {
-    let mut story = Story::caught_up();
+    let mut scenario = Scenario::caught_up();
     for _ in 0..WINDOW {
-        story.assert_rows([(Enqueue, "enqueue locked for 1"), (Done, "wait")]);
+        scenario.assert_rows([(Enqueue, "enqueue locked for 1"), (Done, "wait")]);
     }
     for _ in WINDOW + 1..PROPOSALS_IN_FLIGHT {
-        story.assert_rows([(Enqueue, "enqueue"), (Done, "wait")]);
+        scenario.assert_rows([(Enqueue, "enqueue"), (Done, "wait")]);
     }
-    story.assert_rows([
+    scenario.assert_rows([
         (Enqueue, "enqueue"),
         (Done, "wait for outcomes"),
         (Event(Enqueued(None)), "wait"),
@@ -82,7 +82,7 @@ fn proposals_fill_the_window_and_then_hold_back_commands() {
 
 #[test]
 fn a_full_window_is_refilled_by_one_lock_proposal_at_a_time() {
-    Story::locking().assert_rows([
+    Scenario::locking().assert_rows([
         (Granted(1, 1..49, None), "load [1, …, 48]"),
         (Done, "deliver [1, …, 48] to 1"),
         (Done, "wait until 60020"),
@@ -95,7 +95,7 @@ fn a_full_window_is_refilled_by_one_lock_proposal_at_a_time() {
 #[test]
 fn an_abandoned_or_expired_message_is_locked_again_without_resending_others() {
     for input in [Abandon(1), At(60_000)] {
-        Story::delivering().assert_rows([
+        Scenario::delivering().assert_rows([
             (Done, "wait until 60020"),
             (At(59_999), "wait until 60020"),
             (input, "lock 48 for 1"),
@@ -107,7 +107,7 @@ fn an_abandoned_or_expired_message_is_locked_again_without_resending_others() {
 
 #[test]
 fn a_new_pump_locks_earlier_messages_before_it_resends_held_ones() {
-    Story::new().assert_rows([
+    Scenario::new().assert_rows([
         (Session(Some(1)), "load [] and all of 1"),
         (Held(2..4), "lock 46 for 1"),
         (Done, "wait until 60020"),
@@ -119,7 +119,7 @@ fn a_new_pump_locks_earlier_messages_before_it_resends_held_ones() {
 
 #[test]
 fn a_new_pump_resends_a_full_window_without_locking() {
-    Story::new().assert_rows([
+    Scenario::new().assert_rows([
         (Session(Some(1)), "load [] and all of 1"),
         (Held(1..49), "load [] and all of 1"),
         (Held(1..49), "deliver [1 again, …, 48 again] to 1"),
@@ -128,7 +128,7 @@ fn a_new_pump_resends_a_full_window_without_locking() {
 
 #[test]
 fn locks_for_a_superseded_session_are_not_delivered_to_its_successor() {
-    Story::locking().assert_rows([
+    Scenario::locking().assert_rows([
         (Session(Some(2)), "load [] and all of 2"),
         (Done, "wait"),
         (Granted(1, 1..3, Some(2)), "load [] and all of 2"),
@@ -138,16 +138,16 @@ fn locks_for_a_superseded_session_are_not_delivered_to_its_successor() {
 
 #[test]
 fn failed_deliveries_back_off_up_to_a_second_until_one_succeeds() {
-    let mut story = Story::delivering();
+    let mut scenario = Scenario::delivering();
     for at in [25, 75, 175, 375, 775, 1575, 2575, 3575] {
         let wait = &*format!("wait until {at}");
-        story.assert_rows([
+        scenario.assert_rows([
             (Event(DeliveryFailed), wait),
             (At(at - 1), wait),
             (At(at), "deliver [1] to 1"),
         ]);
     }
-    story.assert_rows([
+    scenario.assert_rows([
         (Done, "wait until 60020"),
         (Enqueue, "enqueue locked for 1"),
         (Done, "wait until 60020"),
@@ -159,13 +159,13 @@ fn failed_deliveries_back_off_up_to_a_second_until_one_succeeds() {
 #[test]
 fn a_message_is_not_resent_once_it_is_settled_or_its_session_is_gone() {
     let failed = || (Event(DeliveryFailed), "wait until 25");
-    Story::delivering().assert_rows([failed(), (Complete(1), "idle"), (At(25), "idle")]);
-    Story::delivering().assert_rows([failed(), (Session(None), "load []"), (Done, "idle")]);
+    Scenario::delivering().assert_rows([failed(), (Complete(1), "idle"), (At(25), "idle")]);
+    Scenario::delivering().assert_rows([failed(), (Session(None), "load []"), (Done, "idle")]);
 }
 
 #[test]
 fn a_message_whose_lock_expires_in_the_outbox_is_not_overtaken() {
-    Story::delivering().assert_rows([
+    Scenario::delivering().assert_rows([
         (Event(DeliveryFailed), "wait until 25"),
         (At(10), "wait until 25"),
         (Enqueue, "enqueue locked for 1"),
@@ -180,7 +180,7 @@ fn a_message_whose_lock_expires_in_the_outbox_is_not_overtaken() {
 
 #[test]
 fn messages_that_others_hold_are_polled_while_there_is_a_receiver() {
-    Story::locking().assert_rows([
+    Scenario::locking().assert_rows([
         (Granted(1, 0..0, Some(1)), "load []"),
         (Done, "wait until 5000"),
         (At(5000), "lock 48 for 1"),
@@ -194,8 +194,8 @@ fn messages_that_others_hold_are_polled_while_there_is_a_receiver() {
 
 #[test]
 fn a_refused_lock_or_an_unreadable_queue_stops_the_pump() {
-    Story::locking().assert_rows([(Event(LockFailed(Refused::Unknown)), "stop")]);
-    Story::new().assert_rows([
+    Scenario::locking().assert_rows([(Event(LockFailed(Refused::Unknown)), "stop")]);
+    Scenario::new().assert_rows([
         (Session(Some(1)), "load [] and all of 1"),
         (Unreadable, "stop"),
     ]);
@@ -203,7 +203,7 @@ fn a_refused_lock_or_an_unreadable_queue_stops_the_pump() {
 
 #[test]
 fn an_unreadable_message_is_locked_again() {
-    Story::locking().assert_rows([
+    Scenario::locking().assert_rows([
         (Granted(1, 1..2, Some(1)), "load [1]"),
         (Unreadable, "lock 48 for 1"),
     ]);

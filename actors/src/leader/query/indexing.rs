@@ -23,7 +23,7 @@ const MIN_IDLE_TIME: Duration = Duration::from_secs(600);
 pub(crate) struct Indexing {
     usage: Mutex<Usage>,
     /// Notified when there is an index to build.
-    wanted: Notify,
+    build_requested: Notify,
 }
 
 #[derive(Debug)]
@@ -65,13 +65,13 @@ impl Indexing {
         else {
             return;
         };
-        let known = match leadership.reader().indexes() {
-            Ok(known) => known,
+        let existing = match leadership.reader().indexes() {
+            Ok(existing) => existing,
             Err(error) => return tracing::error!(%error, "indexes cannot be read"),
         };
-        usage.used.retain(|path, _| known.contains(path));
-        let instead_of = usage.idle(&known);
-        if known.len() >= most as usize && instead_of.is_none() && !known.contains(path) {
+        usage.used.retain(|path, _| existing.contains(path));
+        let instead_of = usage.eviction_candidate(&existing);
+        if existing.len() >= most as usize && instead_of.is_none() && !existing.contains(path) {
             return;
         }
         usage.building = Some(BuildIndex {
@@ -80,15 +80,15 @@ impl Indexing {
             instead_of,
             step: TWINS_PER_STEP,
         });
-        self.wanted.notify_one();
+        self.build_requested.notify_one();
     }
 }
 
 impl Usage {
     /// Returns the least recently used index, if it has been idle long enough to be evicted.
-    fn idle(&self, known: &[IndexPath]) -> Option<IndexPath> {
+    fn eviction_candidate(&self, existing: &[IndexPath]) -> Option<IndexPath> {
         let last_use = |path: &IndexPath| *self.used.get(path).unwrap_or(&self.since);
-        known
+        existing
             .iter()
             .min_by_key(|path| last_use(path))
             .filter(|path| last_use(path).elapsed() >= MIN_IDLE_TIME)
@@ -100,7 +100,7 @@ impl Usage {
 pub(crate) async fn build_indexes(leadership: Leadership) {
     let indexing = &leadership.state.indexing;
     loop {
-        indexing.wanted.notified().await;
+        indexing.build_requested.notified().await;
         let command = indexing.usage.lock().building.clone();
         if let Some(command) = command {
             build_index(&leadership, command).await;
@@ -116,10 +116,10 @@ async fn build_index(leadership: &Leadership, mut command: BuildIndex) {
     let partition = leadership.partition();
     tracing::info!(%partition, path = %command.path, "building an index");
     loop {
-        let begun = tokio::time::Instant::now();
+        let started_at = tokio::time::Instant::now();
         command.step = budget.batch_size(TWINS_PER_STEP as usize) as u32;
         match leadership.propose(command.clone()).await {
-            Ok(IndexStep::Unfinished) => budget.spend(begun.elapsed()).await,
+            Ok(IndexStep::Unfinished) => budget.spend(started_at.elapsed()).await,
             Ok(IndexStep::Built) => {
                 metrics::index_built(&leadership.context.hub);
                 return tracing::info!(%partition, path = %command.path, "index built");

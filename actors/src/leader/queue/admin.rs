@@ -10,7 +10,7 @@ use crate::wire::request::Answer;
 /// The approximate size limit of a page of messages.
 const PAGE_BYTES: usize = 1 << 20;
 /// The maximum number of messages purged per log entry.
-const PURGED_AT_ONCE: u32 = 1000;
+const PURGE_BATCH_SIZE: u32 = 1000;
 
 impl ServeAtLeader for ListMessages {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -48,7 +48,7 @@ impl ServeAtLeader for PurgeMessages {
         loop {
             let command = PurgeQueue {
                 identity: self.identity.clone(),
-                most: PURGED_AT_ONCE,
+                most: PURGE_BATCH_SIZE,
                 limits: leadership.queue_limits(),
             };
             let part = leadership.propose(command).await?;

@@ -20,7 +20,7 @@ impl ServeAtLeader for ReceiveFeedback {
             return Ok(None);
         }
         let command = LockFeedback {
-            seed: random::draw()?,
+            seed: random::next_u64()?,
             duration: Duration::from_secs(limits.devicebound_lock_seconds.into()),
             wait,
             limits: leadership.queue_limits(),

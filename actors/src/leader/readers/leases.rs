@@ -9,16 +9,16 @@ use tokio::time::Instant;
 use crate::wire::readers::{LeaseDenial, LeaseStamp, ReaderClaim};
 
 /// A node's leases expire after this time without a renewal: three renewal intervals.
-pub(super) const SILENCE: Duration = Duration::from_secs(15);
+pub(super) const LEASE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The leases of one partition in one term.
 #[derive(Debug)]
 pub(super) struct LeaseRegistry {
     term: u64,
     granted: u64,
-    most: usize,
+    limit: usize,
     groups: BTreeMap<String, Vec<Lease>>,
-    heard: BTreeMap<NodeId, Instant>,
+    last_contact: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Debug, Clone)]
@@ -35,26 +35,26 @@ struct Lease {
 pub(super) struct Evicted {
     pub(super) node: NodeId,
     pub(super) number: u64,
-    pub(super) why: LeaseDenial,
+    pub(super) reason: LeaseDenial,
 }
 
 // === impl LeaseRegistry ===
 
 impl LeaseRegistry {
-    /// An empty registry; `most` limits each group's readers without an owner level.
-    pub(super) fn new(term: u64, most: usize) -> LeaseRegistry {
+    /// An empty registry; `limit` limits each group's readers without an owner level.
+    pub(super) fn new(term: u64, limit: usize) -> LeaseRegistry {
         LeaseRegistry {
             term,
             granted: 0,
-            most,
+            limit,
             groups: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            last_contact: BTreeMap::new(),
         }
     }
 
     /// Changes the limit of each group. Surplus readers are evicted at the next renewal.
-    pub(super) fn set_limit(&mut self, most: usize) {
-        self.most = most;
+    pub(super) fn set_limit(&mut self, limit: usize) {
+        self.limit = limit;
     }
 
     /// Grants a lease, and returns the readers that it evicts. Idempotent.
@@ -67,11 +67,14 @@ impl LeaseRegistry {
         claim: ReaderClaim,
         now: Instant,
     ) -> Result<(LeaseStamp, Vec<Evicted>), LeaseDenial> {
-        self.note_contact(node, now);
-        let most = self.most;
+        self.record_contact(node, now);
+        let limit = self.limit;
         let next = self.granted + 1;
         let leases = self.groups.entry(claim.group.clone()).or_default();
-        if let Some(lease) = leases.iter().find(|lease| lease.is(node, claim.number)) {
+        if let Some(lease) = leases
+            .iter()
+            .find(|lease| lease.is_held_by(node, claim.number))
+        {
             return Ok((lease.stamp, Vec::new()));
         }
         if let Some(owner) = owner(leases)
@@ -79,8 +82,8 @@ impl LeaseRegistry {
         {
             return Err(owner.denial());
         }
-        if claim.level.is_none() && leases.len() >= most {
-            return Err(crowded(most));
+        if claim.level.is_none() && leases.len() >= limit {
+            return Err(too_many_readers(limit));
         }
         let stamp = LeaseStamp {
             term: self.term,
@@ -88,7 +91,7 @@ impl LeaseRegistry {
         };
         leases.push(Lease::of(node, claim, stamp));
         self.granted = next;
-        Ok((stamp, evict_surplus(leases, most)))
+        Ok((stamp, evict_surplus(leases, limit)))
     }
 
     /// Replaces a node's leases by its claims. Returns the verdict on each claim, and the other
@@ -100,7 +103,7 @@ impl LeaseRegistry {
         claims: Vec<ReaderClaim>,
         now: Instant,
     ) -> (Vec<Option<LeaseDenial>>, Vec<Evicted>) {
-        self.note_contact(node, now);
+        self.record_contact(node, now);
         let numbers: Vec<u64> = claims.iter().map(|claim| claim.number).collect();
         for leases in self.groups.values_mut() {
             leases.retain(|lease| {
@@ -111,14 +114,17 @@ impl LeaseRegistry {
             // A reader without a grant is about to ask for one.
             let Some(stamp) = claim.granted else { continue };
             let leases = self.groups.entry(claim.group.clone()).or_default();
-            if !leases.iter().any(|lease| lease.is(node, claim.number)) {
+            if !leases
+                .iter()
+                .any(|lease| lease.is_held_by(node, claim.number))
+            {
                 leases.push(Lease::of(node, claim, stamp));
             }
         }
-        let most = self.most;
+        let limit = self.limit;
         let evicted = self.groups.values_mut();
         let evicted = evicted
-            .flat_map(|leases| evict_surplus(leases, most))
+            .flat_map(|leases| evict_surplus(leases, limit))
             .collect();
         self.groups.retain(|_, leases| !leases.is_empty());
         verdicts(node, &numbers, evicted)
@@ -126,21 +132,20 @@ impl LeaseRegistry {
 
     /// Drops all leases of `node`.
     pub(super) fn drop_node(&mut self, node: NodeId) {
-        self.heard.remove(&node);
+        self.last_contact.remove(&node);
         for leases in self.groups.values_mut() {
             leases.retain(|lease| lease.node != node);
         }
         self.groups.retain(|_, leases| !leases.is_empty());
     }
 
-    /// Records a node's request, and drops the leases of silent nodes so that they keep no reader
-    /// out.
-    fn note_contact(&mut self, node: NodeId, now: Instant) {
-        self.heard.insert(node, now);
-        let silent = self.heard.iter();
-        let silent = silent.filter(|(_, at)| now.saturating_duration_since(**at) > SILENCE);
-        let silent: Vec<NodeId> = silent.map(|(node, _)| *node).collect();
-        silent.into_iter().for_each(|node| self.drop_node(node));
+    /// Records a node's request, and drops the expired leases of other nodes, so that they do not block new readers.
+    fn record_contact(&mut self, node: NodeId, now: Instant) {
+        self.last_contact.insert(node, now);
+        let expired = self.last_contact.iter();
+        let expired = expired.filter(|(_, at)| now.saturating_duration_since(**at) > LEASE_TIMEOUT);
+        let expired: Vec<NodeId> = expired.map(|(node, _)| *node).collect();
+        expired.into_iter().for_each(|node| self.drop_node(node));
     }
 
     #[cfg(test)]
@@ -155,36 +160,36 @@ fn owner(leases: &[Lease]) -> Option<&Lease> {
     owners.max_by_key(|lease| (lease.level, lease.stamp))
 }
 
-/// Evicts all but the group's owner or, without one, all but the `most` oldest leases.
-fn evict_surplus(leases: &mut Vec<Lease>, most: usize) -> Vec<Evicted> {
+/// Evicts all but the group's owner or, without one, all but the `limit` oldest leases.
+fn evict_surplus(leases: &mut Vec<Lease>, limit: usize) -> Vec<Evicted> {
     match owner(leases).cloned() {
         Some(owner) => {
-            let (stays, gone) = std::mem::take(leases)
+            let (retained, removed) = std::mem::take(leases)
                 .into_iter()
-                .partition(|lease| lease.is(owner.node, owner.number));
-            *leases = stays;
-            evictions(gone, &owner.denial())
+                .partition(|lease| lease.is_held_by(owner.node, owner.number));
+            *leases = retained;
+            evictions(removed, &owner.denial())
         }
-        None if leases.len() > most => {
+        None if leases.len() > limit => {
             leases.sort_by_key(|lease| lease.stamp);
-            evictions(leases.split_off(most), &crowded(most))
+            evictions(leases.split_off(limit), &too_many_readers(limit))
         }
         None => Vec::new(),
     }
 }
 
-fn evictions(gone: Vec<Lease>, why: &LeaseDenial) -> Vec<Evicted> {
-    let gone = gone.into_iter().map(|lease| Evicted {
+fn evictions(removed: Vec<Lease>, reason: &LeaseDenial) -> Vec<Evicted> {
+    let removed = removed.into_iter().map(|lease| Evicted {
         node: lease.node,
         number: lease.number,
-        why: why.clone(),
+        reason: reason.clone(),
     });
-    gone.collect()
+    removed.collect()
 }
 
-fn crowded(most: usize) -> LeaseDenial {
-    let most = u32::try_from(most).unwrap_or(u32::MAX);
-    LeaseDenial::Crowded { most }
+fn too_many_readers(limit: usize) -> LeaseDenial {
+    let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+    LeaseDenial::Crowded { most: limit }
 }
 
 /// Splits evictions into those for the answer to the renewing node, and all others.
@@ -198,7 +203,7 @@ fn verdicts(
         .partition(|evicted| evicted.node == node && numbers.contains(&evicted.number));
     let verdict = |number: &u64| {
         let own = own.iter().find(|evicted| evicted.number == *number);
-        own.map(|evicted| evicted.why.clone())
+        own.map(|evicted| evicted.reason.clone())
     };
     (numbers.iter().map(verdict).collect(), others)
 }
@@ -216,7 +221,7 @@ impl Lease {
         }
     }
 
-    fn is(&self, node: NodeId, number: u64) -> bool {
+    fn is_held_by(&self, node: NodeId, number: u64) -> bool {
         self.node == node && self.number == number
     }
 

@@ -14,10 +14,10 @@ use super::identity::{edge_keys, new_identity};
 use super::{close_revoked, with_code};
 use crate::leader::desired::notify_desired;
 use crate::leader::device_stream::revalidate_streams;
-use crate::leader::gateway::{gateways_among, revoke_below};
+use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::proposal::Proposal;
-use crate::leader::revocation::end_modules_without_key;
+use crate::leader::revocation::revoke_module_sessions;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;
@@ -53,7 +53,7 @@ impl From<BulkCommand> for Command {
 impl Proposal for BulkCommand {
     type Outcome = BulkOutcome;
 
-    fn own_outcome(outcome: Outcome) -> Option<BulkOutcome> {
+    fn extract_outcome(outcome: Outcome) -> Option<BulkOutcome> {
         match outcome {
             Outcome::Created(_) => Some(BulkOutcome::Created),
             Outcome::Updated(it) => Some(BulkOutcome::Updated(it)),
@@ -64,7 +64,7 @@ impl Proposal for BulkCommand {
     }
 }
 
-/// Sessions that the operations revoke are closed before the answer.
+/// Sessions that the operations revoke are closed before the response is sent.
 impl ServeAtLeader for ApplyBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let operations = Arc::unwrap_or_clone(self.operations);
@@ -72,7 +72,7 @@ impl ServeAtLeader for ApplyBulk {
             indexes,
             operations,
             mut failures,
-        } = without_refused_ids(leadership, operations)?;
+        } = check_ids(leadership, operations)?;
         if operations.is_empty() {
             return Ok(failures);
         }
@@ -130,7 +130,7 @@ async fn apply_entry(
     let mut ended = Vec::new();
     let mut changed = Vec::new();
     let mut failures = Vec::new();
-    for (outcome, (at, disables)) in outcomes.into_iter().zip(items) {
+    for (outcome, (index, disables)) in outcomes.into_iter().zip(items) {
         match outcome {
             Ok(BulkOutcome::Created) => {}
             Ok(BulkOutcome::Updated(updated)) => {
@@ -149,14 +149,14 @@ async fn apply_entry(
             Ok(BulkOutcome::Deleted(deleted)) => {
                 ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
             }
-            Err(rejection) => failures.push((at, ItemFailure::from(rejection))),
+            Err(rejection) => failures.push((index, ItemFailure::from(rejection))),
         }
     }
     close_revoked(leadership, ended).await;
     devices.extend(changed.iter().map(|record| record.identity.device.clone()));
     revalidate_streams(leadership, devices).await;
-    end_modules_without_key(leadership, &changed).await?;
-    revoke_below(leadership, gateways).await?;
+    revoke_module_sessions(leadership, &changed).await?;
+    revoke_descendants(leadership, gateways).await?;
     Ok(failures)
 }
 
@@ -166,7 +166,7 @@ async fn prepare(
     mut commands: Vec<Command>,
 ) -> Result<(Vec<Command>, Vec<usize>), Refused> {
     let reader = leadership.reader().clone();
-    let done = offload::run(commands.len() * TWIN_COST, move || {
+    let task = offload::run(commands.len() * TWIN_COST, move || {
         reader.leave_out_unchanged(&mut commands)?;
         let costs = commands
             .iter()
@@ -175,10 +175,10 @@ async fn prepare(
             .collect::<Result<_, _>>()
             .map(|costs| (commands, costs))
     });
-    done.await?.map_err(damaged)
+    task.await?.map_err(damaged)
 }
 
-/// How many commands go into each entry.
+/// Returns the number of commands in each log entry.
 fn entry_lengths(costs: &[usize]) -> Vec<usize> {
     let mut lengths = Vec::new();
     let mut cost = 0;
@@ -203,24 +203,24 @@ struct CheckedIds {
     failures: Vec<(u32, ItemFailure)>,
 }
 
-fn without_refused_ids(
+fn check_ids(
     leadership: &Leadership,
     operations: Vec<BulkOperation>,
 ) -> Result<CheckedIds, Refused> {
     let mut indexes = Vec::new();
     let mut valid = Vec::new();
     let mut failures = Vec::new();
-    for (at, operation) in (0..).zip(operations) {
+    for (index, operation) in (0..).zip(operations) {
         match refused_id(leadership, &operation, &valid)? {
             Some(reason) => failures.push((
-                at,
+                index,
                 ItemFailure {
                     code: ErrorCode::ArgumentInvalid.number(),
                     reason: reason.to_string(),
                 },
             )),
             None => {
-                indexes.push(at);
+                indexes.push(index);
                 valid.push(operation);
             }
         }
@@ -241,7 +241,7 @@ fn refused_id(
     if !may_create(operation) || identity.check_new().is_ok() {
         return Ok(None);
     }
-    let deletes = |one: &BulkOperation| matches!(one, BulkOperation::Delete { identity: gone, .. } if gone == identity);
+    let deletes = |one: &BulkOperation| matches!(one, BulkOperation::Delete { identity: deleted, .. } if deleted == identity);
     if earlier.iter().any(deletes) {
         return Ok(identity.check_new().err());
     }
@@ -249,7 +249,7 @@ fn refused_id(
     refused.map_err(damaged)
 }
 
-/// Tells a device of its new desired properties, if there are any.
+/// Notifies a device of its new desired properties, if there are any.
 fn notify_if_changed(leadership: &Leadership, identity: Identity, change: Option<DesiredChange>) {
     if let Some(change) = change {
         notify_desired(leadership, identity, change);

@@ -7,9 +7,9 @@ use super::{close_revoked, identity_view, with_code};
 use crate::leader::Leadership;
 use crate::leader::device::{Device, ServeAtDevice};
 use crate::leader::device_stream::revalidate_streams;
-use crate::leader::gateway::{gateways_among, revoke_below};
+use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
-use crate::leader::revocation::end_modules_without_key;
+use crate::leader::revocation::revoke_module_sessions;
 use crate::node::random::symmetric_keys;
 use crate::wire::error::{Refused, damaged};
 use crate::wire::registry::{
@@ -23,7 +23,7 @@ impl ServeAtDevice for RegisterIdentity {
     }
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
-        device.answer_with(
+        device.respond_with(
             reply,
             create_identity(device.leadership.clone(), self.draft),
         );
@@ -37,7 +37,7 @@ impl ServeAtDevice for ChangeIdentity {
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
         let task = update_identity(device.leadership.clone(), self.draft, self.precondition);
-        device.answer_with(reply, task);
+        device.respond_with(reply, task);
     }
 }
 
@@ -48,7 +48,7 @@ impl ServeAtDevice for RemoveIdentity {
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
         let task = delete_identity(device.leadership.clone(), self.identity, self.precondition);
-        device.answer_with(reply, task);
+        device.respond_with(reply, task);
     }
 }
 
@@ -105,8 +105,8 @@ async fn update_identity(
     };
     close_revoked(&leadership, with_code(updated.ended, code)).await;
     revalidate_streams(&leadership, vec![updated.record.identity.device.clone()]).await;
-    end_modules_without_key(&leadership, std::slice::from_ref(&updated.record)).await?;
-    revoke_below(&leadership, gateways).await?;
+    revoke_module_sessions(&leadership, std::slice::from_ref(&updated.record)).await?;
+    revoke_descendants(&leadership, gateways).await?;
     identity_view(leadership.reader(), updated.record)
 }
 
@@ -129,7 +129,7 @@ async fn delete_identity(
     )
     .await;
     revalidate_streams(&leadership, vec![device]).await;
-    revoke_below(&leadership, gateways).await
+    revoke_descendants(&leadership, gateways).await
 }
 
 /// Generates keys for an Edge device's system modules. Returns `None` for other identities.

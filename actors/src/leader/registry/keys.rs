@@ -5,15 +5,15 @@ use roost_partition::RegenerateKeys;
 
 use super::{close_revoked, with_code};
 use crate::leader::device_stream::revalidate_streams;
-use crate::leader::gateway::{gateways_among, revoke_below};
-use crate::leader::revocation::end_modules_without_key;
+use crate::leader::gateway::{gateways_among, revoke_descendants};
+use crate::leader::revocation::revoke_module_sessions;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::random::symmetric_keys;
 use crate::wire::error::{ItemFailure, Refused};
 use crate::wire::registry::ReplaceKeys;
 use crate::wire::request::Answer;
 
-/// Sessions that rely on a replaced key are closed before the answer.
+/// Sessions that rely on a replaced key are closed before the response is sent.
 impl ServeAtLeader for ReplaceKeys {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self { identities, which } = self;
@@ -34,9 +34,9 @@ impl ServeAtLeader for ReplaceKeys {
         let outcomes = leadership.propose_many(commands).await?;
         let mut ended = Vec::new();
         let mut changed = Vec::new();
-        let mut answers = Vec::with_capacity(outcomes.len());
+        let mut responses = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
-            answers.push(match outcome {
+            responses.push(match outcome {
                 Ok(updated) => {
                     ended.extend(with_code(updated.ended, ErrorCode::IotHubUnauthorized));
                     let Authentication::Sas(keys) = updated.record.authentication.clone() else {
@@ -51,8 +51,8 @@ impl ServeAtLeader for ReplaceKeys {
         close_revoked(leadership, ended).await;
         let devices = changed.iter().map(|record| record.identity.device.clone());
         revalidate_streams(leadership, devices.collect()).await;
-        end_modules_without_key(leadership, &changed).await?;
-        revoke_below(leadership, gateways).await?;
-        Ok(answers)
+        revoke_module_sessions(leadership, &changed).await?;
+        revoke_descendants(leadership, gateways).await?;
+        Ok(responses)
     }
 }

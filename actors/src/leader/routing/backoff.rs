@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::first_event;
 use super::forward::MAX_PROBES;
-use super::lane::{Lane, Notice};
+use super::lane::{LogKind, RouteWorker};
 
 /// The initial and maximum delay of the exponential backoff.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
@@ -19,17 +19,17 @@ const THROTTLING_GRACE: Duration = Duration::from_secs(30);
 /// The longest backoff that an endpoint may ask for.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
-impl Lane {
+impl RouteWorker {
     pub(super) async fn back_off(&mut self, mut failure: Failure) {
         let now = self.leadership.now();
-        let is_only_slow = failure.kind == FailureKind::Throttled
+        let is_backpressure = failure.kind == FailureKind::Throttled
             && failure.retry_after < Some(THROTTLING_GRACE)
             && now.since(self.inspect(|record| record.last_success_at)) < THROTTLING_GRACE;
-        if !is_only_slow || self.destination.kind.writes_files() {
+        if !is_backpressure || self.destination.kind.writes_files() {
             self.sink = None;
         }
         failure.reason = self.destination.endpoint.redact(&failure.reason);
-        let range = if is_only_slow {
+        let range = if is_backpressure {
             THROTTLED_BACKOFF
         } else {
             BACKOFF
@@ -41,7 +41,7 @@ impl Lane {
             failure.retry_after,
         );
         self.metrics.failures.increment(1);
-        if !is_only_slow && self.may_log(Notice::Failure) {
+        if !is_backpressure && self.may_log(LogKind::Failure) {
             let reason = &failure.reason;
             let is_urgent = self.is_near_retention().await;
             self.record_operation("endpointUnhealthy", Some(reason));
@@ -51,19 +51,19 @@ impl Lane {
                     "the endpoint fails, and its oldest message has used up half of its retention"
                 )
             } else {
-                tracing::warn!(reason, "the endpoint fails; its messages wait")
+                tracing::warn!(reason, "the endpoint is failing; its messages stay queued")
             }
         }
         // A new message ends the backoff early: it may prove the endpoint healthy, and must not wait for refused ones.
         let probed_to = self
-            .doubt
-            .filter(|doubt| doubt.refusals < MAX_PROBES && failure.retry_after.is_none());
-        let appended = probed_to.map(|doubt| self.until_appended(doubt.probed_to));
+            .probe
+            .filter(|probe| probe.refusals < MAX_PROBES && failure.retry_after.is_none());
+        let appended = probed_to.map(|probe| self.wait_for_append(probe.probed_to));
         self.update(|record| {
             record.note_failure(failure, now);
-            record.failing_since = record.failing_since.filter(|_| !is_only_slow);
+            record.failing_since = record.failing_since.filter(|_| !is_backpressure);
         });
-        self.observe();
+        self.update_metrics();
         let new_message = async {
             sleep(BACKOFF.0).await;
             match appended {
@@ -82,16 +82,17 @@ impl Lane {
     /// Returns whether the backlog has reached half of the retention limit, by age or size.
     fn is_near_retention(&self) -> impl Future<Output = bool> + use<> {
         let leadership = self.leadership.clone();
-        let place = self.place();
-        let (waiting, half) = self.waiting_bytes();
+        let cursor = self.cursor();
+        let (pending_bytes, half) = self.backlog_bytes();
         async move {
-            let (Some(settings), Ok(Some((_, oldest)))) =
-                (leadership.settings(), first_event(&leadership, place).await)
-            else {
+            let (Some(settings), Ok(Some((_, oldest)))) = (
+                leadership.settings(),
+                first_event(&leadership, cursor).await,
+            ) else {
                 return false;
             };
             leadership.now().since(oldest) > settings.configuration.retention.age / 2
-                || waiting > half
+                || pending_bytes > half
         }
     }
 }
@@ -101,11 +102,11 @@ fn backoff(
     (first, last): (Duration, Duration),
     earlier_failures: u32,
     partition: u16,
-    asked: Option<Duration>,
+    retry_after: Option<Duration>,
 ) -> Duration {
     let base = exponential_backoff(first, last, earlier_failures);
-    let own = base * u32::from(32 - partition % 8) / 32;
-    own.max(asked.unwrap_or_default().min(MAX_RETRY_AFTER))
+    let jittered = base * u32::from(32 - partition % 8) / 32;
+    jittered.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER))
 }
 
 #[cfg(test)]
@@ -114,15 +115,15 @@ mod tests {
 
     #[test]
     fn the_backoff_doubles_up_to_a_minute_unless_the_endpoint_asks_for_more() {
-        let seconds = |failures, asked: Option<u64>| {
-            backoff(BACKOFF, failures, 0, asked.map(Duration::from_secs)).as_secs()
+        let seconds = |failures, retry_after: Option<u64>| {
+            backoff(BACKOFF, failures, 0, retry_after.map(Duration::from_secs)).as_secs()
         };
         assert_eq!(
             [0, 1, 5, 6, 999].map(|count| seconds(count, None)),
             [1, 2, 32, 60, 60]
         );
         assert_eq!(
-            [0, 90, u64::MAX].map(|asked| seconds(1, Some(asked))),
+            [0, 90, u64::MAX].map(|retry_after| seconds(1, Some(retry_after))),
             [2, 90, 3600]
         );
         assert_eq!(backoff(BACKOFF, 6, 4, None), Duration::from_millis(52_500));

@@ -14,7 +14,7 @@ use crate::wire::request::Answer;
 use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent};
 
 /// Dead letters in one command, and in one page of a list.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 /// The maximum number of pending resend requests per worker.
 const MAX_RESENDS: usize = 1000;
 const END: SequenceNumber = SequenceNumber(u64::MAX);
@@ -22,14 +22,14 @@ const END: SequenceNumber = SequenceNumber(u64::MAX);
 /// Proposes the changes of dead letters that were made before the call.
 pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
     let table = &leadership.state.lanes;
-    let _in_order = table.saving.lock().await;
+    let _guard = table.saving.lock().await;
     if leadership.context.meta.borrow().level < Level::DOCUMENTS {
         table.unsaved.lock().clear();
     }
     let changes: Vec<_> = table.unsaved.lock().clone().into_iter().collect();
-    let of_one_lane = changes.chunk_by(|((one, _), _), ((other, _), _)| one == other);
-    let pages: Vec<_> = of_one_lane
-        .flat_map(|changes| changes.chunks(PAGE))
+    let by_worker = changes.chunk_by(|((one, _), _), ((other, _), _)| one == other);
+    let pages: Vec<_> = by_worker
+        .flat_map(|changes| changes.chunks(PAGE_SIZE))
         .collect();
     for page in pages {
         let command = SaveLaneDeadLetters {
@@ -62,9 +62,9 @@ pub(super) async fn list(
     range: Range<SequenceNumber>,
 ) -> Result<Vec<SetAside>, Refused> {
     save(leadership).await?;
-    let kept = range.start.max(leadership.reader().bounds().begin)..range.end;
+    let retained = range.start.max(leadership.reader().bounds().begin)..range.end;
     let rows = read(leadership, move |reader| {
-        reader.lane_dead_letters(lane, range, PAGE)
+        reader.lane_dead_letters(lane, range, PAGE_SIZE)
     })
     .await;
     let rows = rows.map_err(|failure| Refused::rejected(ErrorCode::ServerError, failure.reason))?;
@@ -75,10 +75,10 @@ pub(super) async fn list(
         .inspect(lane, |record| record.set_aside.clone());
     let all = latest
         .into_iter()
-        .filter(|letter| kept.contains(&letter.sequence))
+        .filter(|letter| retained.contains(&letter.sequence))
         .chain(rows);
     let all: BTreeMap<_, _> = all.map(|letter| (letter.sequence, letter)).collect();
-    Ok(all.into_values().take(PAGE).collect())
+    Ok(all.into_values().take(PAGE_SIZE).collect())
 }
 
 /// Returns the worker's in-memory state. Fails with a transient error if it has not started yet.
@@ -151,7 +151,8 @@ impl ServeAtLeader for ResendLaneDeadLetters {
         let control = leadership.state.lanes.control(self.lane);
         let mut ranges = control.resend.lock();
         if ranges.len() >= MAX_RESENDS {
-            let reason = format!("{MAX_RESENDS} requests to resend wait for the endpoint already");
+            let reason =
+                format!("{MAX_RESENDS} resend requests are already pending for the endpoint");
             return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
         }
         ranges.push(range);

@@ -14,7 +14,7 @@ use roost_model::routing::{Failure, FailureKind, FileSettings, Seal};
 use roost_partition::{SaveLane, StoredLane};
 use tokio::time::{Instant, sleep_until};
 
-use super::lane::{Lane, within};
+use super::lane::{RouteWorker, with_timeout};
 use super::{dead_letters, first_event, read};
 
 /// How often the backlog's size is checked while a span is open.
@@ -40,7 +40,7 @@ impl Span {
     }
 }
 
-impl Lane {
+impl RouteWorker {
     /// Writes the next file, or skips a span that has no messages for the endpoint.
     pub(super) async fn write_file(&mut self, settings: &FileSettings) -> Result<(), Failure> {
         self.skip_lost(self.leadership.reader().bounds().begin);
@@ -55,13 +55,14 @@ impl Lane {
         let Some(mut span) = span else {
             return Ok(());
         };
-        let to = &mut self.destination;
-        to.file_name = settings.file_name(to.hub.short(), to.partition, &span.seal);
+        let destination = &mut self.destination;
+        destination.file_name =
+            settings.file_name(destination.hub.short(), destination.partition, &span.seal);
         let mut names = 1;
         while let Some(count) = self.stream_span(&mut span, settings).await? {
             if let Some(mut sink) = self.sink.take() {
                 self.commit_seal(span.seal).await?;
-                if let Err(failure) = within(self.timeout(), sink.finish()).await {
+                if let Err(failure) = with_timeout(self.timeout(), sink.finish()).await {
                     let other_name = sink
                         .other_name()
                         .filter(|_| names < MAX_NAMES)
@@ -79,8 +80,8 @@ impl Lane {
                 }
             }
             self.advance(span.seal.end);
-            self.note_delivered(count);
-            self.note_unblocked();
+            self.record_delivered(count);
+            self.clear_failure();
             break;
         }
         Ok(())
@@ -92,29 +93,31 @@ impl Lane {
         span: &mut Span,
         settings: &FileSettings,
     ) -> Result<Option<u64>, Failure> {
-        let mut at = span.seal.first;
+        let mut offset = span.seal.first;
         let mut count = 0;
-        while at < span.seal.end || span.open_until.is_some() {
-            if at >= span.seal.end {
+        while offset < span.seal.end || span.open_until.is_some() {
+            if offset >= span.seal.end {
                 span.wait().await;
                 self.extend(span).await?;
                 continue;
             }
-            let mut page = self.select(at..span.seal.end).await?;
-            if page.covers.start > at {
+            let mut page = self.select(offset..span.seal.end).await?;
+            if page.covers.start > offset {
                 self.sink = None;
                 return Ok(None);
             }
             page.messages.retain(|message| self.admit(message));
-            let mut rest = &page.messages[..];
-            while !rest.is_empty() {
-                rest = rest.get(self.send(rest).await?.len()..).unwrap_or_default();
+            let mut remaining = &page.messages[..];
+            while !remaining.is_empty() {
+                remaining = remaining
+                    .get(self.send(remaining).await?.len()..)
+                    .unwrap_or_default();
             }
-            at = page.covers.end;
+            offset = page.covers.end;
             count += page.messages.len() as u64;
             let bytes = self.sink.as_ref().map_or(0, |sink| sink.file_bytes());
             if span.may_shrink && bytes >= settings.max_bytes {
-                span.seal.end = at;
+                span.seal.end = offset;
                 span.open_until = None;
             }
         }
@@ -124,14 +127,14 @@ impl Lane {
     /// Waits until the next event's span ends or has enough events to fill a file. `None` if there is no event.
     async fn await_span(&mut self, settings: &FileSettings) -> Result<Option<Span>, Failure> {
         let end_of_stream = self.leadership.reader().bounds().next;
-        let Some((first, first_enqueued_at)) = first_event(&self.leadership, self.place()).await?
+        let Some((first, first_enqueued_at)) = first_event(&self.leadership, self.cursor()).await?
         else {
             self.advance(end_of_stream);
-            self.note_unblocked();
+            self.clear_failure();
             return Ok(None);
         };
-        let over = first_enqueued_at.saturating_add(settings.span);
-        let timer = Instant::now() + over.since(self.leadership.now()).min(settings.span);
+        let closes_at = first_enqueued_at.saturating_add(settings.span);
+        let timer = Instant::now() + closes_at.since(self.leadership.now()).min(settings.span);
         let mut span = Span {
             seal: Seal {
                 first,
@@ -139,11 +142,11 @@ impl Lane {
                 end: first.next(),
             },
             may_shrink: true,
-            open_until: Some((over, timer)),
+            open_until: Some((closes_at, timer)),
         };
         while Instant::now() < timer
-            && let (waiting, half_of_retention) = self.waiting_bytes()
-            && waiting < settings.max_bytes.min(half_of_retention)
+            && let (pending_bytes, half_of_retention) = self.backlog_bytes()
+            && pending_bytes < settings.max_bytes.min(half_of_retention)
         {
             span.wait().await;
         }
@@ -153,15 +156,15 @@ impl Lane {
 
     /// Adds new events to the span. Closes it when its time is up, or before retention can remove its events.
     async fn extend(&mut self, span: &mut Span) -> Result<(), Failure> {
-        let Some((over, timer)) = span.open_until else {
+        let Some((closes_at, timer)) = span.open_until else {
             return Ok(());
         };
-        let (waiting, half_of_retention) = self.waiting_bytes();
-        if Instant::now() >= timer || waiting >= half_of_retention {
+        let (pending_bytes, half_of_retention) = self.backlog_bytes();
+        if Instant::now() >= timer || pending_bytes >= half_of_retention {
             span.open_until = None;
         }
         let end = read(&self.leadership, move |reader| {
-            reader.sequence_at_or_after(over)
+            reader.sequence_at_or_after(closes_at)
         });
         span.seal.end = span.seal.end.max(end.await?);
         Ok(())
@@ -183,7 +186,7 @@ impl Lane {
         saved.await.map_err(|_| {
             Failure::new(
                 FailureKind::InternalError,
-                "the partition takes no writes at the moment",
+                "the partition is not accepting writes",
             )
         })
     }

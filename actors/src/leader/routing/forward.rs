@@ -4,9 +4,9 @@
 //! while the worker tries later ones:
 //!
 //! ```text
-//!  refused ─► a later message is taken, in any partition ─► sent again ─┬─► taken
-//!     │                                                                  └─► refused ─► dead-lettered
-//!     └─────► none is taken ─► the endpoint has failed; after the backoff the first is retried, then later ones
+//!  refused ─► a later message is accepted (any partition) ─► sent again ─┬─► accepted
+//!     │                                                                   └─► refused ─► dead-lettered
+//!     └─────► none is accepted ─► the endpoint has failed; after the backoff the first is retried, then later ones
 //! ```
 
 use std::time::Duration;
@@ -15,7 +15,7 @@ use roost_model::SequenceNumber;
 use roost_model::routing::{Failure, FailureKind, RoutedMessage};
 use tokio::time::{Instant, sleep_until};
 
-use super::lane::{Doubt, Lane};
+use super::lane::{ProbeState, RouteWorker};
 use super::peers;
 use crate::node::sink::Verdict;
 
@@ -24,7 +24,7 @@ const LINGER_TIME: Duration = Duration::from_millis(50);
 /// The maximum number of refusals before the worker backs off.
 pub(super) const MAX_PROBES: usize = 100;
 /// A success in another partition shows that the endpoint is healthy if it is this long after the first refusal here.
-const PROOF_MARGIN: Duration = Duration::from_secs(1);
+const PEER_SUCCESS_MARGIN: Duration = Duration::from_secs(1);
 /// A single refused message is dead-lettered after this time even without a later success, if the endpoint accepted a
 /// message within [`RECENT_SUCCESS`] before it and is not failing in other partitions.
 const SINGLE_REFUSAL_WAIT: Duration = Duration::from_secs(5);
@@ -39,25 +39,25 @@ struct Round {
 
 /// The result of sending a batch, excluding dead-lettered messages.
 #[derive(Default)]
-pub(super) struct Sent {
+pub(super) struct SendOutcome {
     pub(super) accepted: Vec<SequenceNumber>,
     pub(super) refused: Vec<(RoutedMessage, String)>,
     pub(super) failure: Option<Failure>,
 }
 
-impl Lane {
+impl RouteWorker {
     /// Sends a page; or, while the endpoint refuses everything, up to [`MAX_PROBES`] messages.
     pub(super) async fn forward(&mut self) -> Result<(), Failure> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let end = self.leadership.reader().bounds().next;
         let mut round = Round::default();
-        let mut from = self.place();
-        if let Some(doubt) = self.doubt.filter(|doubt| doubt.probed_to > from) {
-            let Some(refusal) = self.retry_first_refused(doubt).await? else {
+        let mut from = self.cursor();
+        if let Some(probe) = self.probe.filter(|probe| probe.probed_to > from) {
+            let Some(refusal) = self.retry_first_refused(probe).await? else {
                 return Ok(());
             };
             round.first = Some(refusal);
-            from = doubt.probed_to;
+            from = probe.probed_to;
         }
         while from < end && round.count < MAX_PROBES {
             let page = self.select(from..SequenceNumber(u64::MAX)).await?;
@@ -73,9 +73,9 @@ impl Lane {
         if let Some(refusal) = round.first {
             return Err(refusal);
         }
-        self.note_unblocked();
-        if self.place() >= end {
-            sleep_until(began + LINGER_TIME).await;
+        self.clear_failure();
+        if self.cursor() >= end {
+            sleep_until(started_at + LINGER_TIME).await;
         }
         Ok(())
     }
@@ -98,8 +98,8 @@ impl Lane {
                         .fold(next, Ord::min),
                 );
             }
-            if let Some(doubt) = &mut self.doubt {
-                doubt.probed_to = doubt.probed_to.max(next);
+            if let Some(probe) = &mut self.probe {
+                probe.probed_to = probe.probed_to.max(next);
             }
             if failure.is_some() || pending.is_empty() || round.count >= MAX_PROBES {
                 return failure.map_or(Ok(()), Err);
@@ -107,19 +107,22 @@ impl Lane {
             let sent = self.send_batch(&mut pending).await;
             failure = sent.failure;
             for (message, reason) in sent.refused {
-                self.note_refusal(round, &message, &reason);
+                self.record_refusal(round, &message, &reason);
                 held.push(message);
             }
             if !sent.accepted.is_empty()
-                && let Some(doubt) = self.doubt
+                && let Some(probe) = self.probe
             {
                 let last = held.iter().map(|message| message.sequence.next());
-                self.proven_to = last.fold(self.proven_to.max(doubt.probed_to.min(next)), Ord::max);
+                self.final_refusals_before = last.fold(
+                    self.final_refusals_before.max(probe.probed_to.min(next)),
+                    Ord::max,
+                );
                 *round = Round::default();
                 pending.append(&mut held);
                 pending.sort_by_key(|message| message.sequence);
             }
-            self.note_delivered(sent.accepted.len() as u64);
+            self.record_delivered(sent.accepted.len() as u64);
             if is_blocked_before && round.first.is_none() {
                 // The endpoint accepts messages again, so restart from the cursor.
                 return failure.map_or(Ok(()), Err);
@@ -127,20 +130,20 @@ impl Lane {
         }
     }
 
-    fn note_refusal(&mut self, round: &mut Round, message: &RoutedMessage, reason: &str) {
-        let first = Doubt {
+    fn record_refusal(&mut self, round: &mut Round, message: &RoutedMessage, reason: &str) {
+        let first = ProbeState {
             since: self.leadership.now(),
             refusals: 0,
-            probed_to: self.place(),
+            probed_to: self.cursor(),
         };
-        self.doubt.get_or_insert(first).refusals += 1;
+        self.probe.get_or_insert(first).refusals += 1;
         round.count += 1;
         round.first.get_or_insert_with(|| refusal(message, reason));
     }
 
     /// Resends the first refused message on its own, to preserve order. Returns the refusal if it is refused again.
-    async fn retry_first_refused(&mut self, doubt: Doubt) -> Result<Option<Failure>, Failure> {
-        let mut page = self.select(self.place()..doubt.probed_to).await?;
+    async fn retry_first_refused(&mut self, probe: ProbeState) -> Result<Option<Failure>, Failure> {
+        let mut page = self.select(self.cursor()..probe.probed_to).await?;
         self.skip_lost(page.covers.start);
         page.messages.truncate(1);
         self.advance(
@@ -149,18 +152,18 @@ impl Lane {
                 .map_or(page.covers.end, |message| message.sequence),
         );
         if page.messages.is_empty() {
-            if self.place() >= doubt.probed_to {
-                self.note_unblocked();
+            if self.cursor() >= probe.probed_to {
+                self.clear_failure();
             }
             return Ok(None);
         }
-        if self.blames_messages(doubt).await {
-            self.proven_to = doubt.probed_to;
-            self.doubt = None;
+        if self.are_messages_at_fault(probe).await {
+            self.final_refusals_before = probe.probed_to;
+            self.probe = None;
             return Ok(None);
         }
         let sent = self.send_batch(&mut page.messages).await;
-        self.note_delivered(sent.accepted.len() as u64);
+        self.record_delivered(sent.accepted.len() as u64);
         match sent.failure {
             Some(failure) => Err(failure),
             None => Ok(sent
@@ -170,31 +173,31 @@ impl Lane {
         }
     }
 
-    fn blames_messages(&self, doubt: Doubt) -> impl Future<Output = bool> + use<> {
+    fn are_messages_at_fault(&self, probe: ProbeState) -> impl Future<Output = bool> + use<> {
         let leadership = self.leadership.clone();
         let id = self.id;
         let own_success = self.inspect(|record| record.last_success_at);
         async move {
             let others = peers::of(&leadership, id).await;
-            let is_single = doubt.refusals == 1
+            let is_single = probe.refusals == 1
                 && !others.is_failing
-                && leadership.now().since(doubt.since) >= SINGLE_REFUSAL_WAIT
-                && doubt.since.since(own_success.max(others.last_success_at)) < RECENT_SUCCESS;
-            is_single || others.last_success_at.since(doubt.since) >= PROOF_MARGIN
+                && leadership.now().since(probe.since) >= SINGLE_REFUSAL_WAIT
+                && probe.since.since(own_success.max(others.last_success_at)) < RECENT_SUCCESS;
+            is_single || others.last_success_at.since(probe.since) >= PEER_SUCCESS_MARGIN
         }
     }
 
     /// Sends one batch from the front of `pending`. Failed and unsent messages stay in `pending`.
-    pub(super) async fn send_batch(&mut self, pending: &mut Vec<RoutedMessage>) -> Sent {
+    pub(super) async fn send_batch(&mut self, pending: &mut Vec<RoutedMessage>) -> SendOutcome {
         if !self.admit(&pending[0]) {
             pending.remove(0);
-            return Sent::default();
+            return SendOutcome::default();
         }
         let offered = self.count_fitting(&pending[..pending.len().min(self.window.size())]);
         let was_connected = self.sink.is_some();
-        let mut sent = Sent::default();
+        let mut sent = SendOutcome::default();
         let mut attempted = 0;
-        let mut again = Vec::new();
+        let mut to_retry = Vec::new();
         let verdicts = self
             .send(&pending[..offered])
             .await
@@ -211,7 +214,7 @@ impl Lane {
                     self.settled.insert(message.sequence);
                     sent.accepted.push(message.sequence);
                 }
-                Verdict::Refused(reason) if message.sequence >= self.proven_to => {
+                Verdict::Refused(reason) if message.sequence >= self.final_refusals_before => {
                     sent.refused.push((message, reason))
                 }
                 Verdict::Refused(reason) | Verdict::Unfit(reason) => {
@@ -225,12 +228,12 @@ impl Lane {
                     {
                         sent.failure = Some(failure);
                     }
-                    again.push(message);
+                    to_retry.push(message);
                 }
-                Verdict::Unsent => again.push(message),
+                Verdict::Unsent => to_retry.push(message),
             }
         }
-        pending.splice(..0, again);
+        pending.splice(..0, to_retry);
         match &sent.failure {
             Some(failure) => self.window.shrink(attempted, failure.kind),
             None => self.window.grow(),
@@ -246,7 +249,7 @@ fn refusal(message: &RoutedMessage, reason: &str) -> Failure {
     Failure::new(
         FailureKind::InternalError,
         format!(
-            "event {} is refused, and no later one was taken: {reason}",
+            "event {} is refused, and no later one was accepted: {reason}",
             message.id()
         ),
     )

@@ -19,7 +19,7 @@ use super::pages::{self, Selection};
 use super::table::Control;
 use super::window::Window;
 use crate::leader::Leadership;
-use crate::node::routing::LaneMetrics;
+use crate::node::routing::RouteWorkerMetrics;
 use crate::node::sink::{Confinement, Destination, Sink, Verdict};
 
 /// Timeout for connecting or sending a batch. Sinks time out slightly earlier, and return their partial results.
@@ -29,21 +29,21 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The minimum interval between a worker's log lines of one kind.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(super) struct Lane {
+pub(super) struct RouteWorker {
     pub(super) leadership: Leadership,
     pub(super) id: LaneId,
     /// The version that `selector` was compiled from.
     pub(super) routing: ETag,
     pub(super) destination: Destination,
     pub(super) sink: Option<Box<dyn Sink>>,
-    pub(super) metrics: LaneMetrics,
+    pub(super) metrics: RouteWorkerMetrics,
     pub(super) window: Window,
     pub(super) control: Arc<Control>,
     /// Events after the cursor that are delivered or dead-lettered, and are not sent again.
     pub(super) settled: BTreeSet<SequenceNumber>,
-    pub(super) doubt: Option<Doubt>,
+    pub(super) probe: Option<ProbeState>,
     /// Refusals of events before this offset are final: the endpoint has accepted others since it first refused them.
-    pub(super) proven_to: SequenceNumber,
+    pub(super) final_refusals_before: SequenceNumber,
     /// Backoffs since the last success.
     pub(super) failures: u32,
     /// Restrictions on the sink's connections. `None` for the first hub.
@@ -53,13 +53,13 @@ pub(super) struct Lane {
     selector: Arc<Selector>,
     /// Undefined conditions before this offset are already counted. Pages are read again after each failure.
     counted_to: SequenceNumber,
-    /// When each kind of [`Notice`] was last logged.
+    /// When each kind of [`LogKind`] was last logged.
     logged_at: [Option<Instant>; 4],
 }
 
 /// Refusals with no success after them: either the messages or the endpoint may be at fault.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Doubt {
+pub(super) struct ProbeState {
     pub(super) since: Timestamp,
     pub(super) refusals: usize,
     /// The endpoint has refused all of its messages between the cursor and here.
@@ -68,14 +68,14 @@ pub(super) struct Doubt {
 
 /// The kinds of rate-limited log lines.
 #[derive(Clone, Copy)]
-pub(super) enum Notice {
+pub(super) enum LogKind {
     Failure,
     DeadLetter,
     Undefined,
     Lost,
 }
 
-impl Lane {
+impl RouteWorker {
     pub(super) fn new(
         leadership: Leadership,
         id: LaneId,
@@ -86,7 +86,7 @@ impl Lane {
         let endpoint = &destination.endpoint.name;
         Self {
             selector: Arc::new(Selector::new(&routing.document, endpoint, hub.short())),
-            metrics: LaneMetrics::new(hub.as_str(), endpoint, destination.partition),
+            metrics: RouteWorkerMetrics::new(hub.as_str(), endpoint, destination.partition),
             confinement: (leadership.context.hub.id() != FIRST_UNIT).then(|| Confinement {
                 identity: routing.identity(),
                 is_enforced: routing.is_confined(endpoint),
@@ -103,40 +103,43 @@ impl Lane {
             sink: None,
             window: Window::default(),
             settled: BTreeSet::new(),
-            doubt: None,
-            proven_to: SequenceNumber::FIRST,
+            probe: None,
+            final_refusals_before: SequenceNumber::FIRST,
             counted_to: SequenceNumber::FIRST,
             failures: 0,
             logged_at: [None; 4],
         }
     }
 
-    pub(super) fn inspect<T: Default>(&self, look: impl FnOnce(&LaneRecord) -> T) -> T {
-        self.leadership.state.lanes.inspect(self.id, look)
+    pub(super) fn inspect<T: Default>(&self, read_record: impl FnOnce(&LaneRecord) -> T) -> T {
+        self.leadership.state.lanes.inspect(self.id, read_record)
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut LaneRecord)) {
         self.leadership.state.lanes.update(self.id, change);
     }
 
-    pub(super) fn place(&self) -> SequenceNumber {
+    pub(super) fn cursor(&self) -> SequenceNumber {
         self.inspect(|record| record.next)
     }
 
-    pub(super) fn observe(&self) {
+    pub(super) fn update_metrics(&self) {
         let since = self.inspect(|record| record.failing_since);
         let failing = since.map(|since| self.leadership.now().since(since));
         self.metrics.observe(
-            backlog(&self.leadership, self.place()),
+            backlog(&self.leadership, self.cursor()),
             failing.unwrap_or_default(),
         );
     }
 
-    /// Waits until the stream has the event at `place`.
-    pub(super) fn until_appended(&self, place: SequenceNumber) -> impl Future<Output = ()> + use<> {
+    /// Waits until the stream has the event at `cursor`.
+    pub(super) fn wait_for_append(
+        &self,
+        cursor: SequenceNumber,
+    ) -> impl Future<Output = ()> + use<> {
         let mut appended = self.leadership.handle.appended();
         async move {
-            if appended.wait_for(|next| *next > place).await.is_err() {
+            if appended.wait_for(|next| *next > cursor).await.is_err() {
                 // The replica is closed, and the term ends with it.
                 std::future::pending::<()>().await;
             }
@@ -144,16 +147,16 @@ impl Lane {
     }
 
     /// Returns the backlog's estimated size and half of the retention size limit, both in bytes.
-    pub(super) fn waiting_bytes(&self) -> (u64, u64) {
+    pub(super) fn backlog_bytes(&self) -> (u64, u64) {
         let leadership = &self.leadership;
-        let share = backlog(leadership, self.place()) as f64
+        let share = backlog(leadership, self.cursor()) as f64
             / backlog(leadership, SequenceNumber::FIRST).max(1) as f64;
-        let kept = leadership
+        let retained = leadership
             .settings()
             .map(|settings| settings.configuration.retention.partition_size.bytes());
         (
             (share * leadership.reader().event_bytes() as f64) as u64,
-            kept.unwrap_or(u64::MAX) / 2,
+            retained.unwrap_or(u64::MAX) / 2,
         )
     }
 
@@ -165,11 +168,11 @@ impl Lane {
         self.select_among(range, |_| true).await
     }
 
-    /// As [`Lane::select`], for some of the range's events.
+    /// As [`RouteWorker::select`], for some of the range's events.
     pub(super) async fn select_among(
         &mut self,
         range: Range<SequenceNumber>,
-        is_wanted: impl Fn(SequenceNumber) -> bool,
+        predicate: impl Fn(SequenceNumber) -> bool,
     ) -> Result<Selection, Failure> {
         let mut page =
             pages::select(&self.leadership, &self.selector, range, self.counted_to).await?;
@@ -181,7 +184,7 @@ impl Lane {
         self.counted_to = self.counted_to.max(page.covers.end);
         self.metrics.undefined.increment(page.undefined);
         if let Some((route, event)) = &page.first_undefined
-            && self.may_log(Notice::Undefined)
+            && self.may_log(LogKind::Undefined)
         {
             tracing::info!(
                 route,
@@ -196,7 +199,7 @@ impl Lane {
         });
         self.settled.extend(dead);
         page.messages.retain(|message| {
-            is_wanted(message.sequence) && !self.settled.contains(&message.sequence)
+            predicate(message.sequence) && !self.settled.contains(&message.sequence)
         });
         if let Some(format) = &mut self.legacy_format
             && let Some(warning) = format.apply(&mut page.messages)
@@ -248,7 +251,8 @@ impl Lane {
         if self.has_short_ids {
             sink.use_short_ids();
         }
-        let verdicts = within(self.timeout(), sink.send(messages, self.leadership.now())).await?;
+        let verdicts =
+            with_timeout(self.timeout(), sink.send(messages, self.leadership.now())).await?;
         let is_broken = |verdict: &Verdict| matches!(verdict, Verdict::Failed(failure) if failure.kind != FailureKind::Throttled);
         self.sink = (!verdicts.iter().any(is_broken)).then_some(sink);
         Ok(verdicts)
@@ -264,10 +268,10 @@ impl Lane {
             ));
         };
         let Some(confinement) = &mut self.confinement else {
-            return within(limit, connector.connect(&self.destination)).await;
+            return with_timeout(limit, connector.connect(&self.destination)).await;
         };
         confinement.nodes = context.node_addresses();
-        within(
+        with_timeout(
             limit,
             connector.connect_confined(&self.destination, confinement),
         )
@@ -284,27 +288,27 @@ impl Lane {
 
     /// Moves the cursor: everything before `next` is settled.
     pub(super) fn advance(&mut self, next: SequenceNumber) {
-        if next > self.place() {
+        if next > self.cursor() {
             self.update(|record| (record.next, record.seal) = (next, None));
             self.settled = self.settled.split_off(&next);
         }
     }
 
     /// Records that the endpoint accepted `count` messages.
-    pub(super) fn note_delivered(&mut self, count: u64) {
+    pub(super) fn record_delivered(&mut self, count: u64) {
         if count == 0 {
             return;
         }
         if self.inspect(|record| record.failing_since.is_some()) {
-            self.logged_at[Notice::Failure as usize] = None;
-            tracing::info!("the endpoint takes messages again");
+            self.logged_at[LogKind::Failure as usize] = None;
+            tracing::info!("the endpoint accepts messages again");
             self.record_operation("endpointHealthy", None);
         }
         let now = self.leadership.now();
         self.metrics.delivered.increment(count);
         self.update(|record| record.note_success(now));
         self.failures = 0;
-        self.doubt = None;
+        self.probe = None;
     }
 
     /// Adds an operation of the endpoint to the feed; with a reason it is an error.
@@ -319,12 +323,12 @@ impl Lane {
     }
 
     /// Clears the failure state once no message blocks the worker, even if none was delivered.
-    pub(super) fn note_unblocked(&mut self) {
+    pub(super) fn clear_failure(&mut self) {
         if self.inspect(|record| record.failing_since.is_some()) {
             self.update(|record| record.failing_since = None);
         }
         self.failures = 0;
-        self.doubt = None;
+        self.probe = None;
     }
 
     pub(super) fn dead_letter(&mut self, message: &RoutedMessage, reason: &str) {
@@ -337,31 +341,31 @@ impl Lane {
             .state
             .lanes
             .add_dead_letter(self.id, message.sequence, reason.clone(), now);
-        if self.may_log(Notice::DeadLetter) {
+        if self.may_log(LogKind::DeadLetter) {
             let event = message.id();
             let identity = &message.sender;
-            tracing::warn!(event, %identity, reason, "the endpoint can never take a message, which is set aside");
+            tracing::warn!(event, %identity, reason, "dead-lettering a message that the endpoint cannot accept");
         }
     }
 
     /// Advances the cursor to `begin` if retention has removed events that were not yet routed.
     pub(super) fn skip_lost(&mut self, begin: SequenceNumber) {
-        let lost = begin.get().saturating_sub(self.place().get());
+        let lost = begin.get().saturating_sub(self.cursor().get());
         if lost > 0 {
             let now = self.leadership.now();
             self.update(|record| record.skip_to(begin, now));
             self.metrics.lost.increment(lost);
-            if self.may_log(Notice::Lost) {
+            if self.may_log(LogKind::Lost) {
                 tracing::error!(
                     lost,
-                    "retention has taken events before the endpoint came to them"
+                    "retention deleted events before they were routed to the endpoint"
                 );
             }
         }
     }
 
-    pub(super) fn may_log(&mut self, notice: Notice) -> bool {
-        let last = &mut self.logged_at[notice as usize];
+    pub(super) fn may_log(&mut self, log_kind: LogKind) -> bool {
+        let last = &mut self.logged_at[log_kind as usize];
         let is_due = last.is_none_or(|last| last.elapsed() >= LOG_INTERVAL);
         if is_due {
             *last = Some(Instant::now());
@@ -370,10 +374,10 @@ impl Lane {
     }
 }
 
-pub(super) async fn within<T>(
+pub(super) async fn with_timeout<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let silent = |_| Failure::new(FailureKind::Timeout, format!("no answer within {limit:?}"));
-    timeout(limit, work).await.map_err(silent)?
+    let timed_out = |_| Failure::new(FailureKind::Timeout, format!("no answer within {limit:?}"));
+    timeout(limit, work).await.map_err(timed_out)?
 }

@@ -39,17 +39,17 @@ pub(super) struct Selection {
     pub(super) first_undefined: Option<(String, String)>,
 }
 
-/// Selects from the first page of `wanted`. Undefined conditions count from `counted_to` on.
+/// Selects from the first page of `range`. Undefined conditions count from `counted_to` on.
 pub(super) async fn select(
     leadership: &Leadership,
     selector: &Arc<Selector>,
-    wanted: Range<SequenceNumber>,
+    range: Range<SequenceNumber>,
     counted_to: SequenceNumber,
 ) -> Result<Selection, Failure> {
-    let page = page_at(leadership, wanted.start).await?;
+    let page = page_at(leadership, range.start).await?;
     let selector = Arc::clone(selector);
     read(leadership, move |reader| {
-        page.select(&selector, wanted, counted_to, reader)
+        page.select(&selector, range, counted_to, reader)
     })
     .await
 }
@@ -92,12 +92,12 @@ impl Page {
     fn select(
         &self,
         selector: &Selector,
-        wanted: Range<SequenceNumber>,
+        range: Range<SequenceNumber>,
         counted_to: SequenceNumber,
         reader: &Reader,
     ) -> Result<Selection, PartitionError> {
         let mut selection = Selection {
-            covers: self.covers.start.max(wanted.start)..self.covers.end.min(wanted.end),
+            covers: self.covers.start.max(range.start)..self.covers.end.min(range.end),
             ..Selection::default()
         };
         let reads_twin = selector.reads_twin();
@@ -106,16 +106,16 @@ impl Page {
         for message in self
             .messages
             .iter()
-            .filter(|one| wanted.contains(&one.sequence))
+            .filter(|one| range.contains(&one.sequence))
         {
             if twins.len() > CACHED_TWINS {
                 twins.clear();
             }
             let twin = match reads_twin.then(|| twins.entry(&message.sender)) {
                 None => &Json::Null,
-                Some(Entry::Occupied(known)) => &*known.into_mut(),
-                Some(Entry::Vacant(free)) => {
-                    &*free.insert(twin_for_conditions(reader.twin(&message.sender)?.view()))
+                Some(Entry::Occupied(existing)) => &*existing.into_mut(),
+                Some(Entry::Vacant(vacant)) => {
+                    &*vacant.insert(twin_for_conditions(reader.twin(&message.sender)?.view()))
                 }
             };
             let selected = selector.select(message, twin, |route| {

@@ -14,29 +14,29 @@ use crate::wire::routing::ReadLanes;
 
 /// How long the responses are cached for all workers of a partition.
 const CACHE_LIFETIME: Duration = Duration::from_secs(2);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An endpoint's health, aggregated over the partitions that responded.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Peers {
+pub(super) struct PeerHealth {
     pub(super) last_success_at: Timestamp,
     pub(super) is_failing: bool,
 }
 
-pub(super) type PeerCache = tokio::sync::Mutex<Option<(Instant, BTreeMap<LaneId, Peers>)>>;
+pub(super) type PeerCache = tokio::sync::Mutex<Option<(Instant, BTreeMap<LaneId, PeerHealth>)>>;
 
-pub(super) async fn of(leadership: &Leadership, lane: LaneId) -> Peers {
+pub(super) async fn of(leadership: &Leadership, lane: LaneId) -> PeerHealth {
     let mut cache = leadership.state.lanes.peers.lock().await;
     cache.take_if(|(at, _)| at.elapsed() >= CACHE_LIFETIME);
     if cache.is_none() {
-        let all = ask_all(leadership).await;
+        let all = fetch_all(leadership).await;
         *cache = Some((Instant::now(), all));
     }
-    let known = cache.as_ref().and_then(|(_, all)| all.get(&lane));
-    known.copied().unwrap_or_default()
+    let existing = cache.as_ref().and_then(|(_, all)| all.get(&lane));
+    existing.copied().unwrap_or_default()
 }
 
-async fn ask_all(leadership: &Leadership) -> BTreeMap<LaneId, Peers> {
+async fn fetch_all(leadership: &Leadership) -> BTreeMap<LaneId, PeerHealth> {
     let context = &leadership.context;
     let count = context
         .meta
@@ -47,10 +47,10 @@ async fn ask_all(leadership: &Leadership) -> BTreeMap<LaneId, Peers> {
     let others = (0..count as u16)
         .map(PartitionId)
         .filter(|other| *other != leadership.partition());
-    let answers =
-        join_all(others.map(|other| ask::leader(context, other, ReadLanes, ASK_TIMEOUT))).await;
-    let mut all = BTreeMap::<_, Peers>::new();
-    for report in answers.into_iter().flatten().flatten() {
+    let responses =
+        join_all(others.map(|other| ask::leader(context, other, ReadLanes, REQUEST_TIMEOUT))).await;
+    let mut all = BTreeMap::<_, PeerHealth>::new();
+    for report in responses.into_iter().flatten().flatten() {
         let peers = all.entry(report.id).or_default();
         peers.last_success_at = peers.last_success_at.max(report.record.last_success_at);
         peers.is_failing |= report.record.failing_since.is_some();

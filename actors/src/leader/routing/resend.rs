@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use roost_model::routing::{Failure, FailureKind, FileSettings, RoutedMessage, Seal};
 
 use super::dead_letters;
-use super::lane::{Lane, within};
+use super::lane::{RouteWorker, with_timeout};
 
 /// After this many consecutive failures, the endpoint is considered down and the request is dropped.
 const MAX_FAILURES_IN_A_ROW: usize = 10;
 
-impl Lane {
+impl RouteWorker {
     /// Resends the requested dead letters, if any, from one page of events.
     pub(super) async fn resend(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
         let Some(range) = self.control.resend.lock().first().cloned() else {
@@ -24,9 +24,9 @@ impl Lane {
             )
         })?;
         let listed: BTreeSet<_> = listed.iter().map(|letter| letter.sequence).collect();
-        let mut done_to = range.end;
+        let mut resent_to = range.end;
         if let Some((first, last)) = listed.first().zip(listed.last()) {
-            self.settled = self.settled.split_off(&self.place());
+            self.settled = self.settled.split_off(&self.cursor());
             let mut page = self
                 .select_among(*first..last.next(), |sequence| listed.contains(&sequence))
                 .await?;
@@ -40,11 +40,11 @@ impl Lane {
                 None => self.resend_each(page.messages).await?,
             };
             if should_continue {
-                done_to = page.covers.end.max(first.next());
+                resent_to = page.covers.end.max(first.next());
             }
         }
         let mut ranges = self.control.resend.lock();
-        ranges[0].start = done_to;
+        ranges[0].start = resent_to;
         ranges.retain(|range| !range.is_empty());
         Ok(())
     }
@@ -53,7 +53,7 @@ impl Lane {
     async fn resend_each(&mut self, mut pending: Vec<RoutedMessage>) -> Result<bool, Failure> {
         let mut failures = 0;
         while !pending.is_empty() && failures < MAX_FAILURES_IN_A_ROW {
-            let is_alone = pending.len().min(self.window.size()) == 1;
+            let is_single = pending.len().min(self.window.size()) == 1;
             let sent = self.send_batch(&mut pending).await;
             for sequence in &sent.accepted {
                 self.leadership
@@ -62,13 +62,13 @@ impl Lane {
                     .remove_dead_letter(self.id, *sequence);
                 failures = 0;
             }
-            self.note_delivered(sent.accepted.len() as u64);
+            self.record_delivered(sent.accepted.len() as u64);
             for (message, reason) in &sent.refused {
                 self.dead_letter(message, reason);
             }
             match sent.failure {
                 Some(failure) if failure.kind == FailureKind::Throttled => return Err(failure),
-                Some(failure) if is_alone => {
+                Some(failure) if is_single => {
                     self.dead_letter(&pending.remove(0), &failure.reason);
                     failures += 1;
                 }
@@ -91,14 +91,15 @@ impl Lane {
             first_enqueued_at: first.enqueued_at,
             end: first.sequence.next(),
         };
-        let to = &mut self.destination;
-        to.file_name = settings.file_name(to.hub.short(), to.partition, &seal);
+        let destination = &mut self.destination;
+        destination.file_name =
+            settings.file_name(destination.hub.short(), destination.partition, &seal);
         loop {
             self.send(messages).await?;
             let Some(mut sink) = self.sink.take() else {
                 return Ok(());
             };
-            match within(self.timeout(), sink.finish()).await {
+            match with_timeout(self.timeout(), sink.finish()).await {
                 Ok(()) => break,
                 Err(failure) => {
                     self.destination.file_name = sink.other_name().ok_or(failure)?.to_owned()
@@ -111,7 +112,7 @@ impl Lane {
                 .lanes
                 .remove_dead_letter(self.id, message.sequence);
         }
-        self.note_delivered(messages.len() as u64);
+        self.record_delivered(messages.len() as u64);
         Ok(())
     }
 }

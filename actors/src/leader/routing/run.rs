@@ -6,7 +6,7 @@ use roost_model::routing::{Failure, FileSettings};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
-use super::lane::Lane;
+use super::lane::RouteWorker;
 use crate::node::sink::Destination;
 
 /// A connection without messages is closed after this time.
@@ -14,7 +14,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a paused worker counts the events lost to retention.
 const PAUSED_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-impl Lane {
+impl RouteWorker {
     pub(super) fn run(mut self) -> impl Future<Output = ()> {
         let Destination {
             hub,
@@ -45,8 +45,8 @@ impl Lane {
     /// Resends one page of dead letters, then delivers pending events, so that neither starves the other.
     async fn deliver(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
         let resent = self.resend(files).await;
-        if self.place() >= self.leadership.reader().bounds().next {
-            return resent.map(|()| self.note_unblocked());
+        if self.cursor() >= self.leadership.reader().bounds().next {
+            return resent.map(|()| self.clear_failure());
         }
         match files {
             Some(settings) => self.write_file(settings).await?,
@@ -56,11 +56,11 @@ impl Lane {
     }
 
     async fn wait_for_events(&mut self) {
-        self.observe();
+        self.update_metrics();
         while self.control.resend.lock().is_empty() {
             tokio::select! {
                 biased;
-                () = self.until_appended(self.place()) => return,
+                () = self.wait_for_append(self.cursor()) => return,
                 () = self.control.wake.notified() => {}
                 () = sleep(IDLE_TIMEOUT) => self.sink = None,
             }

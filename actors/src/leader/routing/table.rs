@@ -14,7 +14,7 @@ use super::pages::Page;
 use super::peers::PeerCache;
 
 #[derive(Debug, Default)]
-pub(in crate::leader) struct LaneTable {
+pub(in crate::leader) struct RouteWorkerTable {
     /// Each record, and whether it has changed since it was last proposed.
     lanes: Mutex<BTreeMap<LaneId, (StoredLane, bool)>>,
     changed: Notify,
@@ -37,9 +37,9 @@ pub(super) struct Control {
     pub(super) resend: Mutex<Vec<Range<SequenceNumber>>>,
 }
 
-impl LaneTable {
+impl RouteWorkerTable {
     /// Adds a worker's record. If it exists, only its routing version is updated.
-    pub(super) fn admit(&self, lane: StoredLane) {
+    pub(super) fn register(&self, lane: StoredLane) {
         let id = lane.id;
         let routing = lane.routing;
         self.lanes
@@ -51,10 +51,10 @@ impl LaneTable {
         self.update(id, |_| ());
     }
 
-    pub(super) fn retain(&self, wanted: &BTreeSet<LaneId>) {
-        self.lanes.lock().retain(|id, _| wanted.contains(id));
-        self.controls.lock().retain(|id, _| wanted.contains(id));
-        self.unsaved.lock().retain(|(id, _), _| wanted.contains(id));
+    pub(super) fn retain(&self, active: &BTreeSet<LaneId>) {
+        self.lanes.lock().retain(|id, _| active.contains(id));
+        self.controls.lock().retain(|id, _| active.contains(id));
+        self.unsaved.lock().retain(|(id, _), _| active.contains(id));
     }
 
     pub(super) fn control(&self, id: LaneId) -> Arc<Control> {
@@ -81,9 +81,9 @@ impl LaneTable {
             match record
                 .set_aside
                 .iter_mut()
-                .find(|known| known.sequence == sequence)
+                .find(|existing| existing.sequence == sequence)
             {
-                Some(known) => known.reason = letter.reason,
+                Some(existing) => existing.reason = letter.reason,
                 None if sequence >= record.next => {
                     record.note_set_aside(sequence, &letter.reason, at)
                 }
@@ -95,15 +95,21 @@ impl LaneTable {
     pub(super) fn remove_dead_letter(&self, id: LaneId, sequence: SequenceNumber) {
         self.unsaved.lock().insert((id, sequence), None);
         self.update(id, |record| {
-            record.set_aside.retain(|known| known.sequence != sequence)
+            record
+                .set_aside
+                .retain(|existing| existing.sequence != sequence)
         });
     }
 
-    pub(super) fn inspect<T: Default>(&self, id: LaneId, look: impl FnOnce(&LaneRecord) -> T) -> T {
+    pub(super) fn inspect<T: Default>(
+        &self,
+        id: LaneId,
+        read_record: impl FnOnce(&LaneRecord) -> T,
+    ) -> T {
         let lanes = self.lanes.lock();
         lanes
             .get(&id)
-            .map(|(lane, _)| look(&lane.record))
+            .map(|(lane, _)| read_record(&lane.record))
             .unwrap_or_default()
     }
 

@@ -2,11 +2,11 @@
 
 use roost_model::routing::FailureKind;
 
-/// A whole page.
+/// The maximum batch size, equal to one page of events.
 const MAX_MESSAGES: usize = 4096;
 
-/// Halved after a failure and doubled after a success. It grows slowly from the size at which the endpoint last
-/// throttled or timed out, as TCP's congestion window does.
+/// A batch size that is halved after a failure and doubled after a success. It grows slowly from the size at which the
+/// endpoint last throttled or timed out, as TCP's congestion window does.
 #[derive(Debug)]
 pub(super) struct Window {
     size: usize,

@@ -2,14 +2,14 @@
 //!
 //! Ids are often serial numbers, and easy to guess. Only a client with a genuine credential (the
 //! identity's own, or that of a policy with DeviceConnect) learns whether an identity exists, is
-//! disabled, or how it authenticates. All others get an answer that follows from the credential and
+//! disabled, or how it authenticates. All others get an error that depends on the credential and
 //! the hub's settings alone.
 
 use roost_cluster::HubSettings;
 use roost_model::{Identity, Permissions, Timestamp};
 
 use super::{
-    AuthError, TokenRules, covers, covers_in_any_case, gateway_of, parse, permitted,
+    AuthError, TokenRules, check_permission, covers, covers_allowing_lowercase, gateway_of, parse,
     signed_by_policy,
 };
 use crate::node::Context;
@@ -20,13 +20,13 @@ use crate::wire::error::HubError;
 #[derive(Debug, PartialEq, Eq)]
 enum CredentialCheck {
     /// A policy's token that is valid for any identity.
-    Genuine,
+    Valid,
     /// The credential is valid for no identity.
-    Wrong(AuthError),
+    Invalid(AuthError),
     /// The result depends on the identity's record.
-    Open,
-    /// Like `Open`, and the result also depends on the protocol.
-    OpenForEndpoint,
+    DependsOnRecord,
+    /// Like `DependsOnRecord`, and the result also depends on the protocol.
+    DependsOnProtocol,
 }
 
 /// The refusal that replaces `error` for this credential; `None` if `error` reveals nothing.
@@ -47,17 +47,17 @@ pub(super) fn uniform_refusal(
         return None;
     }
     let reason = match check_without_record(settings, identity, credential, rules, now) {
-        CredentialCheck::Genuine => return None,
-        CredentialCheck::Wrong(wrong) => wrong.explain(now),
-        CredentialCheck::OpenForEndpoint => format!(
+        CredentialCheck::Valid => return None,
+        CredentialCheck::Invalid(auth_error) => auth_error.explain(now),
+        CredentialCheck::DependsOnProtocol => format!(
             "no enabled identity named {identity} has this credential, or the token's resource does not cover the request"
         ),
-        CredentialCheck::Open => {
+        CredentialCheck::DependsOnRecord => {
             format!("no enabled identity named {identity} has this credential")
         }
     };
-    let answer = HubError::new(IotHubUnauthorized, reason);
-    (answer != *error).then_some(answer)
+    let response = HubError::new(IotHubUnauthorized, reason);
+    (response != *error).then_some(response)
 }
 
 fn check_without_record(
@@ -69,27 +69,27 @@ fn check_without_record(
 ) -> CredentialCheck {
     let token = match credential {
         Credential::Sas(token) => token,
-        Credential::Certificate(_) => return CredentialCheck::Open,
-        Credential::None => return CredentialCheck::Wrong(AuthError::Missing),
+        Credential::Certificate(_) => return CredentialCheck::DependsOnRecord,
+        Credential::None => return CredentialCheck::Invalid(AuthError::Missing),
     };
     let checked = parse(token, now.saturating_sub(rules.clock_skew)).and_then(|token| {
         let resource = rules.resource(identity, &token);
         if gateway_of(credential, identity).is_some() {
-            return Ok(CredentialCheck::Open);
+            return Ok(CredentialCheck::DependsOnRecord);
         }
         if token.policy().is_none() {
-            covers_in_any_case(settings, &token, &resource)?;
+            covers_allowing_lowercase(settings, &token, &resource)?;
             if !token.endpoint().is_empty() {
-                return Ok(CredentialCheck::OpenForEndpoint);
+                return Ok(CredentialCheck::DependsOnProtocol);
             }
-            return Ok(CredentialCheck::Open);
+            return Ok(CredentialCheck::DependsOnRecord);
         }
         covers(settings, &token, &resource)?;
         let (policy, _) = signed_by_policy(settings, &token)?;
-        permitted(policy, Permissions::DEVICE_CONNECT)?;
-        Ok(CredentialCheck::Genuine)
+        check_permission(policy, Permissions::DEVICE_CONNECT)?;
+        Ok(CredentialCheck::Valid)
     });
-    checked.unwrap_or_else(CredentialCheck::Wrong)
+    checked.unwrap_or_else(CredentialCheck::Invalid)
 }
 
 /// Replaces an error that would reveal something about the identity, and logs the original.
@@ -105,10 +105,10 @@ pub(crate) fn conceal_identity(
     let concealed = settings
         .and_then(|settings| uniform_refusal(&settings, identity, credential, &error, rules, now));
     match concealed {
-        Some(answer) => {
+        Some(response) => {
             let code = error.code().number();
             tracing::info!(%identity, code, "credential refused: {error}");
-            answer
+            response
         }
         None => error,
     }

@@ -128,7 +128,7 @@ fn a_token_with_the_wrong_key_resource_or_policy_is_refused() {
             ),
         ),
         (
-            "a policy that is not there",
+            "an unknown policy",
             (
                 token("hub.local", &own, &key(1), Some("nobody")),
                 AuthError::UnknownPolicy("nobody".into()),
@@ -144,19 +144,20 @@ fn a_token_with_the_wrong_key_resource_or_policy_is_refused() {
 #[test]
 fn a_module_may_authenticate_with_a_key_of_its_device() {
     let module = record("dev1/mod1", Authentication::Sas(keys(3)));
-    let open = |record: &IdentityRecord, path: &[&str], signer, device: Option<&SymmetricKeys>| {
-        let credential = Credential::Sas(token("hub.local", path, &key(signer), None));
-        let trust = TrustStore::default();
-        verify_device(
-            &settings(),
-            &trust,
-            record,
-            device,
-            &credential,
-            TokenRules::default(),
-            NOW,
-        )
-    };
+    let authenticate =
+        |record: &IdentityRecord, path: &[&str], signer, device: Option<&SymmetricKeys>| {
+            let credential = Credential::Sas(token("hub.local", path, &key(signer), None));
+            let trust = TrustStore::default();
+            verify_device(
+                &settings(),
+                &trust,
+                record,
+                device,
+                &credential,
+                TokenRules::default(),
+                NOW,
+            )
+        };
     let path = ["devices", "dev1", "modules", "mod1"];
     let device = keys(1);
     for (signer, scope) in [
@@ -166,7 +167,7 @@ fn a_module_may_authenticate_with_a_key_of_its_device() {
         (4, AuthScope::Module),
     ] {
         for path in [&path[..], &path[..2]] {
-            let proof = open(&module, path, signer, Some(&device)).unwrap();
+            let proof = authenticate(&module, path, signer, Some(&device)).unwrap();
             assert_eq!(proof.method, AuthMethod::new(scope, AuthKind::Sas));
             assert_eq!(proof.key, Some(key(signer).fingerprint()));
         }
@@ -174,19 +175,22 @@ fn a_module_may_authenticate_with_a_key_of_its_device() {
     let other = ["devices", "dev1", "modules", "mod2"];
     for (refused, reason) in [
         (
-            open(&module, &path, 9, Some(&device)),
+            authenticate(&module, &path, 9, Some(&device)),
             AuthError::WrongSignature,
         ),
-        (open(&module, &path, 1, None), AuthError::WrongSignature),
         (
-            open(&module, &other, 1, Some(&device)),
+            authenticate(&module, &path, 1, None),
+            AuthError::WrongSignature,
+        ),
+        (
+            authenticate(&module, &other, 1, Some(&device)),
             AuthError::OtherResource,
         ),
     ] {
         assert_eq!(refused, Err(reason));
     }
     let with_certificate = record("dev1/mod1", Authentication::CertificateAuthority);
-    let refused = open(&with_certificate, &path, 1, Some(&device));
+    let refused = authenticate(&with_certificate, &path, 1, Some(&device));
     assert_eq!(refused, Err(AuthError::OtherAuthentication));
 }
 
@@ -203,7 +207,7 @@ fn a_lower_cased_resource_is_accepted_for_device_keys_but_not_policies() {
 }
 
 #[test]
-fn a_token_ends_at_its_expiry() {
+fn a_token_is_refused_from_its_expiry_time() {
     let token = token("hub.local", &["devices", "dev1"], &key(1), None);
     let just_before = Timestamp(LATER.0 - 1);
     assert!(verify(&device(), &token, just_before).is_ok());
@@ -231,7 +235,7 @@ fn a_policy_needs_device_connect_to_authenticate_devices() {
 }
 
 #[test]
-fn a_device_with_a_certificate_has_no_key_to_sign_with() {
+fn a_token_is_refused_for_a_certificate_device() {
     let record = record("dev1", Authentication::CertificateAuthority);
     let token = token("hub.local", &["devices", "dev1"], &key(1), None);
     let refused = verify(&record, &token, NOW).unwrap_err();
@@ -247,7 +251,7 @@ fn certificate() -> Vec<u8> {
     params.self_signed(&key).unwrap().der().to_vec()
 }
 
-fn show(record: &IdentityRecord, certificate: Vec<u8>) -> Result<Proof, AuthError> {
+fn verify_der(record: &IdentityRecord, certificate: Vec<u8>) -> Result<Proof, AuthError> {
     let chain = CertificateChain::from_der(vec![certificate]).unwrap();
     let credential = Credential::Certificate(chain);
     verify_device(
@@ -267,21 +271,24 @@ fn a_certificate_is_accepted_if_its_thumbprint_is_registered() {
     let der = certificate();
     for algorithm in [&SHA1_FOR_LEGACY_USE_ONLY, &SHA256] {
         let hash = digest(algorithm, &der);
-        let print: String = hash
+        let thumbprint: String = hash
             .as_ref()
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect();
-        for (primary, secondary) in [(Some(print.as_str()), None), (None, Some(print.as_str()))] {
+        for (primary, secondary) in [
+            (Some(thumbprint.as_str()), None),
+            (None, Some(thumbprint.as_str())),
+        ] {
             let thumbprints = Thumbprints::parse(primary, secondary).unwrap();
             let module = record("dev1/mod1", Authentication::SelfSigned(thumbprints));
-            let proof = show(&module, der.clone()).unwrap();
+            let proof = verify_der(&module, der.clone()).unwrap();
             assert_eq!(
                 proof.method,
                 AuthMethod::new(AuthScope::Module, AuthKind::X509)
             );
             assert_eq!(proof.grant, Grant::Own);
-            let refused = show(&module, certificate()).unwrap_err();
+            let refused = verify_der(&module, certificate()).unwrap_err();
             assert!(matches!(
                 refused,
                 AuthError::Certificate(CertificateError::OtherThumbprint(_))
@@ -292,21 +299,21 @@ fn a_certificate_is_accepted_if_its_thumbprint_is_registered() {
 
 #[test]
 fn an_identity_accepts_only_its_registered_kind_of_credential() {
-    let refused = show(&device(), certificate()).unwrap_err();
+    let refused = verify_der(&device(), certificate()).unwrap_err();
     assert_eq!(refused, AuthError::NoCertificates);
-    let refused = show(&record("dev1", Authentication::None), certificate()).unwrap_err();
+    let refused = verify_der(&record("dev1", Authentication::None), certificate()).unwrap_err();
     assert_eq!(refused, AuthError::NoCertificates);
     let by_authority = record("dev1", Authentication::CertificateAuthority);
-    let refused = show(&by_authority, certificate()).unwrap_err();
+    let refused = verify_der(&by_authority, certificate()).unwrap_err();
     assert!(matches!(refused, AuthError::Certificate(_)), "{refused}");
-    let nothing = Credential::None;
+    let no_credential = Credential::None;
     let trust = TrustStore::default();
     let refused = verify_device(
         &settings(),
         &trust,
         &by_authority,
         None,
-        &nothing,
+        &no_credential,
         TokenRules::default(),
         NOW,
     )
@@ -336,12 +343,17 @@ fn a_service_request_needs_its_permission_and_a_covering_resource() {
             needed: read
         }
     );
-    let devices_own = token("hub.local", &resource, &key(1), None);
-    let refused = verify_policy(&settings, &devices_own, &resource, read, NOW).unwrap_err();
+    let device_token = token("hub.local", &resource, &key(1), None);
+    let refused = verify_policy(&settings, &device_token, &resource, read, NOW).unwrap_err();
     assert_eq!(refused, AuthError::WrongSignature);
 }
 
-fn verify_by(rules: TokenRules, id: &str, path: &str, now: Timestamp) -> Result<Proof, AuthError> {
+fn verify_with_rules(
+    rules: TokenRules,
+    id: &str,
+    path: &str,
+    now: Timestamp,
+) -> Result<Proof, AuthError> {
     let path = Vec::from_iter(path.split('/'));
     let credential = Credential::Sas(token("hub.local", &path, &key(1), None));
     let record = record(id, Authentication::Sas(keys(1)));
@@ -373,12 +385,12 @@ fn a_token_for_an_endpoint_authenticates_its_own_identity_where_endpoints_are_ch
         ("d", "devices/d/modules/m/modules/m", false),
     ] {
         assert_eq!(
-            verify_by(rules, id, path, NOW).is_ok(),
+            verify_with_rules(rules, id, path, NOW).is_ok(),
             is_valid,
             "{path} for {id}"
         );
         assert_eq!(
-            verify_by(TokenRules::default(), id, path, NOW),
+            verify_with_rules(TokenRules::default(), id, path, NOW),
             Err(AuthError::OtherResource)
         );
     }
@@ -392,12 +404,12 @@ fn clock_skew_extends_a_token_and_its_session() {
     };
     let end = LATER.saturating_add(rules.clock_skew);
     assert_eq!(
-        verify_by(rules, "d", "devices/d", LATER)
+        verify_with_rules(rules, "d", "devices/d", LATER)
             .unwrap()
             .expires_at,
         end
     );
-    let refused = verify_by(rules, "d", "devices/d", end).unwrap_err();
+    let refused = verify_with_rules(rules, "d", "devices/d", end).unwrap_err();
     assert!(
         refused
             .explain(end)

@@ -14,8 +14,8 @@ use crate::wire::device_stream::StreamRecord;
 #[derive(Debug, Default)]
 pub(crate) struct HostedStreams {
     streams: Mutex<BTreeMap<StreamId, Arc<Hosted>>>,
-    /// The ends that wait for the other one, by the number of their slot.
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Arrival>>>,
+    /// The first ends that are waiting for their second end, by slot number.
+    waiting: Mutex<BTreeMap<u64, oneshot::Sender<SecondEnd>>>,
 }
 
 /// The stream state that is shared with handlers of other nodes' requests.
@@ -31,7 +31,7 @@ pub(crate) struct Hosted {
 
 /// The second end of a stream.
 #[derive(Debug)]
-pub(crate) struct Arrival {
+pub(crate) struct SecondEnd {
     pub(crate) pipe: StreamPipe,
     pub(crate) peer: String,
 }
@@ -70,7 +70,7 @@ impl HostedStreams {
         self.streams.lock().values().cloned().collect()
     }
 
-    pub(crate) fn open_slot(&self, number: u64) -> oneshot::Receiver<Arrival> {
+    pub(crate) fn open_slot(&self, number: u64) -> oneshot::Receiver<SecondEnd> {
         let (sender, receiver) = oneshot::channel();
         self.waiting.lock().insert(number, sender);
         receiver
@@ -81,7 +81,7 @@ impl HostedStreams {
     }
 
     /// Passes the second end to the first. If the first has gone, the pipe is dropped, which the second detects.
-    pub(crate) fn arrive(&self, number: u64, arrival: Arrival) {
+    pub(crate) fn deliver_second_end(&self, number: u64, arrival: SecondEnd) {
         if let Some(slot) = self.waiting.lock().remove(&number) {
             let _ = slot.send(arrival);
         }

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use crate::wire::device_stream::OfferResult;
 
-/// A service wants a stream; the device accepts or rejects it.
+/// A service's stream request, which the device accepts or rejects.
 pub struct StreamOffer {
     /// The name that the service chose.
     pub name: String,

@@ -13,14 +13,14 @@ pub struct StreamPipe {
 
 /// The sending half of a [`StreamPipe`].
 #[derive(Debug)]
-pub struct PipeSender(Carrier<mpsc::Sender<Bytes>, StreamSender>);
+pub struct PipeSender(Transport<mpsc::Sender<Bytes>, StreamSender>);
 
 /// The receiving half of a [`StreamPipe`].
 #[derive(Debug)]
-pub struct PipeReceiver(Carrier<mpsc::Receiver<Bytes>, StreamReceiver>);
+pub struct PipeReceiver(Transport<mpsc::Receiver<Bytes>, StreamReceiver>);
 
 #[derive(Debug)]
-enum Carrier<L, R> {
+enum Transport<L, R> {
     Local(L),
     Remote(R),
 }
@@ -35,48 +35,48 @@ pub enum PipeEnd {
 }
 
 impl StreamPipe {
-    /// Both sides of a pipe within this node, which holds one message in each direction.
+    /// Creates both sides of a pipe within this node, which holds one message in each direction.
     pub fn pair() -> (StreamPipe, StreamPipe) {
-        let forth = mpsc::channel(1);
-        let back = mpsc::channel(1);
+        let forward = mpsc::channel(1);
+        let reverse = mpsc::channel(1);
         let side = |sender, receiver| StreamPipe {
-            sender: PipeSender(Carrier::Local(sender)),
-            receiver: PipeReceiver(Carrier::Local(receiver)),
+            sender: PipeSender(Transport::Local(sender)),
+            receiver: PipeReceiver(Transport::Local(receiver)),
         };
-        (side(forth.0, back.1), side(back.0, forth.1))
+        (side(forward.0, reverse.1), side(reverse.0, forward.1))
     }
 
     pub(crate) fn remote(stream: Stream) -> StreamPipe {
         let (sender, receiver) = stream.split();
         StreamPipe {
-            sender: PipeSender(Carrier::Remote(sender)),
-            receiver: PipeReceiver(Carrier::Remote(receiver)),
+            sender: PipeSender(Transport::Remote(sender)),
+            receiver: PipeReceiver(Transport::Remote(receiver)),
         }
     }
 }
 
 impl PipeSender {
-    /// Waits for room and sends. Cancel-safe.
+    /// Sends a message, waiting for capacity. Cancel-safe.
     ///
     /// # Errors
     /// The pipe has ended.
     pub async fn send(&mut self, message: Bytes) -> Result<(), PipeEnd> {
         match &mut self.0 {
-            Carrier::Local(sender) => sender.send(message).await.map_err(|_| PipeEnd::Dropped),
-            Carrier::Remote(sender) => sender.send(message).await.map_err(pipe_end),
+            Transport::Local(sender) => sender.send(message).await.map_err(|_| PipeEnd::Dropped),
+            Transport::Remote(sender) => sender.send(message).await.map_err(pipe_end),
         }
     }
 }
 
 impl PipeReceiver {
-    /// The next message. Cancel-safe.
+    /// Receives the next message. Cancel-safe.
     ///
     /// # Errors
     /// The pipe has ended, and every message was received.
     pub async fn recv(&mut self) -> Result<Bytes, PipeEnd> {
         let message = match &mut self.0 {
-            Carrier::Local(receiver) => receiver.recv().await,
-            Carrier::Remote(receiver) => receiver.recv().await.map_err(pipe_end)?,
+            Transport::Local(receiver) => receiver.recv().await,
+            Transport::Remote(receiver) => receiver.recv().await.map_err(pipe_end)?,
         };
         message.ok_or(PipeEnd::Dropped)
     }

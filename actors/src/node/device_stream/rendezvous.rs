@@ -15,7 +15,7 @@ use crate::wire::device_stream::{
 
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 
-/// Requests from their arrival until their tokens expire.
+/// Tracks stream requests from their arrival until their tokens expire.
 #[derive(Debug, Default)]
 pub(crate) struct Rendezvous(Mutex<Requests>);
 
@@ -60,7 +60,7 @@ impl Rendezvous {
     }
 
     /// Excludes a refused request from the rate limit.
-    pub(crate) fn discount(&self, id: StreamId) {
+    pub(crate) fn refund_rate(&self, id: StreamId) {
         self.0.lock().recent.retain(|(_, recent)| *recent != id);
     }
 
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(ids.map(count), [(0, 0, 0), (1, 1, 1), (2, 1, 2)]);
         rendezvous.remove(ids[0]);
         assert_eq!(count(ids[2]), (1, 0, 2));
-        rendezvous.discount(ids[0]);
+        rendezvous.refund_rate(ids[0]);
         assert_eq!(count(ids[2]), (1, 0, 1));
         tokio::time::advance(RATE_WINDOW).await;
         assert_eq!(count(ids[2]), (1, 0, 0));

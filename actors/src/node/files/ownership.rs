@@ -34,10 +34,10 @@ impl FileStorage {
         Ok(hubs)
     }
 
-    /// Checks that no hub's folder has another owner. Passes while the node does not know its cluster yet.
+    /// Checks that no hub's folder has another owner. Succeeds if the node has no cluster id yet.
     ///
     /// # Errors
-    /// Names the folder and its owner.
+    /// A folder has another owner. The message names both.
     pub fn check_owners(&self, cluster: &Cluster) -> io::Result<()> {
         self.hubs()?
             .into_iter()

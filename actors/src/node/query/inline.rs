@@ -18,7 +18,7 @@ const MAX_ROWS: u32 = 64;
 /// The JSON size at which one inline read stops.
 const MAX_BYTES: u32 = 64 << 10;
 /// Longer queries are not read inline, because the time for one row grows with the query.
-const QUERY_BYTES: usize = 2048;
+const MAX_QUERY_BYTES: usize = 2048;
 /// The maximum number of values in equalities. All are looked up before the first row.
 const MAX_VALUES: usize = 64;
 /// The maximum number of properties per row. Writing a row cannot be interrupted, and a column may hold most of a twin.
@@ -27,21 +27,22 @@ const MAX_WIDTH: usize = 16;
 /// The remaining time that a request may read on its caller's thread.
 #[derive(Debug)]
 pub(crate) struct InlineBudget {
-    left: Mutex<Duration>,
+    remaining: Mutex<Duration>,
 }
 
 /// Returns whether a query may run inline: it is likely to match few rows, and each row is cheap.
 pub(crate) fn is_eligible(text: &str, program: &Program) -> bool {
     let values = program.equalities.iter().map(|one| one.values.len());
-    text.len() <= QUERY_BYTES
+    text.len() <= MAX_QUERY_BYTES
         && values.sum::<usize>() <= MAX_VALUES
         && width(program) <= MAX_WIDTH
         && (program.asks_for_values() || program.named_devices().is_some())
 }
 
-/// How many properties a row of the answer counts for. A whole twin, with its metadata, counts for [`MAX_WIDTH`].
+/// Returns the estimated width of a result row, in properties. A whole twin, with its metadata, counts for
+/// [`MAX_WIDTH`].
 fn width(program: &Program) -> usize {
-    let of = |slot: Slot| match program.lookup(slot) {
+    let slot_width = |slot: Slot| match program.lookup(slot) {
         Lookup::Field(RootField::Properties) => MAX_WIDTH,
         Lookup::Field(_) => 0,
         lookup if lookup.is_property() => 1,
@@ -49,20 +50,20 @@ fn width(program: &Program) -> usize {
     };
     match &program.output {
         Output::Twins => MAX_WIDTH,
-        Output::Rows(columns) => columns.iter().map(|column| of(column.value)).sum(),
-        Output::Groups { keys, .. } => keys.iter().copied().map(of).sum(),
+        Output::Rows(columns) => columns.iter().map(|column| slot_width(column.value)).sum(),
+        Output::Groups { keys, .. } => keys.iter().copied().map(slot_width).sum(),
     }
 }
 
 /// The row and time limits of one inline read.
 #[derive(Debug)]
 struct Bounds {
-    ends: Instant,
+    deadline: Instant,
     rows: Cell<u32>,
 }
 
-/// Whether an inline read found all that the slice asks for.
-pub(crate) fn is_whole(program: &Program, run: &QueryRun, slice: &QuerySlice) -> bool {
+/// Whether an inline read produced the slice's complete result.
+pub(crate) fn is_complete(program: &Program, run: &QueryRun, slice: &QuerySlice) -> bool {
     let at_end = run.next.is_none();
     match &run.part {
         QueryPart::Groups(_) => at_end,
@@ -82,21 +83,21 @@ pub(crate) fn is_whole(program: &Program, run: &QueryRun, slice: &QuerySlice) ->
 impl Default for InlineBudget {
     fn default() -> InlineBudget {
         InlineBudget {
-            left: Mutex::new(TIME_BUDGET),
+            remaining: Mutex::new(TIME_BUDGET),
         }
     }
 }
 
 impl InlineBudget {
-    /// Runs as much of a slice as the budget allows (see [`is_whole`]), and times it. `None` if the budget is spent.
+    /// Runs as much of a slice as the budget allows (see [`is_complete`]), and times it. `None` if the budget is spent.
     pub(crate) fn query(
         &self,
         reader: &Reader,
         program: &Program,
         slice: &QuerySlice,
     ) -> Result<Option<(QueryRun, Duration)>, QueryFailure> {
-        let left = *self.left.lock();
-        if left.is_zero() {
+        let remaining = *self.remaining.lock();
+        if remaining.is_zero() {
             return Ok(None);
         }
         let slice = QuerySlice {
@@ -104,27 +105,27 @@ impl InlineBudget {
             ..slice.clone()
         };
         let started = Instant::now();
-        let bounds = Bounds::until(started + left);
-        let run = reader.query(program, &slice, &|| bounds.go_on());
-        let took = started.elapsed();
-        *self.left.lock() = left.saturating_sub(took);
-        Ok(Some((run?, took)))
+        let bounds = Bounds::until(started + remaining);
+        let run = reader.query(program, &slice, &|| bounds.should_continue());
+        let elapsed = started.elapsed();
+        *self.remaining.lock() = remaining.saturating_sub(elapsed);
+        Ok(Some((run?, elapsed)))
     }
 }
 
 // === impl Bounds ===
 
 impl Bounds {
-    fn until(ends: Instant) -> Bounds {
+    fn until(deadline: Instant) -> Bounds {
         Bounds {
-            ends,
+            deadline,
             rows: Cell::new(0),
         }
     }
 
-    fn go_on(&self) -> bool {
+    fn should_continue(&self) -> bool {
         self.rows.set(self.rows.get() + 1);
-        self.rows.get() < MAX_ROWS && Instant::now() < self.ends
+        self.rows.get() < MAX_ROWS && Instant::now() < self.deadline
     }
 }
 
@@ -172,7 +173,7 @@ mod tests {
         let values: Vec<_> = (0..=MAX_VALUES).map(|value| value.to_string()).collect();
         let values = values.join(",");
         assert!(!eligible(&format!("tags.a IN [{values}]")));
-        let pattern = "a".repeat(QUERY_BYTES);
+        let pattern = "a".repeat(MAX_QUERY_BYTES);
         assert!(!eligible(&format!(
             "tags.a = 1 AND tags.b LIKE '{pattern}'"
         )));
@@ -181,13 +182,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_inline_read_ends_after_some_rows_or_some_time() {
         let bounds = Bounds::until(Instant::now() + TIME_BUDGET);
-        let rows = (1..).find(|_| !bounds.go_on());
+        let rows = (1..).find(|_| !bounds.should_continue());
         assert_eq!(rows, Some(MAX_ROWS));
 
         let bounds = Bounds::until(Instant::now() + TIME_BUDGET);
-        assert!(bounds.go_on());
+        assert!(bounds.should_continue());
         tokio::time::advance(TIME_BUDGET).await;
-        assert!(!bounds.go_on());
+        assert!(!bounds.should_continue());
     }
 
     #[test]
@@ -197,15 +198,15 @@ mod tests {
             ..QuerySlice::default()
         };
         let plain = program("SELECT * FROM devices WHERE tags.a = 1");
-        assert!(is_whole(&plain, &run(1, false, None), &slice));
-        assert!(is_whole(&plain, &run(2, false, Some("b")), &slice));
-        assert!(!is_whole(&plain, &run(1, false, Some("b")), &slice));
+        assert!(is_complete(&plain, &run(1, false, None), &slice));
+        assert!(is_complete(&plain, &run(2, false, Some("b")), &slice));
+        assert!(!is_complete(&plain, &run(1, false, Some("b")), &slice));
 
         let ordered = program("SELECT * FROM devices WHERE tags.a = 1 ORDER BY tags.b");
-        assert!(is_whole(&ordered, &run(2, true, None), &slice));
+        assert!(is_complete(&ordered, &run(2, true, None), &slice));
         // Truncated by the size limit.
-        assert!(!is_whole(&ordered, &run(1, true, None), &slice));
-        assert!(!is_whole(&ordered, &run(2, false, Some("b")), &slice));
+        assert!(!is_complete(&ordered, &run(1, true, None), &slice));
+        assert!(!is_complete(&ordered, &run(2, false, Some("b")), &slice));
     }
 
     #[test]

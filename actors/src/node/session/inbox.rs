@@ -13,7 +13,7 @@ const CAPACITY: usize = 128;
 /// A FIFO queue that frees its buffer when empty, because most inboxes are empty.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    waiting: Mutex<VecDeque<Delivery>>,
+    queue: Mutex<VecDeque<Delivery>>,
     arrived: Notify,
 }
 
@@ -23,12 +23,12 @@ pub(crate) struct Full;
 
 impl Inbox {
     pub(crate) fn push(&self, delivery: Delivery) -> Result<(), Full> {
-        let mut waiting = self.waiting.lock();
-        if waiting.len() >= CAPACITY {
+        let mut queue = self.queue.lock();
+        if queue.len() >= CAPACITY {
             return Err(Full);
         }
-        waiting.push_back(delivery);
-        drop(waiting);
+        queue.push_back(delivery);
+        drop(queue);
         self.arrived.notify_one();
         Ok(())
     }
@@ -45,15 +45,15 @@ impl Inbox {
 
     /// Drops all deliveries, when the session is over.
     pub(crate) fn clear(&self) {
-        let dropped = std::mem::take(&mut *self.waiting.lock());
+        let dropped = std::mem::take(&mut *self.queue.lock());
         drop(dropped);
     }
 
     fn take(&self) -> Option<Delivery> {
-        let mut waiting = self.waiting.lock();
-        let delivery = waiting.pop_front();
-        if waiting.is_empty() {
-            *waiting = VecDeque::new();
+        let mut queue = self.queue.lock();
+        let delivery = queue.pop_front();
+        if queue.is_empty() {
+            *queue = VecDeque::new();
         }
         delivery
     }
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_inbox_takes_no_more_until_it_is_cleared() {
+    fn a_full_inbox_refuses_deliveries_until_it_is_cleared() {
         let inbox = Inbox::default();
         for _ in 0..CAPACITY {
             inbox.push(delivery("m")).unwrap();

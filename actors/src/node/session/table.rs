@@ -15,7 +15,7 @@ use crate::wire::report::SubscriptionList;
 use crate::wire::session::CloseReason;
 
 /// The maximum number of a hub's sessions closed per second for expired credentials.
-const EXPIRED_AT_ONCE: usize = 10_000;
+const MAX_EXPIRIES_PER_CALL: usize = 10_000;
 
 /// A hub's sessions at this node, by partition, so that work for one partition does not visit the
 /// others.
@@ -36,23 +36,23 @@ struct PartitionSessions {
 
 impl Sessions {
     /// Inserts a session. If the identity already has one on this node, the older of the two is closed.
-    pub(crate) fn insert(&self, slot: Arc<EdgeSession>) {
-        let mut sessions = self.by_partition.entry(slot.partition).or_default();
+    pub(crate) fn insert(&self, session: Arc<EdgeSession>) {
+        let mut sessions = self.by_partition.entry(session.partition).or_default();
         let PartitionSessions {
             by_identity,
             summary,
         } = &mut *sessions;
-        self.note_expiry(&slot);
-        match by_identity.entry(slot.identity.clone()) {
-            Entry::Vacant(free) => summary.insert(free.insert(slot).epoch),
+        self.track_expiry(&session);
+        match by_identity.entry(session.identity.clone()) {
+            Entry::Vacant(vacant) => summary.insert(vacant.insert(session).epoch),
             // Two connects raced, and the log ordered the existing session later.
-            Entry::Occupied(held) if held.get().epoch > slot.epoch => {
-                slot.close(CloseReason::Superseded)
+            Entry::Occupied(entry) if entry.get().epoch > session.epoch => {
+                session.close(CloseReason::Superseded)
             }
-            Entry::Occupied(mut held) => {
-                summary.remove(held.get().epoch);
-                summary.insert(slot.epoch);
-                held.insert(slot).close(CloseReason::Superseded);
+            Entry::Occupied(mut entry) => {
+                summary.remove(entry.get().epoch);
+                summary.insert(session.epoch);
+                entry.insert(session).close(CloseReason::Superseded);
             }
         }
     }
@@ -67,9 +67,9 @@ impl Sessions {
     }
 
     /// Records that the changes of desired properties up to `version` were forwarded to a session.
-    pub(crate) fn set_desired_version(&self, slot: &EdgeSession, version: u64) {
-        if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
-            sessions.summary.set_desired_version(slot.epoch, version);
+    pub(crate) fn set_desired_version(&self, session: &EdgeSession, version: u64) {
+        if let Some(mut sessions) = self.by_partition.get_mut(&session.partition) {
+            sessions.summary.set_desired_version(session.epoch, version);
         }
     }
 
@@ -81,13 +81,13 @@ impl Sessions {
         epoch: ConnectionEpoch,
     ) -> Option<Arc<EdgeSession>> {
         let sessions = self.by_partition.get(&partition)?;
-        let slot = sessions.by_identity.get(identity)?;
-        (slot.epoch == epoch && slot.close_reason().is_none()).then(|| Arc::clone(slot))
+        let session = sessions.by_identity.get(identity)?;
+        (session.epoch == epoch && session.close_reason().is_none()).then(|| Arc::clone(session))
     }
 
     pub(crate) fn contains(&self, partition: PartitionId, identity: &Identity) -> bool {
         let sessions = self.by_partition.get(&partition);
-        sessions.is_some_and(|held| held.by_identity.contains_key(identity))
+        sessions.is_some_and(|entry| entry.by_identity.contains_key(identity))
     }
 
     /// Returns the subscriptions of an open plain MQTT session.
@@ -97,11 +97,11 @@ impl Sessions {
         identity: &Identity,
     ) -> Option<SubscriptionList> {
         let sessions = self.by_partition.get(&partition)?;
-        let slot = sessions
+        let session = sessions
             .by_identity
             .get(identity)
-            .filter(|slot| slot.close_reason().is_none())?;
-        slot.subscriptions.lock().as_deref().cloned()
+            .filter(|session| session.close_reason().is_none())?;
+        session.subscriptions.lock().as_deref().cloned()
     }
 
     /// Returns, for each of `sessions`, whether it is open on this node.
@@ -110,24 +110,24 @@ impl Sessions {
         partition: PartitionId,
         sessions: &[(Identity, ConnectionEpoch)],
     ) -> Vec<bool> {
-        let held = |(identity, epoch): &(Identity, ConnectionEpoch)| {
+        let entry = |(identity, epoch): &(Identity, ConnectionEpoch)| {
             self.get(partition, identity, *epoch).is_some()
         };
-        sessions.iter().map(held).collect()
+        sessions.iter().map(entry).collect()
     }
 
     /// Removes a session, unless a newer one has replaced it.
-    pub(crate) fn remove(&self, slot: &EdgeSession) {
-        if let Some(mut sessions) = self.by_partition.get_mut(&slot.partition) {
-            let held = sessions.by_identity.get(&slot.identity);
-            if held.is_some_and(|held| held.epoch == slot.epoch) {
-                sessions.by_identity.remove(&slot.identity);
-                sessions.summary.remove(slot.epoch);
+    pub(crate) fn remove(&self, session: &EdgeSession) {
+        if let Some(mut sessions) = self.by_partition.get_mut(&session.partition) {
+            let entry = sessions.by_identity.get(&session.identity);
+            if entry.is_some_and(|entry| entry.epoch == session.epoch) {
+                sessions.by_identity.remove(&session.identity);
+                sessions.summary.remove(session.epoch);
             }
         }
     }
 
-    /// Ends a session by order of its partition's leader. False when it is not here (yet).
+    /// Ends a session at the request of its partition's leader. Returns `false` if it is not in the table.
     pub(crate) fn close(
         &self,
         partition: PartitionId,
@@ -138,12 +138,12 @@ impl Sessions {
         let sessions = self.by_partition.get(&partition);
         match sessions
             .as_ref()
-            .and_then(|held| held.by_identity.get(identity))
+            .and_then(|entry| entry.by_identity.get(identity))
         {
             // A newer session here means that the one in question has ended.
-            Some(slot) if slot.epoch > epoch => true,
-            Some(slot) if slot.epoch == epoch => {
-                slot.close(reason);
+            Some(session) if session.epoch > epoch => true,
+            Some(session) if session.epoch == epoch => {
+                session.close(reason);
                 true
             }
             _ => false,
@@ -155,48 +155,49 @@ impl Sessions {
         self.of_epochs(partition, |_| true)
     }
 
-    /// Returns the sessions of a partition whose epochs satisfy `wanted`.
+    /// Returns the sessions of a partition whose epochs satisfy `predicate`.
     pub(crate) fn of_epochs(
         &self,
         partition: PartitionId,
-        wanted: impl Fn(ConnectionEpoch) -> bool,
+        predicate: impl Fn(ConnectionEpoch) -> bool,
     ) -> Vec<Arc<EdgeSession>> {
         let mut found: Vec<Arc<EdgeSession>> = Vec::new();
-        if let Some(held) = self.by_partition.get(&partition) {
+        if let Some(entry) = self.by_partition.get(&partition) {
             found.extend(
-                held.by_identity
+                entry
+                    .by_identity
                     .values()
-                    .filter(|slot| wanted(slot.epoch))
+                    .filter(|session| predicate(session.epoch))
                     .cloned(),
             );
         }
         found
     }
 
-    /// Returns a partition's sessions, or `None` if there are more than `most`.
-    pub(crate) fn of_few(
+    /// Returns a partition's sessions, or `None` if there are more than `limit`.
+    pub(crate) fn of_partition_up_to(
         &self,
         partition: PartitionId,
-        most: usize,
+        limit: usize,
     ) -> Option<Vec<Arc<EdgeSession>>> {
         let count = self
             .by_partition
             .get(&partition)
-            .map_or(0, |held| held.by_identity.len());
-        (count <= most).then(|| self.of(partition))
+            .map_or(0, |entry| entry.by_identity.len());
+        (count <= limit).then(|| self.of(partition))
     }
 
     /// Returns whether any session belongs to `partition`.
     pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
         let sessions = self.by_partition.get(&partition);
-        sessions.is_some_and(|held| !held.by_identity.is_empty())
+        sessions.is_some_and(|entry| !entry.by_identity.is_empty())
     }
 
     /// Returns the number of sessions.
     pub fn len(&self) -> usize {
         self.by_partition
             .iter()
-            .map(|held| held.by_identity.len())
+            .map(|entry| entry.by_identity.len())
             .sum()
     }
 
@@ -204,37 +205,37 @@ impl Sessions {
     pub fn is_empty(&self) -> bool {
         self.by_partition
             .iter()
-            .all(|held| held.by_identity.is_empty())
+            .all(|entry| entry.by_identity.is_empty())
     }
 
     /// Registers the expiry of a session's new credential for [`Sessions::expire`].
-    pub(crate) fn note_expiry(&self, slot: &EdgeSession) {
-        if let Some((expires_at, _)) = slot.expiry() {
+    pub(crate) fn track_expiry(&self, session: &EdgeSession) {
+        if let Some((expires_at, _)) = session.expiry() {
             self.first_expiry
                 .fetch_min(expires_at.as_millis(), Ordering::AcqRel);
         }
     }
 
     /// Closes sessions with expired credentials: tokens after `grace`, certificates immediately. Closes at most
-    /// [`EXPIRED_AT_ONCE`] per call, because all those devices will reconnect.
+    /// [`MAX_EXPIRIES_PER_CALL`] per call, because all those devices will reconnect.
     pub(crate) fn expire(&self, now: Timestamp, grace: Duration) {
         if now.as_millis() < self.first_expiry.load(Ordering::Acquire) {
             return;
         }
         self.first_expiry.store(u64::MAX, Ordering::Release);
-        let mut room = EXPIRED_AT_ONCE;
+        let mut remaining = MAX_EXPIRIES_PER_CALL;
         let mut first = u64::MAX;
-        self.for_each(|slot| {
-            let (ends_at, reason) = match slot.expiry() {
+        self.for_each(|session| {
+            let (ends_at, reason) = match session.expiry() {
                 Some((at, AuthKind::Sas)) => (at.saturating_add(grace), CloseReason::TokenExpired),
                 Some((at, AuthKind::X509)) => (at, CloseReason::CertificateExpired),
                 None => return,
             };
-            if ends_at > now || room == 0 {
+            if ends_at > now || remaining == 0 {
                 first = first.min(ends_at.as_millis());
-            } else if slot.close_reason().is_none() {
-                slot.close(reason);
-                room -= 1;
+            } else if session.close_reason().is_none() {
+                session.close(reason);
+                remaining -= 1;
             }
         });
         self.first_expiry.fetch_min(first, Ordering::AcqRel);
@@ -242,12 +243,15 @@ impl Sessions {
 
     /// Closes all sessions with `reason`.
     pub fn close_all(&self, reason: CloseReason) {
-        self.for_each(|slot| slot.close(reason));
+        self.for_each(|session| session.close(reason));
     }
 
-    pub(crate) fn for_each(&self, mut act: impl FnMut(&EdgeSession)) {
-        for held in &self.by_partition {
-            held.by_identity.values().for_each(|slot| act(slot));
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&EdgeSession)) {
+        for entry in &self.by_partition {
+            entry
+                .by_identity
+                .values()
+                .for_each(|session| visit(session));
         }
     }
 }
@@ -258,24 +262,26 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
-    use crate::node::session::tests::slot;
+    use crate::node::session::tests::new_session;
 
     #[test]
-    fn the_newest_session_of_an_identity_stays_whatever_order_they_come_in() {
+    fn the_newest_session_is_kept_in_any_insertion_order() {
         let epochs = [1, 2, 3];
         for first in epochs {
             for second in epochs.into_iter().filter(|epoch| *epoch != first) {
                 let third = 6 - first - second;
                 let sessions = Sessions::default();
-                let slots = [first, second, third].map(|epoch| slot("d", 0, epoch));
-                slots.iter().for_each(|slot| sessions.insert(slot.clone()));
-                for slot in slots {
-                    let held = sessions.get(slot.partition, &slot.identity, slot.epoch);
-                    assert_eq!(held.is_some(), slot.epoch.get() == 3);
-                    let is_summarized = sessions.with_summary(slot.partition, |summary| {
-                        summary.epochs().contains(slot.epoch)
+                let candidates = [first, second, third].map(|epoch| new_session("d", 0, epoch));
+                candidates
+                    .iter()
+                    .for_each(|session| sessions.insert(session.clone()));
+                for session in candidates {
+                    let entry = sessions.get(session.partition, &session.identity, session.epoch);
+                    assert_eq!(entry.is_some(), session.epoch.get() == 3);
+                    let is_summarized = sessions.with_summary(session.partition, |summary| {
+                        summary.epochs().contains(session.epoch)
                     });
-                    assert_eq!(is_summarized, held.is_some());
+                    assert_eq!(is_summarized, entry.is_some());
                 }
             }
         }
@@ -285,31 +291,35 @@ mod tests {
     fn racing_connects_keep_the_newest_session() {
         const ROUNDS: u64 = 20_000;
         let sessions = Sessions::default();
-        let turn = Barrier::new(2);
+        let barrier = Barrier::new(2);
         let lost = AtomicU32::new(0);
         // In every round one connect is newer than the session that is there, and one is older.
         let connect = |first: u64| {
             for round in 0..ROUNDS {
-                turn.wait();
-                sessions.insert(slot("d", 0, first + 2 * round));
-                turn.wait();
-                let newest = slot("d", 0, 4 + 2 * round);
-                let held = sessions.get(newest.partition, &newest.identity, newest.epoch);
-                lost.fetch_add(u32::from(held.is_none()), Ordering::Relaxed);
+                barrier.wait();
+                sessions.insert(new_session("d", 0, first + 2 * round));
+                barrier.wait();
+                let newest = new_session("d", 0, 4 + 2 * round);
+                let entry = sessions.get(newest.partition, &newest.identity, newest.epoch);
+                lost.fetch_add(u32::from(entry.is_none()), Ordering::Relaxed);
             }
         };
         std::thread::scope(|scope| {
             scope.spawn(|| connect(1));
             connect(4);
         });
-        assert_eq!(lost.into_inner(), 0, "live sessions that their node forgot");
+        assert_eq!(
+            lost.into_inner(),
+            0,
+            "live sessions are missing from the table"
+        );
     }
 
     #[test]
-    fn sessions_are_told_apart_by_partition() {
+    fn sessions_are_indexed_by_partition() {
         let sessions = Sessions::default();
-        let one = slot("a", 0, 1);
-        let other = slot("b", 1, 1);
+        let one = new_session("a", 0, 1);
+        let other = new_session("b", 1, 1);
         sessions.insert(Arc::clone(&one));
         sessions.insert(Arc::clone(&other));
         assert_eq!((sessions.len(), sessions.of(PartitionId(1)).len()), (2, 1));

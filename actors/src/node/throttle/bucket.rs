@@ -30,24 +30,24 @@ pub(super) struct Bucket {
     /// When a device or job last asked for tokens.
     pub(super) contended_at: Option<Instant>,
     /// The number of operations requested in the current round.
-    asked: u32,
+    requested: u32,
     rounds: [u32; ROUNDS],
 }
 
 impl Bucket {
     pub(super) fn new(limit: Limit, nodes: usize, now: Instant) -> Bucket {
-        let whole = limit.value as f64;
+        let total_rate = limit.value as f64;
         Bucket {
             limit,
-            share: TokenBucket::new(whole / nodes.max(1) as f64, whole, now.into_std()),
+            share: TokenBucket::new(total_rate / nodes.max(1) as f64, total_rate, now.into_std()),
             contended_at: None,
-            asked: 0,
+            requested: 0,
             rounds: [0; ROUNDS],
         }
     }
 
-    pub(super) fn ask(&mut self, count: u32) {
-        self.asked = self.asked.saturating_add(count);
+    pub(super) fn record_demand(&mut self, count: u32) {
+        self.requested = self.requested.saturating_add(count);
     }
 
     /// The operations that were asked for in the last second.
@@ -74,7 +74,7 @@ impl Bucket {
     }
 
     /// The seconds until there is a token, at the present rate.
-    pub(super) fn shortfall(&self) -> f64 {
+    pub(super) fn seconds_until_token(&self) -> f64 {
         (1.0 - self.share.tokens) / self.share.per_second
     }
 
@@ -84,22 +84,22 @@ impl Bucket {
         self.share.refill(now.into_std());
         let earlier = self.demand() as f64;
         self.rounds.rotate_left(1);
-        self.rounds[ROUNDS - 1] = std::mem::take(&mut self.asked);
-        let whole = self.limit.value as f64;
-        let asked = self.demand() as f64;
+        self.rounds[ROUNDS - 1] = std::mem::take(&mut self.requested);
+        let total_rate = self.limit.value as f64;
+        let requested = self.demand() as f64;
         let own = if has_waiters {
-            asked.max(whole + 1.0)
+            requested.max(total_rate + 1.0)
         } else {
-            asked
+            requested
         };
-        self.share.per_second = fair_share(whole, own, others);
+        self.share.per_second = fair_share(total_rate, own, others);
         // The other reports are up to a round old. Using this round's demand would count load that just moved here
         // twice.
         let settled = if has_waiters { own } else { own.min(earlier) };
-        self.share.capacity = if settled + others.iter().sum::<f64>() > whole {
+        self.share.capacity = if settled + others.iter().sum::<f64>() > total_rate {
             (self.share.per_second / ROUNDS as f64).max(1.0)
         } else {
-            whole
+            total_rate
         };
         own as u32
     }
@@ -125,7 +125,7 @@ mod tests {
             let now = start + Duration::from_millis(10 * step as u64);
             for (node, bucket) in buckets.iter_mut().enumerate() {
                 for _ in 0..offered[node].unwrap_or(0) / 100 {
-                    bucket.ask(1);
+                    bucket.record_demand(1);
                     seconds[step / 100] += u32::from(bucket.take(1, now));
                 }
                 if step % 25 == 24 {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn above_the_limit_the_limit_is_admitted_two_seconds_after_a_shift_or_a_death() {
+    fn overload_converges_to_the_limit_two_seconds_after_a_load_shift_or_node_failure() {
         let phases = [
             [Some(2500), Some(400), Some(100)],
             [Some(0), Some(0), Some(1200)],
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_polling_device_gets_only_what_back_ends_leave() {
+    fn back_ends_have_priority_over_a_polling_device() {
         let start = Instant::now();
         let mut bucket = Bucket::new(
             Limit {

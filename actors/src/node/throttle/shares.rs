@@ -28,7 +28,7 @@ pub(super) struct Usage {
     reports: BTreeMap<NodeId, (Instant, ReportDemand)>,
     day: u64,
     pub(super) own_messages: u64,
-    /// The day's messages at other nodes, and at earlier starts of this one.
+    /// The day's messages at other nodes, and at this node before it restarted.
     other_messages: BTreeMap<(NodeId, Incarnation), u64>,
 }
 
@@ -52,7 +52,7 @@ impl Context {
         let ceilings = self.stored::<Ceilings>();
         let values = serde_json::json!(settings);
         let nodes = self.nodes().len();
-        let mut is_on = false;
+        let mut is_enabled = false;
         let mut limit = |setting: &str| {
             let own = values[setting].as_u64().filter(|value| *value > 0);
             let ceiling = ceilings.get(&format!("throttle.{setting}"));
@@ -62,7 +62,7 @@ impl Context {
                 value,
                 is_enforced: enforced.is_some(),
             });
-            is_on |= limit.is_some();
+            is_enabled |= limit.is_some();
             limit
         };
         let mut state = self.throttle.state.lock();
@@ -77,8 +77,10 @@ impl Context {
         state.device_twins = limit(DEVICE_TWINS);
         state.connections = limit(CONNECTIONS);
         state.daily_messages = limit(DAILY_MESSAGES);
-        self.throttle.is_on.store(is_on, Ordering::Relaxed);
-        is_on
+        self.throttle
+            .is_enabled
+            .store(is_enabled, Ordering::Relaxed);
+        is_enabled
     }
 
     /// Returns each limit that is set: its setting, its value, and whether it is enforced.
@@ -109,7 +111,7 @@ impl Context {
         let usage = &mut state.usage;
         usage
             .reports
-            .retain(|node, (at, _)| now < *at + REPORT_TTL && self.reaches(*node));
+            .retain(|node, (at, _)| now < *at + REPORT_TTL && self.is_reachable(*node));
         if usage.day != day {
             // Reset the count, except in the first round: messages counted before it belong to today.
             usage.own_messages *= u64::from(usage.day == 0);
@@ -185,10 +187,10 @@ impl ServeAtNode for ReportDemand {
         let me = (context.cluster.me(), context.cluster.incarnation());
         let mut state = context.throttle.state.lock();
         let usage = &mut state.usage;
-        for (start, count) in std::mem::take(&mut self.messages) {
-            if self.day == usage.day && start != me {
-                let known = usage.other_messages.entry(start).or_default();
-                *known = count.max(*known);
+        for (source, count) in std::mem::take(&mut self.messages) {
+            if self.day == usage.day && source != me {
+                let recorded = usage.other_messages.entry(source).or_default();
+                *recorded = count.max(*recorded);
             }
         }
         usage.reports.insert(self.node, (Instant::now(), self));

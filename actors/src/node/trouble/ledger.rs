@@ -30,10 +30,10 @@ pub(crate) struct Incident<'a> {
     pub(crate) tracking_id: Option<&'a str>,
 }
 
-/// The incidents of up to `most` identities.
+/// The incidents of up to `capacity` identities.
 #[derive(Debug)]
-pub(super) struct Ledger {
-    most: usize,
+pub(super) struct IncidentLog {
+    capacity: usize,
     by_identity: HashMap<Identity, Vec<Entry>>,
 }
 
@@ -47,28 +47,28 @@ struct Entry {
     warned_at: Timestamp,
 }
 
-// === impl Ledger ===
+// === impl IncidentLog ===
 
-impl Ledger {
-    pub(super) fn new(most: usize) -> Ledger {
-        Ledger {
-            most,
+impl IncidentLog {
+    pub(super) fn new(capacity: usize) -> IncidentLog {
+        IncidentLog {
+            capacity,
             by_identity: HashMap::new(),
         }
     }
 
-    pub(super) fn note(&mut self, identity: &Identity, incident: Incident<'_>, now: Timestamp) {
+    pub(super) fn record(&mut self, identity: &Identity, incident: Incident<'_>, now: Timestamp) {
         if !self.by_identity.contains_key(identity) {
-            self.make_room(now);
+            self.evict_if_full(now);
         }
         let entries = self.by_identity.entry(identity.clone()).or_default();
-        let known = entries
-            .iter_mut()
-            .find(|entry| entry.is_of(incident) && !entry.is_older(RESET_AFTER, now));
-        match known {
-            Some(entry) => entry.note(incident, now),
+        let existing = entries.iter_mut().find(|entry| {
+            entry.matches_incident(incident) && !entry.is_older_than(RESET_AFTER, now)
+        });
+        match existing {
+            Some(entry) => entry.record(incident, now),
             None => {
-                entries.retain(|entry| !entry.is_of(incident));
+                entries.retain(|entry| !entry.matches_incident(incident));
                 if entries.len() >= MAX_REASONS
                     && let Some(oldest) = (0..entries.len()).min_by_key(|at| entries[*at].last_at())
                 {
@@ -79,26 +79,31 @@ impl Ledger {
         }
     }
 
-    pub(super) fn name(&mut self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
+    pub(super) fn set_tracking_id(
+        &mut self,
+        identity: &Identity,
+        code: ErrorCode,
+        tracking_id: &str,
+    ) {
         let entries = self.by_identity.get_mut(identity).into_iter().flatten();
         let of_code = entries.filter(|entry| entry.trouble.code == code.number());
         if let Some(entry) = of_code.max_by_key(|entry| entry.last_at()) {
-            entry.trouble.tracking_id = Some(shortened(tracking_id));
+            entry.trouble.tracking_id = Some(sanitize(tracking_id));
         }
     }
 
-    /// The count of the last minute, if it has reached `often` and no warning was logged lately.
+    /// The count of the last minute, if it has reached `threshold` and no warning was logged lately.
     pub(super) fn due_for_warning(
         &mut self,
         identity: &Identity,
-        often: u32,
+        threshold: u32,
         now: Timestamp,
     ) -> Option<u32> {
         let entries = self.by_identity.get_mut(identity)?;
         let entry = entries.iter_mut().max_by_key(|entry| entry.last_at())?;
         let count = entry.last_minute(now);
-        let quiet = now.since(entry.warned_at) >= LOG_INTERVAL;
-        (count >= often && quiet).then(|| {
+        let is_warning_due = now.since(entry.warned_at) >= LOG_INTERVAL;
+        (count >= threshold && is_warning_due).then(|| {
             entry.warned_at = now;
             count
         })
@@ -112,7 +117,7 @@ impl Ledger {
     pub(super) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
         let entries = self.by_identity.get(identity).into_iter().flatten();
         entries
-            .filter(|entry| !entry.is_older(INCIDENT_TTL, now))
+            .filter(|entry| !entry.is_older_than(INCIDENT_TTL, now))
             .map(|entry| Trouble {
                 last_minute: entry.last_minute(now),
                 ..entry.trouble.clone()
@@ -121,16 +126,16 @@ impl Ledger {
     }
 
     /// Drops expired entries or, if there are none, the older half.
-    fn make_room(&mut self, now: Timestamp) {
-        if self.by_identity.len() < self.most {
+    fn evict_if_full(&mut self, now: Timestamp) {
+        if self.by_identity.len() < self.capacity {
             return;
         }
         self.by_identity.retain(|_, entries| {
             entries
                 .iter()
-                .any(|entry| !entry.is_older(INCIDENT_TTL, now))
+                .any(|entry| !entry.is_older_than(INCIDENT_TTL, now))
         });
-        if self.by_identity.len() < self.most {
+        if self.by_identity.len() < self.capacity {
             return;
         }
         let latest = |entries: &[Entry]| entries.iter().map(Entry::last_at).max();
@@ -140,9 +145,9 @@ impl Ledger {
         let median = *median;
         let mut surplus = middle.max(1);
         self.by_identity.retain(|_, entries| {
-            let goes = surplus > 0 && latest(entries) <= median;
-            surplus -= usize::from(goes);
-            !goes
+            let is_evicted = surplus > 0 && latest(entries) <= median;
+            surplus -= usize::from(is_evicted);
+            !is_evicted
         });
     }
 }
@@ -165,11 +170,11 @@ impl Entry {
             recent: [0; BUCKETS],
             warned_at: Timestamp(0),
         };
-        entry.note(incident, now);
+        entry.record(incident, now);
         entry
     }
 
-    fn is_of(&self, incident: Incident<'_>) -> bool {
+    fn matches_incident(&self, incident: Incident<'_>) -> bool {
         self.trouble.kind == incident.kind && self.trouble.code == incident.code.number()
     }
 
@@ -177,51 +182,51 @@ impl Entry {
         self.trouble.last_at
     }
 
-    fn is_older(&self, than: Duration, now: Timestamp) -> bool {
-        now.since(self.last_at()) > than
+    fn is_older_than(&self, age: Duration, now: Timestamp) -> bool {
+        now.since(self.last_at()) > age
     }
 
-    fn note(&mut self, incident: Incident<'_>, now: Timestamp) {
-        self.pass_to(now);
-        let at = part(now) as usize % BUCKETS;
+    fn record(&mut self, incident: Incident<'_>, now: Timestamp) {
+        self.advance_to(now);
+        let at = bucket(now) as usize % BUCKETS;
         self.recent[at] = self.recent[at].saturating_add(1);
         let trouble = &mut self.trouble;
         trouble.count = trouble.count.saturating_add(1);
         if trouble.reason != incident.reason {
-            trouble.reason = shortened(incident.reason);
+            trouble.reason = sanitize(incident.reason);
         }
-        trouble.tracking_id = incident.tracking_id.map(shortened);
+        trouble.tracking_id = incident.tracking_id.map(sanitize);
         trouble.last_at = trouble.last_at.max(now);
     }
 
     /// Clears the buckets that have started since the last incident.
-    fn pass_to(&mut self, now: Timestamp) {
-        let last = part(self.last_at());
-        let now = part(now);
+    fn advance_to(&mut self, now: Timestamp) {
+        let last = bucket(self.last_at());
+        let now = bucket(now);
         for passed in (last + 1..=now).rev().take(BUCKETS) {
             self.recent[passed as usize % BUCKETS] = 0;
         }
     }
 
     fn last_minute(&self, now: Timestamp) -> u32 {
-        let last = part(self.last_at());
-        let now = part(now);
-        let gone = now.saturating_sub(last);
-        let kept = (BUCKETS as u64).saturating_sub(gone);
-        (0..kept)
+        let last = bucket(self.last_at());
+        let now = bucket(now);
+        let expired = now.saturating_sub(last);
+        let remaining = (BUCKETS as u64).saturating_sub(expired);
+        (0..remaining)
             .filter_map(|back| last.checked_sub(back))
-            .map(|part| self.recent[part as usize % BUCKETS])
+            .map(|bucket| self.recent[bucket as usize % BUCKETS])
             .fold(0, u32::saturating_add)
     }
 }
 
 /// Returns the number of the ten-second bucket of `at`, counted from the Unix epoch.
-fn part(at: Timestamp) -> u64 {
+fn bucket(at: Timestamp) -> u64 {
     at.as_millis() / BUCKET_MS
 }
 
 /// Truncates a string and replaces control characters: it may come from a client, and is shown on terminals.
-fn shortened(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     let visible = |char: char| if char.is_control() { ' ' } else { char };
     text.chars().take(MAX_CHARS).map(visible).collect()
 }

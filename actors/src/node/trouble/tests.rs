@@ -30,7 +30,7 @@ fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
     troubles.refused(&device, wrong_key("other"), after(70));
     troubles.name_refusal(&device, ErrorCode::IotHubUnauthorized, "t-1");
     troubles.name_refusal(&device, ErrorCode::MessageTooLarge, "t-2");
-    let told = Trouble {
+    let reported = Trouble {
         kind: TroubleKind::ConnectionRefused,
         code: 401_003,
         reason: "other".into(),
@@ -40,7 +40,7 @@ fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
         last_at: after(70),
         tracking_id: Some("t-1".into()),
     };
-    assert_eq!(troubles.of(&device, after(75)), [told]);
+    assert_eq!(troubles.of(&device, after(75)), [reported]);
     let later = troubles.of(&device, after(600));
     assert_eq!((later[0].count, later[0].last_minute), (3, 0));
     assert!(
@@ -50,8 +50,8 @@ fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
     assert!(troubles.of(&identity("e"), after(75)).is_empty());
     // The count restarts after a quiet hour.
     troubles.refused(&device, wrong_key("again"), after(4_000));
-    let anew = &troubles.of(&device, after(4_000))[0];
-    assert_eq!((anew.count, anew.first_at), (1, after(4_000)));
+    let restarted = &troubles.of(&device, after(4_000))[0];
+    assert_eq!((restarted.count, restarted.first_at), (1, after(4_000)));
 }
 
 #[test]
@@ -73,20 +73,20 @@ fn transient_and_not_found_errors_are_not_recorded() {
 }
 
 #[test]
-fn two_clients_with_one_identity_are_told_apart_from_one_that_reconnects() {
+fn only_frequent_takeovers_are_reported_as_a_shared_identity() {
     let troubles = Troubles::default();
     let device = identity("d");
-    let seen = |now| merge_troubles(troubles.of(&device, now));
+    let merged_at = |now| merge_troubles(troubles.of(&device, now));
     for second in 0..4 {
         troubles.taken_over(&device, after(second));
     }
-    assert!(seen(after(4)).is_empty());
+    assert!(merged_at(after(4)).is_empty());
     for second in 4..30 {
         troubles.taken_over(&device, after(second));
     }
-    let told = &seen(after(30))[0];
-    assert_eq!((told.count, told.last_minute), (30, 30));
-    assert!(told.is_shared_identity());
+    let reported = &merged_at(after(30))[0];
+    assert_eq!((reported.count, reported.last_minute), (30, 30));
+    assert!(reported.is_shared_identity());
 }
 
 #[test]
@@ -103,28 +103,31 @@ fn troubles_of_several_nodes_are_merged() {
     };
     nodes[0].claim_refused(&device, claim, after(5));
     let all = merge_troubles(nodes.iter().flat_map(|node| node.of(&device, after(9))));
-    let told: Vec<_> = all
+    let reported: Vec<_> = all
         .iter()
         .map(|one| (one.reason.as_str(), one.count, one.first_at))
         .collect();
-    assert_eq!(told, [("at 9", 3, after(3)), ("no such hub", 1, after(5))]);
+    assert_eq!(
+        reported,
+        [("at 9", 3, after(3)), ("no such hub", 1, after(5))]
+    );
 }
 
 #[test]
 fn memory_stays_bounded_for_any_ids_and_reasons() {
     let troubles = Troubles::default();
     for number in 0..3 * MAX_IDENTITIES as u64 {
-        let stranger = identity(&format!("d{number}"));
+        let device = identity(&format!("d{number}"));
         let long = "x".repeat(10_000);
-        troubles.refused(&stranger, wrong_key(&long), after(number));
-        troubles.claim_refused(&stranger, wrong_key(&long), after(number));
+        troubles.refused(&device, wrong_key(&long), after(number));
+        troubles.claim_refused(&device, wrong_key(&long), after(number));
     }
     assert!(troubles.refusals.lock().len() <= MAX_IDENTITIES);
     assert!(troubles.claims.lock().len() <= MAX_CLAIMED_IDS);
     let last = identity(&format!("d{}", 3 * MAX_IDENTITIES - 1));
-    let told = troubles.of(&last, after(3 * MAX_IDENTITIES as u64));
-    assert_eq!(told.len(), 2, "the newest are kept");
-    assert!(told.iter().all(|one| one.reason.len() < 1_000));
+    let reported = troubles.of(&last, after(3 * MAX_IDENTITIES as u64));
+    assert_eq!(reported.len(), 2, "the newest are kept");
+    assert!(reported.iter().all(|one| one.reason.len() < 1_000));
     let codes = ErrorCode::ALL.iter().copied();
     for code in codes.filter(|code| !code.is_transient()) {
         let incident = Incident {
@@ -138,14 +141,14 @@ fn memory_stays_bounded_for_any_ids_and_reasons() {
 
 #[test]
 fn shared_identity_warnings_are_rate_limited() {
-    let mut ledger = Ledger::new(4);
+    let mut ledger = IncidentLog::new(4);
     let device = identity("d");
     let mut lines = 0;
     for second in 0..1_300 {
-        ledger.note(&device, wrong_key("again"), after(second));
+        ledger.record(&device, wrong_key("again"), after(second));
         lines += u32::from(
             ledger
-                .due_for_warning(&device, SHARED, after(second))
+                .due_for_warning(&device, SHARED_IDENTITY_THRESHOLD, after(second))
                 .is_some(),
         );
     }

@@ -11,23 +11,23 @@ const MAX_BUFFERED: usize = 32;
 #[derive(Debug, Default)]
 pub(crate) struct DesiredFeed {
     /// The device's current version, or `None` while it is not subscribed.
-    at: Option<u64>,
+    current: Option<u64>,
     /// Changes that wait for their predecessors to be forwarded.
-    early: BTreeMap<u64, Bytes>,
-    /// Changes from a catch-up. They are forwarded first, and replace the early ones up to their
+    buffered: BTreeMap<u64, Bytes>,
+    /// Changes from a catch-up. They are forwarded first, and replace the buffered ones up to their
     /// last version. Versions rise, and may skip.
     missed: VecDeque<(u64, Bytes)>,
     /// The highest version that is known to exist but was not buffered.
-    lost: u64,
+    highest_dropped: u64,
     /// Whether a catch-up is running.
-    pub(crate) asking: bool,
+    pub(crate) is_catching_up: bool,
 }
 
 impl DesiredFeed {
-    /// `at` is the version of a session that is subscribed from its start.
-    pub(crate) fn new(at: Option<u64>) -> Self {
+    /// `current` is the version of a session that is subscribed from its start.
+    pub(crate) fn new(current: Option<u64>) -> Self {
         Self {
-            at,
+            current,
             ..Self::default()
         }
     }
@@ -36,36 +36,36 @@ impl DesiredFeed {
     pub(crate) fn subscribed(&mut self, version: u64) {
         // Changes that arrived before the subscription's response belong to the subscription.
         let first = self
-            .early
+            .buffered
             .keys()
             .next()
             .map(|first| first.saturating_sub(1));
-        self.at = Some(first.map_or(version, |first| first.min(version)));
+        self.current = Some(first.map_or(version, |first| first.min(version)));
     }
 
-    /// The device is no longer subscribed.
+    /// Resets the feed after the device has unsubscribed.
     pub(crate) fn unsubscribed(&mut self) {
-        self.at = None;
-        self.early.clear();
+        self.current = None;
+        self.buffered.clear();
         self.missed.clear();
-        self.lost = 0;
+        self.highest_dropped = 0;
     }
 
     /// The version that a subscribed device is at.
     pub(crate) fn version(&self) -> Option<u64> {
-        self.at
+        self.current
     }
 
     /// Buffers a change, unless the device already has its version.
     pub(crate) fn change(&mut self, version: u64, patch: Bytes) {
-        if self.at.is_some_and(|at| version <= at) {
+        if self.current.is_some_and(|current| version <= current) {
             return;
         }
-        self.early.insert(version, patch);
-        if self.early.len() > MAX_BUFFERED
-            && let Some((dropped, _)) = self.early.pop_last()
+        self.buffered.insert(version, patch);
+        if self.buffered.len() > MAX_BUFFERED
+            && let Some((dropped, _)) = self.buffered.pop_last()
         {
-            self.lost = self.lost.max(dropped);
+            self.highest_dropped = self.highest_dropped.max(dropped);
         }
     }
 
@@ -73,49 +73,54 @@ impl DesiredFeed {
     pub(crate) fn missed(&mut self, notices: Vec<(u64, Bytes)>, more: bool) {
         let last = |notices: Option<&(u64, Bytes)>| notices.map(|(version, _)| *version);
         let newest = last(notices.last());
-        let known = last(self.missed.back());
+        let newest_queued = last(self.missed.back());
         if more {
-            let next = newest.max(self.at).map_or(0, |last| last.saturating_add(1));
-            self.lost = self.lost.max(next);
+            let next = newest
+                .max(self.current)
+                .map_or(0, |last| last.saturating_add(1));
+            self.highest_dropped = self.highest_dropped.max(next);
         }
-        if let Some(newest) = newest.filter(|newest| self.at.max(known) < Some(*newest))
-            && self.at.is_some()
+        if let Some(newest) =
+            newest.filter(|newest| self.current.max(newest_queued) < Some(*newest))
+            && self.current.is_some()
         {
             // The catch-up includes all changes up to `newest`.
-            self.early.retain(|early, _| *early > newest);
+            self.buffered.retain(|buffered, _| *buffered > newest);
             self.missed = notices.into();
         }
     }
 
-    /// Forwards due changes until `push` refuses one, which stays due.
+    /// Forwards changes in version order until `push` refuses one, which stays buffered.
     pub(crate) fn advance(&mut self, mut push: impl FnMut(u64, Bytes) -> bool) {
-        while let Some(at) = self.at
+        while let Some(current) = self.current
             && let Some((version, body)) = self.missed.front()
         {
-            if *version > at {
+            if *version > current {
                 if !push(*version, body.clone()) {
                     return;
                 }
-                self.at = Some(*version);
+                self.current = Some(*version);
             }
             self.missed.pop_front();
         }
-        self.early.retain(|early, _| Some(*early) > self.at);
-        while let Some(next) = self.at.map(|at| at.saturating_add(1))
-            && let Some(patch) = self.early.remove(&next)
+        self.buffered
+            .retain(|buffered, _| Some(*buffered) > self.current);
+        while let Some(next) = self.current.map(|current| current.saturating_add(1))
+            && let Some(patch) = self.buffered.remove(&next)
         {
             if !push(next, patch.clone()) {
-                self.early.insert(next, patch);
+                self.buffered.insert(next, patch);
                 return;
             }
-            self.at = Some(next);
+            self.current = Some(next);
         }
     }
 
     /// Returns whether a subscribed device is missing any known change.
     pub(crate) fn is_behind(&self) -> bool {
-        let waits = !self.missed.is_empty() || !self.early.is_empty();
-        self.at.is_some_and(|at| self.lost > at || waits)
+        let has_pending = !self.missed.is_empty() || !self.buffered.is_empty();
+        self.current
+            .is_some_and(|current| self.highest_dropped > current || has_pending)
     }
 }
 
@@ -125,9 +130,9 @@ mod tests {
 
     use super::*;
 
-    fn feed(at: u64) -> DesiredFeed {
+    fn feed(current: u64) -> DesiredFeed {
         let mut feed = DesiredFeed::default();
-        feed.subscribed(at);
+        feed.subscribed(current);
         feed
     }
 
@@ -135,13 +140,13 @@ mod tests {
         Bytes::copy_from_slice(text.as_bytes())
     }
 
-    fn due(feed: &mut DesiredFeed) -> Vec<u64> {
-        let mut handed = Vec::new();
+    fn drain_ready(feed: &mut DesiredFeed) -> Vec<u64> {
+        let mut forwarded = Vec::new();
         feed.advance(|version, _| {
-            handed.push(version);
+            forwarded.push(version);
             true
         });
-        handed
+        forwarded
     }
 
     #[test]
@@ -150,15 +155,15 @@ mod tests {
         for version in [6, 5, 6, 4, 8] {
             feed.change(version, body("x"));
         }
-        assert_eq!(due(&mut feed), [5, 6]);
+        assert_eq!(drain_ready(&mut feed), [5, 6]);
         assert!(feed.is_behind());
         feed.change(7, body("x"));
-        assert_eq!(due(&mut feed), [7, 8]);
+        assert_eq!(drain_ready(&mut feed), [7, 8]);
         assert!(!feed.is_behind());
     }
 
-    /// The leader sends all properties, at this version.
-    fn whole(feed: &mut DesiredFeed, version: u64) {
+    /// Simulates a catch-up that contains all properties at `version`.
+    fn send_snapshot(feed: &mut DesiredFeed, version: u64) {
         feed.missed(vec![(version, body("all"))], false);
     }
 
@@ -168,14 +173,14 @@ mod tests {
         for version in [5, 7, 9] {
             feed.change(version, body("x"));
         }
-        assert_eq!(due(&mut feed), [5]);
+        assert_eq!(drain_ready(&mut feed), [5]);
         let again = |version| (version, body("again"));
         feed.missed([5, 6, 7].map(again).into(), true);
-        assert_eq!(due(&mut feed), [6, 7]);
-        assert!(feed.is_behind(), "there is more");
+        assert_eq!(drain_ready(&mut feed), [6, 7]);
+        assert!(feed.is_behind(), "the catch-up was incomplete");
         // Restoring a section may advance the version by more than one.
         feed.missed([8, 12].map(again).into(), false);
-        assert_eq!(due(&mut feed), [8, 12]);
+        assert_eq!(drain_ready(&mut feed), [8, 12]);
         assert!(!feed.is_behind());
     }
 
@@ -185,10 +190,10 @@ mod tests {
         for version in [6, 9] {
             feed.change(version, body("x"));
         }
-        whole(&mut feed, 8);
-        assert_eq!(due(&mut feed), [8, 9]);
-        whole(&mut feed, 9);
-        assert!(due(&mut feed).is_empty());
+        send_snapshot(&mut feed, 8);
+        assert_eq!(drain_ready(&mut feed), [8, 9]);
+        send_snapshot(&mut feed, 9);
+        assert!(drain_ready(&mut feed).is_empty());
         assert!(!feed.is_behind());
     }
 
@@ -197,55 +202,55 @@ mod tests {
         let mut feed = DesiredFeed::default();
         feed.change(6, body("x"));
         feed.change(7, body("x"));
-        assert!(due(&mut feed).is_empty());
+        assert!(drain_ready(&mut feed).is_empty());
         feed.subscribed(7);
-        assert_eq!(due(&mut feed), [6, 7]);
+        assert_eq!(drain_ready(&mut feed), [6, 7]);
         feed.unsubscribed();
         feed.change(8, body("x"));
-        assert!(due(&mut feed).is_empty());
+        assert!(drain_ready(&mut feed).is_empty());
         assert!(!feed.is_behind());
     }
 
     #[test]
-    fn a_change_that_the_inbox_does_not_take_is_asked_for() {
+    fn a_change_refused_by_the_inbox_is_fetched_again() {
         let mut feed = feed(1);
         feed.change(2, body("x"));
         feed.advance(|_, _| false);
         assert_eq!(feed.version(), Some(1));
         assert!(feed.is_behind());
-        whole(&mut feed, 2);
-        assert_eq!(due(&mut feed), [2]);
+        send_snapshot(&mut feed, 2);
+        assert_eq!(drain_ready(&mut feed), [2]);
         assert!(!feed.is_behind());
     }
 
     #[test]
-    fn a_snapshot_that_the_inbox_does_not_take_is_not_replaced_by_the_last_of_its_changes() {
+    fn a_pending_snapshot_is_not_replaced_by_a_patch_of_the_same_version() {
         let mut feed = feed(0);
-        whole(&mut feed, 2);
+        send_snapshot(&mut feed, 2);
         feed.advance(|_, _| false);
         assert_eq!(feed.version(), Some(0));
         feed.change(2, body("x"));
-        let mut handed = Vec::new();
+        let mut forwarded = Vec::new();
         feed.advance(|version, body| {
-            handed.push((version, body));
+            forwarded.push((version, body));
             true
         });
-        assert_eq!(handed, [(2, body("all"))]);
+        assert_eq!(forwarded, [(2, body("all"))]);
         assert!(!feed.is_behind());
     }
 
     #[test]
-    fn a_change_dropped_while_the_leader_is_asked_is_asked_for_again() {
+    fn a_change_dropped_during_a_catch_up_is_fetched_again() {
         let mut feed = feed(100);
-        // The leader had read 101 when the others came.
+        // These changes arrive while the catch-up for version 101 is in flight.
         for version in 102..142 {
             feed.change(version, body("x"));
         }
         feed.missed(vec![(101, body("x"))], false);
-        assert_eq!(due(&mut feed).last(), Some(&133));
+        assert_eq!(drain_ready(&mut feed).last(), Some(&133));
         assert!(feed.is_behind());
-        whole(&mut feed, 141);
-        assert_eq!(due(&mut feed), [141]);
+        send_snapshot(&mut feed, 141);
+        assert_eq!(drain_ready(&mut feed), [141]);
         assert!(!feed.is_behind());
     }
 
@@ -255,7 +260,7 @@ mod tests {
         for version in 2..100 {
             feed.change(version, body("x"));
         }
-        assert_eq!(feed.early.len(), MAX_BUFFERED);
+        assert_eq!(feed.buffered.len(), MAX_BUFFERED);
         assert!(feed.is_behind());
     }
 
@@ -266,20 +271,20 @@ mod tests {
         ) {
             let mut feed = feed(0);
             let mut last = 0;
-            for (kind, version, room) in steps {
+            for (kind, version, has_capacity) in steps {
                 match kind {
                     0 | 1 => feed.change(version, body("x")),
-                    _ => whole(&mut feed, version),
+                    _ => send_snapshot(&mut feed, version),
                 }
-                let mut rising = true;
+                let mut is_increasing = true;
                 feed.advance(|version, _| {
-                    if room {
-                        rising &= version > last;
+                    if has_capacity {
+                        is_increasing &= version > last;
                         last = version;
                     }
-                    room
+                    has_capacity
                 });
-                prop_assert!(rising);
+                prop_assert!(is_increasing);
                 prop_assert_eq!(feed.version(), Some(last));
             }
         }

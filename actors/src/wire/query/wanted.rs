@@ -8,15 +8,16 @@ use bincode::error::{DecodeError, EncodeError};
 
 /// Held by the caller; dropping it cancels the work.
 #[derive(Debug, Default)]
-pub(crate) struct Interest(Arc<()>);
+pub(crate) struct CancelOnDrop(Arc<()>);
 
-/// The worker's side of an [`Interest`]. It is not encoded, so a remote request runs until its time budget is spent.
+/// The worker's side of an [`CancelOnDrop`]. It is not encoded, so a remote request runs until its time budget is
+/// spent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted(Option<Weak<()>>);
 
-// === impl Interest ===
+// === impl CancelOnDrop ===
 
-impl Interest {
+impl CancelOnDrop {
     pub(crate) fn wanted(&self) -> Wanted {
         Wanted(Some(Arc::downgrade(&self.0)))
     }
@@ -51,19 +52,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_is_wanted_as_long_as_somebody_waits() {
-        let interest = Interest::default();
-        let wanted = interest.wanted();
+    fn dropping_the_guard_cancels_the_work() {
+        let cancel_guard = CancelOnDrop::default();
+        let wanted = cancel_guard.wanted();
         assert!(wanted.is_wanted() && wanted.clone().is_wanted());
-        drop(interest);
+        drop(cancel_guard);
         assert!(!wanted.is_wanted());
     }
 
     #[test]
     fn cancellation_is_not_encoded() {
-        let gone = Interest::default().wanted();
-        assert_eq!(codec::encode(1, &gone), codec::encode(1, &()));
-        let (_, received) = codec::decode::<Wanted>(1, &codec::encode(1, &gone)).unwrap();
+        let cancelled = CancelOnDrop::default().wanted();
+        assert_eq!(codec::encode(1, &cancelled), codec::encode(1, &()));
+        let (_, received) = codec::decode::<Wanted>(1, &codec::encode(1, &cancelled)).unwrap();
         assert!(received.is_wanted());
     }
 }

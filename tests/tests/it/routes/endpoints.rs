@@ -109,7 +109,7 @@ async fn check_all(hub: &TestCluster, mut targets: Vec<Target>) {
         assert!(!shown.contains(secret), "{secret} is shown");
     }
     assert!(
-        shown.contains("the endpoint fails; its messages wait") && shown.contains("is set aside")
+        shown.contains("the endpoint is failing") && shown.contains("dead-lettering a message")
     );
     assert!(hub.metric("roost_route_failures_total").await > 0.0);
     for target in targets {

@@ -54,7 +54,7 @@ async fn messages_lost_to_retention_are_counted_and_the_rest_is_delivered_in_bou
         ),
         (lost, lost as f64)
     );
-    assert!(hub.log(1).contains("retention has taken events"));
+    assert!(hub.log(1).contains("retention deleted events"));
     for file in files_below(&hub.folder().join("routed")) {
         assert!(
             file.metadata().unwrap().len() < CHUNK_BYTES + (1 << 20),

@@ -23,7 +23,7 @@ const FOOTPRINT_SLACK_BYTES: u64 = 64 << 10;
 pub(super) struct Reservation {
     hub: HubClient,
     bytes: u64,
-    /// What all reservations of the hub on this node may add up to.
+    /// The limit on the sum of the hub's reservations on this node.
     free: u64,
     refusal: FileRefusal,
 }
@@ -56,7 +56,7 @@ impl HubClient {
                 .into_iter()
                 .map(|partition| {
                     let evict = ChangeFiles(FileCommand::EvictStaged { bytes: excess });
-                    ask::leader(&self.context, partition, evict, ask::NODE_DEADLINE)
+                    ask::leader(&self.context, partition, evict, ask::NODE_REQUEST_TIMEOUT)
                 });
             join_all(evictions).await;
             usage = self.file_usage(true).await;
@@ -72,7 +72,7 @@ impl HubClient {
 impl OpenUpload {
     /// Charges a stored block that neither a staged record nor the upload's file accounts for.
     pub(super) async fn charge(&self, size: u64) {
-        if !self.hub.resumes_uploads() {
+        if !self.hub.supports_resumable_uploads() {
             return;
         }
         let upload = self.upload.id;
@@ -82,7 +82,7 @@ impl OpenUpload {
         if let Err(error) = Box::pin(charged).await {
             tracing::debug!(%upload, ?error, "cannot charge a block to its upload");
         }
-        self.hub.note_overhead(self.partition, size).await;
+        self.hub.add_cached_overhead(self.partition, size).await;
     }
 }
 

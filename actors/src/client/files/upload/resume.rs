@@ -23,8 +23,8 @@ const MIN_EXTENSION: Duration = Duration::from_secs(30);
 const EXTENSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 impl HubClient {
-    /// Returns whether all nodes know staged blocks, extensions and reports without data.
-    pub(super) fn resumes_uploads(&self) -> bool {
+    /// Returns whether all nodes support staged blocks, extensions and reports without data.
+    pub(super) fn supports_resumable_uploads(&self) -> bool {
         self.context.meta.borrow().level >= Level::V0_4
     }
 }
@@ -53,7 +53,7 @@ impl OpenUpload {
 
     /// Records a block in the log. This must succeed before the block is acknowledged.
     pub(super) async fn stage(&self, block: BlockRecord, size: u64) -> Result<(), FileError> {
-        if self.hub.resumes_uploads() {
+        if self.hub.supports_resumable_uploads() {
             let stage = FileCommand::Stage {
                 upload: self.upload.id,
                 block,
@@ -64,27 +64,27 @@ impl OpenUpload {
                 self.charge(size).await;
                 return Err(error);
             }
-            self.hub.note_overhead(self.partition, size).await;
+            self.hub.add_cached_overhead(self.partition, size).await;
         }
         Ok(())
     }
 
     pub(super) async fn block_sources(&self) -> Result<BlockSources, FileError> {
         let mut sources = BlockSources::default();
-        if !self.hub.resumes_uploads() {
+        if !self.hub.supports_resumable_uploads() {
             sources.committed = self.upload.content;
             return Ok(sources);
         }
         let local = self.file().filter(|file| file.object.is_none());
         sources.committed = local.map(|file| file.content).or(self.upload.content);
-        let give_up = Instant::now() + ELECTION_TIMEOUT;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         sources.staged = loop {
             match self
                 .hub
                 .ask(self.partition, ListStagedUploads(self.upload.id))
                 .await
             {
-                Err(error) if error.is_transient() && Instant::now() < give_up => {
+                Err(error) if error.is_transient() && Instant::now() < deadline => {
                     sleep(RETRY_BACKOFF).await
                 }
                 staged => break staged?,
@@ -97,9 +97,9 @@ impl OpenUpload {
         let mut ttl = self.hub.file_settings().upload_ttl;
         let mut expires_at = self.upload.expires_at;
         loop {
-            let left = expires_at.since(self.hub.context.cluster.clock().now());
-            sleep(left.saturating_sub((ttl / 2).min(MAX_EXTENSION_MARGIN))).await;
-            if !self.hub.resumes_uploads() {
+            let remaining = expires_at.since(self.hub.context.cluster.clock().now());
+            sleep(remaining.saturating_sub((ttl / 2).min(MAX_EXTENSION_MARGIN))).await;
+            if !self.hub.supports_resumable_uploads() {
                 return;
             }
             ttl = ttl.max(MIN_EXTENSION);

@@ -11,16 +11,18 @@ use super::{BATCH_TARGETS, MAX_READY, Runner};
 use crate::leader::jobs::call::{Call, CallResult};
 use crate::leader::jobs::conflicts::{Conflicts, Precedence};
 use crate::leader::jobs::link_binding::{call_credential, store_credential, target_binding};
-use crate::leader::jobs::rules::{Decision, Moment, Rules, Target, UNREACHABLE_BACKOFF, patches};
+use crate::leader::jobs::rules::{
+    Decision, RoundContext, Rules, Target, UNREACHABLE_BACKOFF, patches,
+};
 use crate::leader::jobs::steps::is_patch;
 use crate::wire::error::{Refused, damaged};
 
 /// The result of examining one identity.
-enum Finding {
+enum Evaluation {
     /// The identity is not a target, or has finished.
-    Nothing,
+    Skip,
     /// The identity newly matches a continuous job.
-    Joins,
+    NewTarget,
     Target(
         Box<(TargetRecord, Option<SessionState>, Precedence)>,
         Decision,
@@ -32,9 +34,15 @@ enum Finding {
 struct PartialStarts(Vec<(JobAction, Vec<TargetStep>)>);
 
 impl PartialStarts {
-    /// Adds two steps: one notes the newer job in the record, and the next starts the target.
-    fn add(&mut self, newer: &JobId, rest: JobAction, state: TargetState, mut start: TargetStep) {
-        let note = TargetStep {
+    /// Adds two steps: one stores the newer job's id in the record, and the next starts the target.
+    fn add(
+        &mut self,
+        newer: &JobId,
+        remaining: JobAction,
+        state: TargetState,
+        mut start: TargetStep,
+    ) {
+        let mark_superseded = TargetStep {
             identity: start.identity.clone(),
             version: start.version,
             action: StepAction::Set {
@@ -44,9 +52,9 @@ impl PartialStarts {
             },
         };
         start.version = start.version.wrapping_add(1);
-        match self.0.iter_mut().find(|(action, _)| *action == rest) {
-            Some((_, steps)) => steps.extend([note, start]),
-            None => self.0.push((rest, vec![note, start])),
+        match self.0.iter_mut().find(|(action, _)| *action == remaining) {
+            Some((_, steps)) => steps.extend([mark_superseded, start]),
+            None => self.0.push((remaining, vec![mark_superseded, start])),
         }
     }
 }
@@ -70,21 +78,22 @@ impl Runner {
                 .await?;
         }
         self.conflicts = leadership.refresh_conflicts(&self.conflicts).await?;
-        let has_logged = Box::pin(self.step(identities)).await?;
+        let has_committed = Box::pin(self.step(identities)).await?;
         *is_in_flight = false;
-        Ok(has_logged)
+        Ok(has_committed)
     }
 
-    async fn read_findings(
+    async fn read_evaluations(
         &self,
         identities: Vec<Identity>,
-    ) -> Result<Vec<(Identity, Finding)>, Refused> {
+    ) -> Result<Vec<(Identity, Evaluation)>, Refused> {
         let rules = Arc::clone(&self.rules);
         let conflicts = Arc::clone(&self.conflicts);
-        let moment = self.moment()?;
+        let round_context = self.round_context()?;
         let found = self.leadership.read(move |reader| {
-            let findings = look(reader, &rules, &conflicts, &moment, &identities)?;
-            Ok(Vec::from_iter(identities.into_iter().zip(findings)))
+            let evaluations =
+                evaluate_targets(reader, &rules, &conflicts, &round_context, &identities)?;
+            Ok(Vec::from_iter(identities.into_iter().zip(evaluations)))
         });
         found.await
     }
@@ -100,51 +109,52 @@ impl Runner {
         }
         self.is_throttled = true;
         if record.attempts == 0 {
-            self.keep_ready(identity.clone());
+            self.enqueue_ready(identity.clone());
         } else {
-            self.pending.is_wanted = true;
-            self.running.is_wanted = true;
+            self.pending.is_requested = true;
+            self.running.is_requested = true;
         }
         false
     }
 
     async fn step(&mut self, identities: Vec<Identity>) -> Result<bool, Refused> {
-        let findings = self.read_findings(identities).await?;
+        let evaluations = self.read_evaluations(identities).await?;
         let mut partial = PartialStarts::default();
         let mut steps = Vec::new();
         let mut calls = Vec::new();
         let mut joining = Vec::new();
         let mut room = self.share.room();
-        for (identity, finding) in findings {
-            let (known, decision) = match finding {
-                Finding::Target(known, decision) => (known, decision),
-                Finding::Joins => {
+        for (identity, evaluation) in evaluations {
+            let (target, decision) = match evaluation {
+                Evaluation::Target(target, decision) => (target, decision),
+                Evaluation::NewTarget => {
                     joining.push(identity);
                     continue;
                 }
-                Finding::Nothing => continue,
+                Evaluation::Skip => continue,
             };
-            let (record, session, precedence) = *known;
+            let (record, session, precedence) = *target;
             let action = match decision {
                 Decision::Wait => continue,
-                Decision::LookAgainAt(at) => {
-                    self.look_again(at);
+                Decision::RecheckAt(at) => {
+                    self.schedule_recheck(at);
                     continue;
                 }
                 Decision::Start(..) if record.attempts == 0 && room == 0 => {
-                    self.keep_ready(identity);
+                    self.enqueue_ready(identity);
                     continue;
                 }
                 Decision::Start(..) if !self.admit_attempt(&identity, &record) => continue,
                 Decision::Start(action, payload) => {
                     room -= u64::from(record.attempts == 0);
-                    let call = self.call_of(&identity, session, payload);
+                    let call = self.build_call(&identity, session, payload);
                     calls.extend(call.map(|call| (steps.len(), call)));
                     action
                 }
                 Decision::Step(action) => {
                     // Rescan: a target called by an earlier runner may now wait for a report that it has already sent.
-                    self.running.is_wanted |= matches!(record.state, TargetState::Calling { .. });
+                    self.running.is_requested |=
+                        matches!(record.state, TargetState::Calling { .. });
                     action
                 }
             };
@@ -154,20 +164,20 @@ impl Runner {
                 action,
             };
             match precedence {
-                Precedence::Partial(newer, rest) if is_patch(&step) => {
-                    partial.add(&newer, rest, record.state, step)
+                Precedence::Partial(newer, remaining) if is_patch(&step) => {
+                    partial.add(&newer, remaining, record.state, step)
                 }
                 _ => steps.push(step),
             }
         }
-        let has_logged = !steps.is_empty() || !partial.0.is_empty() || !joining.is_empty();
-        for (rest, steps) in partial.0 {
-            self.log_steps(steps, Some(&rest)).await?;
+        let has_committed = !steps.is_empty() || !partial.0.is_empty() || !joining.is_empty();
+        for (remaining, steps) in partial.0 {
+            self.commit_steps(steps, Some(&remaining)).await?;
         }
-        let taken = self.log_steps(steps, None).await?;
+        let applied = self.commit_steps(steps, None).await?;
         for (_, call) in calls
             .into_iter()
-            .filter(|(step, _)| taken.get(*step) == Some(&true))
+            .filter(|(step, _)| applied.get(*step) == Some(&true))
         {
             self.spawn_call(call)?;
         }
@@ -175,14 +185,14 @@ impl Runner {
             self.add_targets(joining.clone(), None).await?;
             joining
                 .into_iter()
-                .for_each(|identity| self.keep_ready(identity));
-            self.pending.is_wanted = true;
+                .for_each(|identity| self.enqueue_ready(identity));
+            self.pending.is_requested = true;
         }
-        Ok(has_logged)
+        Ok(has_committed)
     }
 
     /// Commits `results` and those of other finished calls. Returns whether there were any.
-    pub(super) async fn log_results(
+    pub(super) async fn commit_results(
         &mut self,
         mut results: Vec<(Identity, TargetRecord, CallResult)>,
     ) -> Result<bool, Refused> {
@@ -199,7 +209,7 @@ impl Runner {
             let action = self.rules.after_call(now, &record, result);
             match &action {
                 StepAction::Undo(_) if self.share.directive.mode.is_open() => {
-                    self.look_again(now.saturating_add(UNREACHABLE_BACKOFF));
+                    self.schedule_recheck(now.saturating_add(UNREACHABLE_BACKOFF));
                 }
                 StepAction::Set { state, .. } if state.has_ended() => {}
                 // Examine the target again, because its changes were ignored during the call.
@@ -212,12 +222,12 @@ impl Runner {
                 action,
             });
         }
-        self.log_steps(steps, None).await?;
+        self.commit_steps(steps, None).await?;
         self.examine(unfinished).await.map(|_| has_results)
     }
 
     /// Commits the steps and reloads the share. Returns whether each step was applied. `action` overrides the job's.
-    async fn log_steps(
+    async fn commit_steps(
         &mut self,
         mut steps: Vec<TargetStep>,
         action: Option<&JobAction>,
@@ -244,27 +254,27 @@ impl Runner {
                 None
             })
             .unwrap_or_default();
-        let taken = self
+        let applied = self
             .leadership
             .propose_steps(&self.share, patches, steps)
             .await?;
         // A newer directive was applied first and invalidated some starts.
-        if taken.contains(&false) {
-            self.pending.is_wanted = true;
-            self.running.is_wanted = true;
+        if applied.contains(&false) {
+            self.pending.is_requested = true;
+            self.running.is_requested = true;
         }
-        self.refresh().map(|_| taken)
+        self.refresh().map(|_| applied)
     }
 
-    fn keep_ready(&mut self, identity: Identity) {
+    fn enqueue_ready(&mut self, identity: Identity) {
         if self.ready.len() >= MAX_READY {
-            self.pending.is_wanted = true;
+            self.pending.is_requested = true;
         } else if !self.ready.contains(&identity) {
             self.ready.push_back(identity);
         }
     }
 
-    fn call_of(
+    fn build_call(
         &self,
         identity: &Identity,
         session: Option<SessionState>,
@@ -311,16 +321,16 @@ impl Runner {
             {
                 return (identity, record, CallResult::NotCalled);
             }
-            (identity, record, call.make(&leadership.context).await)
+            (identity, record, call.invoke(&leadership.context).await)
         });
         Ok(())
     }
 
-    fn moment(&self) -> Result<Moment, Refused> {
+    fn round_context(&self) -> Result<RoundContext, Refused> {
         let context = &self.leadership.context;
         let mut reachable = context.nodes();
-        reachable.retain(|node| context.reaches(*node));
-        Ok(Moment {
+        reachable.retain(|node| context.is_reachable(*node));
+        Ok(RoundContext {
             now: self.leadership.now(),
             share: self.share.clone(),
             partition: self.leadership.partition(),
@@ -332,26 +342,26 @@ impl Runner {
     }
 }
 
-fn look(
+fn evaluate_targets(
     reader: &Reader,
     rules: &Rules,
     conflicts: &Conflicts,
-    moment: &Moment,
+    round_context: &RoundContext,
     identities: &[Identity],
-) -> Result<Vec<Finding>, PartitionError> {
-    let share = &moment.share;
-    let joins = rules
+) -> Result<Vec<Evaluation>, PartitionError> {
+    let share = &round_context.share;
+    let join_condition = rules
         .selection
         .condition
         .as_ref()
         .filter(|_| share.is_continuous && share.directive.mode.is_open());
-    let findings = reader.map_twins(identities, |index, twin| {
+    let evaluations = reader.map_twins(identities, |index, twin| {
         Ok(match reader.target_record(&share.id, &identities[index])? {
             None if twin
-                .zip(joins)
+                .zip(join_condition)
                 .is_some_and(|(twin, condition)| twin.matches(condition)) =>
             {
-                Finding::Joins
+                Evaluation::NewTarget
             }
             Some(record) if !record.state.has_ended() => {
                 let session = reader.session(&identities[index]);
@@ -365,9 +375,9 @@ fn look(
                 }
                 let link_binding =
                     target_binding(reader, &rules.spec, &identities[index], session.as_ref())?
-                        .filter(|_| moment.binds_links);
+                        .filter(|_| round_context.binds_links);
                 let decision = rules.decide(
-                    moment,
+                    round_context,
                     &Target {
                         record: &record,
                         twin,
@@ -377,10 +387,10 @@ fn look(
                         link_binding,
                     },
                 );
-                Finding::Target(Box::new((record, session, precedence)), decision)
+                Evaluation::Target(Box::new((record, session, precedence)), decision)
             }
-            _ => Finding::Nothing,
+            _ => Evaluation::Skip,
         })
     });
-    findings?.into_iter().collect()
+    evaluations?.into_iter().collect()
 }

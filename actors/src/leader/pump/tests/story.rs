@@ -1,4 +1,5 @@
-//! The notation of the tables: short inputs, and actions as text. Sessions are epochs, times are milliseconds.
+//! The fixture for the table tests, with abbreviated inputs and actions formatted as text. Sessions are epochs, times
+//! are milliseconds.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -38,7 +39,7 @@ pub(super) enum Input {
     Granted(u64, Range<u64>, Option<u32>),
 }
 
-pub(super) struct Story {
+pub(super) struct Scenario {
     pump: DeliveryPump,
     session: Option<u64>,
     start: Instant,
@@ -46,9 +47,9 @@ pub(super) struct Story {
     action: PumpAction<()>,
 }
 
-impl Story {
-    pub(super) fn new() -> Story {
-        Story {
+impl Scenario {
+    pub(super) fn new() -> Scenario {
+        Scenario {
             pump: DeliveryPump::new(),
             session: None,
             start: Instant::now(),
@@ -58,32 +59,32 @@ impl Story {
     }
 
     /// Session 1 is subscribed, and the queue is empty.
-    pub(super) fn caught_up() -> Story {
-        let mut story = Story::new();
-        story.assert_rows([
+    pub(super) fn caught_up() -> Scenario {
+        let mut scenario = Scenario::new();
+        scenario.assert_rows([
             (Input::Session(Some(1)), "load [] and all of 1"),
             (Input::Done, "lock 48 for 1"),
             (Input::Event(PumpEvent::QueueEmpty), "load [] and all of 1"),
             (Input::Done, "idle"),
         ]);
-        story
+        scenario
     }
 
     /// A lock for the whole window of session 1 is in flight.
-    pub(super) fn locking() -> Story {
-        let mut story = Story::caught_up();
-        story.assert_rows([(Input::Wake, "lock 48 for 1"), (Input::Done, "wait")]);
-        story
+    pub(super) fn locking() -> Scenario {
+        let mut scenario = Scenario::caught_up();
+        scenario.assert_rows([(Input::Wake, "lock 48 for 1"), (Input::Done, "wait")]);
+        scenario
     }
 
     /// The only message is being sent to session 1.
-    pub(super) fn delivering() -> Story {
-        let mut story = Story::locking();
-        story.assert_rows([
+    pub(super) fn delivering() -> Scenario {
+        let mut scenario = Scenario::locking();
+        scenario.assert_rows([
             (Input::Granted(1, 1..2, Some(1)), "load [1]"),
             (Input::Done, "deliver [1] to 1"),
         ]);
-        story
+        scenario
     }
 
     /// Feeds each input and asserts the resulting action. `ReadReceiver` is handled automatically and has no row.
@@ -108,9 +109,9 @@ impl Story {
     }
 
     fn event_for(&mut self, input: Input) -> PumpEvent<()> {
-        let settled = |sequence, again| {
+        let settled = |sequence, is_requeued| {
             let lock = token(sequence);
-            PumpEvent::Command(PumpCommand::Settled { lock, again })
+            PumpEvent::Command(PumpCommand::Settled { lock, is_requeued })
         };
         match input {
             Input::Event(event) => event,
@@ -158,7 +159,7 @@ impl Story {
             PumpAction::ProposeEnqueue { lock_for, .. } => PumpEvent::EnqueueProposed {
                 with_lock: lock_for.is_some(),
             },
-            PumpAction::ProposeLock { most, .. } => PumpEvent::LockProposed { most: *most },
+            PumpAction::ProposeLock { limit, .. } => PumpEvent::LockProposed { limit: *limit },
             PumpAction::Deliver { messages, .. } => PumpEvent::Delivered {
                 count: messages.len(),
             },
@@ -202,7 +203,7 @@ impl Story {
             PumpAction::ProposeEnqueue { lock_for, .. } => {
                 format!("enqueue{}", suffix("locked for", *lock_for))
             }
-            PumpAction::ProposeLock { epoch, most } => format!("lock {most} for {}", epoch.0),
+            PumpAction::ProposeLock { epoch, limit } => format!("lock {limit} for {}", epoch.0),
             PumpAction::Deliver { to, messages } => {
                 let messages = list(messages.iter().map(|message| {
                     if message.redelivered {
@@ -215,7 +216,7 @@ impl Story {
             }
             PumpAction::Wait(wait) => {
                 let mut text = if wait.is_idle { "idle" } else { "wait" }.to_owned();
-                if !wait.takes_commands {
+                if !wait.accepts_commands {
                     text += " for outcomes";
                 }
                 if let Some(until) = wait.until {

@@ -2,7 +2,7 @@ use super::*;
 
 const MAX_READERS: usize = 5;
 
-struct Story {
+struct Fixture {
     registry: LeaseRegistry,
     now: Instant,
 }
@@ -30,17 +30,17 @@ fn owned(level: i64, by: &str) -> LeaseDenial {
     LeaseDenial::Owned { level, by }
 }
 
-/// `(node, number)` of each.
+/// Returns the node and number of each evicted reader.
 fn numbers_of(evicted: &[Evicted]) -> Vec<(u64, u64)> {
     evicted
         .iter()
-        .map(|it| (it.node.get(), it.number))
+        .map(|reader| (reader.node.get(), reader.number))
         .collect()
 }
 
-impl Story {
-    fn begin() -> Story {
-        Story {
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture {
             registry: LeaseRegistry::new(7, MAX_READERS),
             now: Instant::now(),
         }
@@ -74,131 +74,136 @@ fn owner_levels_follow_the_event_hubs_rules() {
         (Some(-1), None, false, false),
         (Some(i64::MAX), Some(i64::MIN), false, false),
     ];
-    for (there, comes, gets_in, takes_over) in table {
-        let mut story = Story::begin();
-        story.acquire(1, claim(1, there)).unwrap();
-        let expected = match (gets_in, takes_over) {
+    for (holder_level, new_level, is_granted, evicts_holder) in table {
+        let mut fixture = Fixture::new();
+        fixture.acquire(1, claim(1, holder_level)).unwrap();
+        let expected = match (is_granted, evicts_holder) {
             (true, true) => Ok(vec![(1, 1)]),
             (true, false) => Ok(Vec::new()),
-            (false, _) => Err(owned(there.unwrap(), "r1")),
+            (false, _) => Err(owned(holder_level.unwrap(), "r1")),
         };
-        let acquired = story.acquire(2, claim(1, comes));
-        assert_eq!(acquired, expected, "{there:?} is there, {comes:?} comes");
+        let acquired = fixture.acquire(2, claim(1, new_level));
+        assert_eq!(
+            acquired, expected,
+            "holder: {holder_level:?}, new reader: {new_level:?}"
+        );
     }
 }
 
 #[test]
 fn the_reader_limit_applies_across_nodes() {
-    let mut story = Story::begin();
+    let mut fixture = Fixture::new();
     for number in 0..5 {
-        story.acquire(number % 3 + 1, claim(number, None)).unwrap();
+        fixture
+            .acquire(number % 3 + 1, claim(number, None))
+            .unwrap();
     }
-    let refused = story.acquire(2, claim(9, None));
+    let refused = fixture.acquire(2, claim(9, None));
     assert_eq!(refused, Err(LeaseDenial::Crowded { most: 5 }));
-    let (verdicts, _) = story.renew(1, vec![granted(0, None, 7, 1)]);
-    assert_eq!(verdicts, [None], "number 3 of node 1 is not named any more");
-    assert_eq!(story.acquire(2, claim(9, None)), Ok(Vec::new()));
+    let (verdicts, _) = fixture.renew(1, vec![granted(0, None, 7, 1)]);
+    assert_eq!(verdicts, [None], "the renewal omits reader 3 of node 1");
+    assert_eq!(fixture.acquire(2, claim(9, None)), Ok(Vec::new()));
 }
 
 #[test]
 fn a_lower_limit_evicts_the_latest_reader() {
-    let mut story = Story::begin();
+    let mut fixture = Fixture::new();
     for node in 1..=3 {
-        story.acquire(node, claim(node, None)).unwrap();
+        fixture.acquire(node, claim(node, None)).unwrap();
     }
-    story.registry.set_limit(2);
-    let refused = story.acquire(1, claim(9, None));
+    fixture.registry.set_limit(2);
+    let refused = fixture.acquire(1, claim(9, None));
     assert_eq!(refused, Err(LeaseDenial::Crowded { most: 2 }));
-    let named = story.renew(1, vec![granted(1, None, 7, 1)]);
-    assert_eq!(named, (vec![None], vec![(3, 3)]));
+    let renewed = fixture.renew(1, vec![granted(1, None, 7, 1)]);
+    assert_eq!(renewed, (vec![None], vec![(3, 3)]));
 }
 
 #[test]
-fn an_owner_takes_the_leases_of_all_others_of_its_group_only() {
-    let mut story = Story::begin();
+fn an_owner_evicts_only_the_readers_of_its_group() {
+    let mut fixture = Fixture::new();
     for node in 1..=3 {
-        story.acquire(node, claim(1, None)).unwrap();
+        fixture.acquire(node, claim(1, None)).unwrap();
     }
     let other = ReaderClaim {
         group: "other".into(),
         ..claim(2, None)
     };
-    story.acquire(1, other).unwrap();
-    let evicted = story.acquire(2, claim(3, Some(0))).unwrap();
+    fixture.acquire(1, other).unwrap();
+    let evicted = fixture.acquire(2, claim(3, Some(0))).unwrap();
     assert_eq!(evicted, [(1, 1), (2, 1), (3, 1)]);
-    assert_eq!(story.registry.len(), 2);
+    assert_eq!(fixture.registry.len(), 2);
 }
 
 #[test]
-fn asking_again_for_a_lease_changes_nothing() {
-    let mut story = Story::begin();
-    let now = story.now;
-    let first = story.registry.acquire(NodeId(1), claim(1, Some(4)), now);
-    let again = story.registry.acquire(NodeId(1), claim(1, Some(4)), now);
+fn acquiring_a_lease_is_idempotent() {
+    let mut fixture = Fixture::new();
+    let now = fixture.now;
+    let first = fixture.registry.acquire(NodeId(1), claim(1, Some(4)), now);
+    let again = fixture.registry.acquire(NodeId(1), claim(1, Some(4)), now);
     assert_eq!(first, again);
-    assert_eq!(story.registry.len(), 1);
+    assert_eq!(fixture.registry.len(), 1);
 }
 
 #[test]
 fn a_new_leader_finds_the_owner_regardless_of_renewal_order() {
     let older = || granted(1, Some(3), 6, 8);
     let newer = || granted(2, Some(3), 6, 9);
-    let mut story = Story::begin();
-    assert_eq!(story.renew(1, vec![older()]), (vec![None], vec![]));
-    assert_eq!(story.renew(2, vec![newer()]), (vec![None], vec![(1, 1)]));
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.renew(1, vec![older()]), (vec![None], vec![]));
+    assert_eq!(fixture.renew(2, vec![newer()]), (vec![None], vec![(1, 1)]));
     assert_eq!(
-        story.renew(1, vec![older()]),
+        fixture.renew(1, vec![older()]),
         (vec![Some(owned(3, "r2"))], vec![])
     );
 
-    let mut story = Story::begin();
-    assert_eq!(story.renew(2, vec![newer()]), (vec![None], vec![]));
-    let (verdicts, others) = story.renew(1, vec![older()]);
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.renew(2, vec![newer()]), (vec![None], vec![]));
+    let (verdicts, others) = fixture.renew(1, vec![older()]);
     assert_eq!((verdicts, others), (vec![Some(owned(3, "r2"))], vec![]));
 }
 
 #[test]
 fn a_renewed_higher_level_evicts_a_lease_granted_in_its_absence() {
-    let mut story = Story::begin();
-    story.acquire(2, claim(5, Some(1))).unwrap();
-    let (verdicts, others) = story.renew(1, vec![granted(1, Some(9), 3, 1)]);
+    let mut fixture = Fixture::new();
+    fixture.acquire(2, claim(5, Some(1))).unwrap();
+    let (verdicts, others) = fixture.renew(1, vec![granted(1, Some(9), 3, 1)]);
     assert_eq!((verdicts, others), (vec![None], vec![(2, 5)]));
     // A renewal without a level does not displace an owner.
-    let (verdicts, _) = story.renew(3, vec![granted(4, None, 7, 99)]);
+    let (verdicts, _) = fixture.renew(3, vec![granted(4, None, 7, 99)]);
     assert_eq!(verdicts, [Some(owned(9, "r1"))]);
 }
 
 #[test]
 fn the_newest_readers_above_the_limit_are_evicted() {
-    let mut story = Story::begin();
+    let mut fixture = Fixture::new();
     let of = |node: u64| (0..3).map(move |at| granted(at, None, 6, node * 10 + at));
-    assert!(story.renew(2, of(2).collect()).1.is_empty());
-    let (verdicts, others) = story.renew(1, of(1).collect());
+    assert!(fixture.renew(2, of(2).collect()).1.is_empty());
+    let (verdicts, others) = fixture.renew(1, of(1).collect());
     assert_eq!((verdicts, others), (vec![None; 3], vec![(2, 2)]));
 }
 
 #[test]
 fn a_renewal_neither_grants_nor_drops_a_pending_claim() {
-    let mut story = Story::begin();
-    let (verdicts, _) = story.renew(1, vec![claim(1, None)]);
-    assert_eq!((verdicts, story.registry.len()), (vec![None], 0));
-    story.acquire(1, claim(1, None)).unwrap();
-    story.renew(1, vec![claim(1, None)]);
-    assert_eq!(story.registry.len(), 1);
+    let mut fixture = Fixture::new();
+    let (verdicts, _) = fixture.renew(1, vec![claim(1, None)]);
+    assert_eq!((verdicts, fixture.registry.len()), (vec![None], 0));
+    fixture.acquire(1, claim(1, None)).unwrap();
+    fixture.renew(1, vec![claim(1, None)]);
+    assert_eq!(fixture.registry.len(), 1);
     // A lease granted after the renewal was sent stays as well.
-    story.acquire(1, claim(1_000, None)).unwrap();
-    story.renew(1, Vec::new());
-    assert_eq!(story.registry.len(), 1);
+    fixture.acquire(1, claim(1_000, None)).unwrap();
+    fixture.renew(1, Vec::new());
+    assert_eq!(fixture.registry.len(), 1);
 }
 
 #[test]
 fn leases_of_a_lost_or_silent_node_do_not_block_new_readers() {
-    let mut story = Story::begin();
-    story.acquire(1, claim(1, Some(9))).unwrap();
-    story.registry.drop_node(NodeId(1));
-    assert_eq!(story.acquire(2, claim(1, Some(0))), Ok(vec![]));
-    story.now += SILENCE;
-    assert_eq!(story.acquire(3, claim(1, None)), Err(owned(0, "r1")));
-    story.now += Duration::from_millis(1);
-    assert_eq!(story.acquire(3, claim(1, None)), Ok(vec![]));
+    let mut fixture = Fixture::new();
+    fixture.acquire(1, claim(1, Some(9))).unwrap();
+    fixture.registry.drop_node(NodeId(1));
+    assert_eq!(fixture.acquire(2, claim(1, Some(0))), Ok(vec![]));
+    fixture.now += LEASE_TIMEOUT;
+    assert_eq!(fixture.acquire(3, claim(1, None)), Err(owned(0, "r1")));
+    fixture.now += Duration::from_millis(1);
+    assert_eq!(fixture.acquire(3, claim(1, None)), Ok(vec![]));
 }

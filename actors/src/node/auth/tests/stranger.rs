@@ -22,10 +22,10 @@ fn refusals() -> [HubError; 3] {
 }
 
 /// Returns the client-visible error for each of `refusals()`.
-fn told(credential: &Credential) -> [HubError; 3] {
+fn client_errors(credential: &Credential) -> [HubError; 3] {
     let identity = "dev1".parse().unwrap();
     refusals().map(|error| {
-        let answer = uniform_refusal(
+        let response = uniform_refusal(
             &settings(),
             &identity,
             credential,
@@ -33,26 +33,26 @@ fn told(credential: &Credential) -> [HubError; 3] {
             TokenRules::default(),
             NOW,
         );
-        answer.unwrap_or(error)
+        response.unwrap_or(error)
     })
 }
 
 #[test]
 fn an_invalid_credential_gets_the_same_error_whether_or_not_the_device_exists() {
     let path = ["devices", "dev1"];
-    let by = |name: &str, key: &SymmetricKey| token("hub.local", &path, key, Some(name));
+    let policy_token = |name: &str, key: &SymmetricKey| token("hub.local", &path, key, Some(name));
     let credentials = [
         Credential::Sas("x".into()),
         Credential::Sas(token("hub.local", &path, &key(9), None)),
         Credential::Sas(token("hub.local", &["devices", "other"], &key(9), None)),
-        Credential::Sas(by("device", &key(9))),
-        Credential::Sas(by("service", &policy_key("service"))),
-        Credential::Sas(by("nobody", &key(9))),
+        Credential::Sas(policy_token("device", &key(9))),
+        Credential::Sas(policy_token("service", &policy_key("service"))),
+        Credential::Sas(policy_token("nobody", &key(9))),
         Credential::Certificate(CertificateChain::from_der(vec![vec![1]]).unwrap()),
         Credential::None,
     ];
     for credential in credentials {
-        let [known, unknown, other] = told(&credential);
+        let [known, unknown, other] = client_errors(&credential);
         assert_eq!(known.code(), ErrorCode::IotHubUnauthorized);
         assert_eq!((&known, &known), (&unknown, &other), "{credential:?}");
     }
@@ -62,15 +62,15 @@ fn an_invalid_credential_gets_the_same_error_whether_or_not_the_device_exists() 
 fn a_policy_that_may_connect_any_device_gets_the_real_cause() {
     let path = ["devices", "dev1"];
     let token = token("hub.local", &path, &policy_key("device"), Some("device"));
-    assert_eq!(told(&Credential::Sas(token)), refusals());
+    assert_eq!(client_errors(&Credential::Sas(token)), refusals());
 }
 
 #[test]
 fn only_credential_and_not_found_errors_are_concealed() {
     let identity = "dev1".parse().unwrap();
     for code in [ErrorCode::ServiceUnavailable, ErrorCode::DeviceDisabled] {
-        let error = HubError::new(code, "as it is");
-        let answer = uniform_refusal(
+        let error = HubError::new(code, "original message");
+        let response = uniform_refusal(
             &settings(),
             &identity,
             &Credential::None,
@@ -78,6 +78,6 @@ fn only_credential_and_not_found_errors_are_concealed() {
             TokenRules::default(),
             NOW,
         );
-        assert_eq!(answer, None);
+        assert_eq!(response, None);
     }
 }
