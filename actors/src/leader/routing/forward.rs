@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!  refused ─► a later message is accepted (any partition) ─► sent again ─┬─► accepted
-//!     │                                                                   └─► refused ─► dead-lettered
+//!     │                                                                  └─► refused ─► dead-lettered
 //!     └─────► none is accepted ─► the endpoint has failed; after the backoff the first is retried, then later ones
 //! ```
 
