@@ -1,9 +1,8 @@
 //! A deterministic replacement for the operating system's randomness.
 //!
 //! Hash maps, the runtime's `select!`, elections and keys all get their random bits from
-//! `getrandom`. This binary brings its own: on a thread that has called [`seed`] the bytes follow
-//! from a number, on any other they come from the system. So the hub runs as it is, and the same
-//! number twice gives the same run.
+//! `getrandom`. This binary overrides it: a thread that has called [`seed`] gets seeded bytes, and any other gets
+//! system randomness. The hub therefore runs unmodified, and a seed determines the run.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -37,7 +36,7 @@ fn fill(bytes: &mut [u8]) -> bool {
             .is_ok()
 }
 
-/// Takes the place of the C library's function, which the standard library and others call.
+/// Overrides the C library's function, which the standard library and others call.
 #[expect(
     unsafe_code,
     reason = "only a symbol of this name reaches the randomness of every dependency"

@@ -40,7 +40,8 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let owner = ServiceClient::owner(&file, &file.nodes[0])?;
 
     let load = Load::start(publishers(plan, &file, &owner).await?, plan.rate);
-    load.goes_on(Patience::seconds(30), |_| true).await?;
+    load.wait_for_progress(Patience::seconds(30), |_| true)
+        .await?;
 
     let mut nemesis = Nemesis::new(cluster);
     let mut rounds = Vec::new();
@@ -65,7 +66,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     ))
 }
 
-/// A publisher for every device; its home is the next node in turn.
+/// Creates the publishers and assigns their home nodes round-robin.
 async fn publishers(
     plan: &Plan,
     file: &DevFile,

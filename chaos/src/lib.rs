@@ -1,9 +1,9 @@
 //! Real clusters under faults.
 //!
 //! [`harness`] starts clusters of real `roost` processes on loopback and talks to them as a back end
-//! and an operator do; the integration tests and the load generator build on it. [`load`] is devices
-//! that publish and hold every acknowledgement against what is stored in the end. [`kill`],
-//! [`membership`], [`mixed`], [`nemesis`] and [`upgrade`] are what is done to clusters meanwhile.
+//! and an operator do; the integration tests and the load generator build on it. [`load`] runs publishing devices and
+//! checks that every acknowledged message is stored. [`kill`], [`membership`], [`mixed`], [`nemesis`] and [`upgrade`]
+//! inject the faults.
 
 #[cfg(test)]
 mod entropy;

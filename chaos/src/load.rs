@@ -1,7 +1,7 @@
 //! Publishing devices, and an audit of their acknowledgements against the event stream. Both sides are stored as
 //! ranges, so any number of messages can be checked.
 //!
-//! A message says its number and the connection that sent it. A device whose connection breaks goes
+//! A message contains its number and the connection that sent it. A device whose connection breaks goes
 //! on with the first message that was not acknowledged, so that such a message may be stored twice:
 //! once as the old connection sent it, once as the new one did. Nothing else may be stored twice, and
 //! nothing acknowledged may be missing.
@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::harness::{Patience, until};
-use pace::Turns;
+use pace::Ticker;
 use publisher::Progress;
 
 /// Duration of the ramp-up to peak throughput, and of its measurement.
@@ -54,7 +54,7 @@ pub(crate) struct Load {
     devices: Vec<Device>,
     running: JoinSet<Journal>,
     stop: watch::Sender<bool>,
-    /// Between two messages of a device.
+    /// The interval between messages of a device.
     pause: watch::Sender<Duration>,
     begin: Instant,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Load {
 #[derive(Debug)]
 struct Device {
     home: u64,
-    /// Acknowledgements that it may still get for what was in progress.
+    /// The maximum number of messages in flight.
     window: u64,
     progress: Arc<Progress>,
 }
@@ -80,8 +80,8 @@ impl Load {
                 window: publisher.window() as u64,
                 progress: publisher.progress(),
             });
-            let turns = Turns::new(paused.clone());
-            running.spawn(publisher.run(turns, stopped.clone()));
+            let ticker = Ticker::new(paused.clone());
+            running.spawn(publisher.run(ticker, stopped.clone()));
         }
         let begin = Instant::now();
         Self {
@@ -100,7 +100,7 @@ impl Load {
 
     /// Measures peak throughput with back-to-back sends, then continues at half that rate. Returns the peak in messages
     /// per second.
-    pub(crate) async fn halve_the_peak(&self) -> f64 {
+    pub(crate) async fn run_at_half_peak(&self) -> f64 {
         self.pause.send_replace(Duration::ZERO);
         sleep(WARM_UP).await;
         let before = self.acked();
@@ -133,30 +133,30 @@ impl Load {
     ///
     /// # Errors
     /// The wait times out.
-    pub(crate) async fn goes_on(
+    pub(crate) async fn wait_for_progress(
         &self,
         patience: Patience,
         homes: impl Fn(u64) -> bool,
     ) -> anyhow::Result<()> {
         let devices = self.devices.iter().filter(|device| homes(device.home));
-        self.go_on(patience, devices).await
+        self.wait_for_acks(patience, devices).await
     }
 
-    /// The same for every device that is connected to a node other than `nodes`.
+    /// Waits for progress of every device that is connected to a node other than `nodes`.
     ///
     /// # Errors
     /// The wait times out.
-    pub(crate) async fn goes_on_without(
+    pub(crate) async fn wait_for_progress_without(
         &self,
         patience: Patience,
         nodes: &[u64],
     ) -> anyhow::Result<()> {
         let devices = self.devices.iter();
         let devices = devices.filter(|device| !nodes.contains(&device.progress.node()));
-        self.go_on(patience, devices).await
+        self.wait_for_acks(patience, devices).await
     }
 
-    async fn go_on(
+    async fn wait_for_acks(
         &self,
         patience: Patience,
         devices: impl Iterator<Item = &Device>,
@@ -176,7 +176,7 @@ impl Load {
         .await
     }
 
-    /// Stops the devices once what they sent is acknowledged, and returns what they noted.
+    /// Stops the devices once their messages are acknowledged, and returns their journals.
     pub(crate) async fn finish(self) -> Vec<Journal> {
         self.stop.send_replace(true);
         self.running.join_all().await

@@ -16,14 +16,14 @@ use roost_chaos::nemesis::moves;
 use roost_chaos::{kill, membership, mixed, nemesis, routes, upgrade};
 
 #[derive(Debug, Parser)]
-#[command(about = "Breaks clusters and holds them to their promises")]
+#[command(about = "Injects faults into clusters and checks their guarantees")]
 struct Arguments {
     #[command(subcommand)]
-    story: Story,
+    scenario: Scenario,
 }
 
 #[derive(Debug, Subcommand)]
-enum Story {
+enum Scenario {
     /// Kill the busiest node with SIGKILL under load, start it again, and compare what was
     /// acknowledged with what is stored.
     Kill(KillArguments),
@@ -41,10 +41,10 @@ enum Story {
     /// Per-node network namespaces and file systems need root; unsupported faults are skipped.
     Nemesis(NemesisArguments),
     /// Fail a hub's IP address over in every way, and move the hub between six nodes, while devices
-    /// send to that address. Takes root.
+    /// send to that address. Requires root.
     Moves(MovesArguments),
     /// Kill leaders and the endpoints of routes under load, and compare what was acknowledged with what
-    /// has arrived. ROOST_TARGETS names the endpoints' servers, with commas between or as `all`.
+    /// has arrived. ROOST_TARGETS names the endpoints' servers, separated by commas or as `all`.
     Routes(RoutesArguments),
 }
 
@@ -56,7 +56,7 @@ struct RoutesArguments {
     /// Messages per second and device.
     #[arg(long, default_value_t = 5)]
     rate: u32,
-    /// Each kills a node while the endpoints work, and one while they are down.
+    /// Number of rounds. Each kills a node while the endpoints work, and one while they are down.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     /// Folder for keys, configurations and data; its contents are deleted.
@@ -109,7 +109,7 @@ struct KillArguments {
     /// How often a node is killed.
     #[arg(long, default_value_t = 10)]
     rounds: usize,
-    /// Unacknowledged messages that a device may have.
+    /// Maximum unacknowledged messages per device.
     #[arg(long, default_value_t = 16)]
     window: usize,
     /// Messages per second and device.
@@ -128,7 +128,7 @@ struct MembershipArguments {
     /// Devices, spread evenly over the founders.
     #[arg(long, default_value_t = 36)]
     devices: usize,
-    /// Unacknowledged messages that a device may have.
+    /// Maximum unacknowledged messages per device.
     #[arg(long, default_value_t = 16)]
     window: usize,
     /// Messages per second and device.
@@ -200,7 +200,7 @@ struct NemesisArguments {
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
-    /// Devices that do everything, each with back ends of its own.
+    /// Devices that run all workloads, each with back ends of its own.
     #[arg(long, default_value_t = 6)]
     devices: usize,
     /// Devices of the Python SDK.
@@ -209,7 +209,7 @@ struct NemesisArguments {
     /// Additional devices that only send telemetry.
     #[arg(long, default_value_t = 24)]
     publishers: usize,
-    /// Messages per second of each of these; or `half-peak`: half of what the cluster takes from all of them,
+    /// Messages per second of each of these; or `half-peak`: half of the peak throughput,
     /// which is measured first.
     #[arg(long, default_value = "20")]
     rate: Pace,
@@ -219,16 +219,16 @@ struct NemesisArguments {
     /// Use the default Raft log retention. Otherwise logs are so short that every returning node needs snapshots.
     #[arg(long)]
     usual_logs: bool,
-    /// GiB of each node's disk. An eighth of it is for events; older ones go when they have been checked.
+    /// GiB of each node's disk. An eighth of it is for events; older ones are deleted after they have been checked.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=1024))]
     disk: u64,
-    /// Decides what is damaged where.
+    /// Seed for the choice of fault targets.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Folder for keys, configurations and data; its contents are deleted.
     #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-nemesis"))]
     data: PathBuf,
-    /// Folder for the history, the report and its picture.
+    /// Folder for the history, the report and its timeline chart.
     #[arg(long, default_value = "nemesis-report")]
     report: PathBuf,
     /// Third byte of all addresses. Runs with different tags can run concurrently.
@@ -237,42 +237,42 @@ struct NemesisArguments {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    match Arguments::parse().story {
-        Story::Sim(arguments) => simulate::run(&arguments),
-        story => tokio::runtime::Runtime::new()?.block_on(on_real_clusters(story)),
+    match Arguments::parse().scenario {
+        Scenario::Sim(arguments) => simulate::run(&arguments),
+        scenario => tokio::runtime::Runtime::new()?.block_on(on_real_clusters(scenario)),
     }
 }
 
-async fn on_real_clusters(story: Story) -> anyhow::Result<ExitCode> {
-    let broken = match story {
-        Story::Sim(_) => Vec::new(),
-        Story::Kill(arguments) => {
+async fn on_real_clusters(scenario: Scenario) -> anyhow::Result<ExitCode> {
+    let broken = match scenario {
+        Scenario::Sim(_) => Vec::new(),
+        Scenario::Kill(arguments) => {
             let report = kill::run(&arguments.plan()).await?;
             println!("{report}");
             report.broken_promises()
         }
-        Story::Membership(arguments) => {
+        Scenario::Membership(arguments) => {
             let report = membership::run(&arguments.plan()).await?;
             println!("{report}");
             report.broken_promises()
         }
-        Story::Mixed(arguments) => {
+        Scenario::Mixed(arguments) => {
             let report = mixed::run(&arguments.plan()).await?;
             println!("{report}");
             report.broken_promises().to_vec()
         }
-        Story::Upgrade(arguments) => {
+        Scenario::Upgrade(arguments) => {
             let report = upgrade::run(&arguments.plan()?).await?;
             println!("{report}");
             report.broken_promises().to_vec()
         }
-        Story::Routes(arguments) => {
+        Scenario::Routes(arguments) => {
             let report = routes::run(&arguments.plan()).await?;
             println!("{report}");
             report.broken_promises()
         }
-        Story::Nemesis(arguments) => nemesis(&arguments.plan()).await?,
-        Story::Moves(arguments) => {
+        Scenario::Nemesis(arguments) => nemesis(&arguments.plan()).await?,
+        Scenario::Moves(arguments) => {
             let report = Box::pin(moves::run(&arguments.plan())).await?;
             let report = report.context("this machine permits no network namespaces")?;
             println!("{report}");

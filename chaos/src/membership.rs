@@ -1,4 +1,4 @@
-//! Nodes come, go and are replaced while devices keep sending.
+//! Nodes join, leave and are replaced while devices keep sending.
 //!
 //! ```text
 //! 3, 1, 2 start in this order ─► 4 joins ─► 3 is removed alive, and comes again on its old data
@@ -21,18 +21,18 @@ pub use report::Report;
 
 use crate::harness::FleetPlan;
 use crate::load::audit;
-use story::Story;
+use story::Scenario;
 
-/// Founders of the cluster; the nodes after them come later.
+/// The number of initial nodes.
 const FOUNDERS: u64 = 3;
-/// The highest id that takes part.
-const MOST: u64 = 5;
+
+const MAX_NODE_ID: u64 = 5;
 
 /// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// A node or a command does not do what it should, or the cluster does not settle in time. What devices should not have
-/// noticed is recorded in the report.
+/// A node or a command misbehaves, or the cluster does not settle in time. Disruptions of devices are recorded in the
+/// report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, 0).await
 }
@@ -44,18 +44,18 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
     let fleet = FleetPlan {
         first_address: plan.first_address,
-        most: MOST,
+        most: MAX_NODE_ID,
         partitions: plan.partitions,
         ..FleetPlan::new(&plan.folder, FOUNDERS)
     };
     let fleet = fleet.prepare().await?;
-    let mut story = Story::start_in_any_order(fleet, plan).await?;
-    story.a_fourth_node_joins().await?;
-    story.a_living_node_is_removed().await?;
-    story.the_removed_node_starts_again().await?;
-    story.a_dead_node_is_replaced().await?;
-    story.a_replica_lags_too_far().await?;
-    let (phases, journals, stored) = story.end(min_acked).await?;
+    let mut scenario = Scenario::start_in_any_order(fleet, plan).await?;
+    scenario.a_fourth_node_joins().await?;
+    scenario.a_living_node_is_removed().await?;
+    scenario.the_removed_node_starts_again().await?;
+    scenario.a_dead_node_is_replaced().await?;
+    scenario.a_replica_lags_too_far().await?;
+    let (phases, journals, stored) = scenario.end(min_acked).await?;
     let findings = audit(&journals, stored);
     Ok(Report::new(&phases, &journals, findings))
 }

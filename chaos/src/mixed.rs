@@ -9,10 +9,9 @@
 //! nemesis: find the busiest node, kill -9, wait until work goes on, start it again, wait until even
 //! ```
 //!
-//! Everyone makes one attempt after the other and notes what is known of its outcome. In the end all
-//! nodes are up and everything that was begun comes to its end; then each invariant holds what was
-//! noted against what the hub has stored. The hub tells every change of a twin in its event stream, so
-//! that there is a history to compare with, and not only a final state.
+//! Each client makes sequential attempts and records their outcomes. After all nodes are up and the workload has
+//! drained, the invariants compare those records with the stored data. Twin change events provide a full history to
+//! compare with, not only a final state.
 
 mod archive;
 mod back_end;
@@ -45,9 +44,9 @@ pub use plan::Plan;
 pub use report::Report;
 
 pub(crate) use calm::settled;
-pub(crate) use hit::Excuse;
+pub(crate) use hit::Exemption;
 pub(crate) use operation::Operation;
-pub(crate) use work::{Done, Hands, Work};
+pub(crate) use work::{Done, Work, WorkloadSize};
 
 use anyhow::Context;
 
@@ -62,14 +61,14 @@ const NODES: u64 = 3;
 const PARTITIONS: u16 = 15;
 /// Short feedback batching and locks, so that feedback is delivered and redelivered quickly.
 pub(crate) const LIMITS: &str = "feedback_batch_seconds = 1\ndevicebound_lock_seconds = 10";
-const PATIENCE: Patience = Patience::seconds(180);
+const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// Messages per second of each telemetry-only device.
 const RATE: u32 = 20;
 
 /// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// The cluster cannot be started, or work does not go on after a kill. A violated guarantee is not an error here but is
+/// The cluster cannot be started, or the workload stalls after a kill. A violated guarantee is not an error here but is
 /// recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, &Evidence::default(), 0).await
@@ -82,7 +81,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 /// As for [`run`], or the load stops making progress.
 pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyhow::Result<Report> {
     let fleet = start(plan).await?;
-    let hands = Hands {
+    let workload_size = WorkloadSize {
         nodes: NODES,
         devices: plan.devices,
         sdk_devices: 0,
@@ -91,9 +90,9 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     };
     // Publishers that fail over all end up on one node. Pinned ones keep connections on the survivors of every round.
     let pinned = plan.publishers - plan.publishers / 4;
-    let work = Work::start_pinned(&fleet, hands, pinned).await?;
+    let work = Work::start_pinned(&fleet, workload_size, pinned).await?;
     let tunnels = Tunnels::start(&fleet, NODES).await?;
-    tunnels.goes_on(PATIENCE).await?;
+    tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
     let archive = Archive::start(&fleet).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
@@ -102,18 +101,18 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
         let hit = hit.with_context(|| format!("round {number}"))?;
         println!("round {number}: {hit}");
         hits.push(hit);
-        tunnels.goes_on(PATIENCE).await?;
+        tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
     }
     work.until_covered(minimum, min_acked).await?;
-    let excuses = hits.iter().map(Hit::excuse).collect();
-    let mut done = work.finish(&nemesis.fleet, 1, hits, excuses).await?;
+    let exemptions = hits.iter().map(Hit::exemption).collect();
+    let mut done = work.finish(&nemesis.fleet, 1, hits, exemptions).await?;
     tunnels.add_to(&mut done.report);
     archive.compare(&mut done.report).await?;
     for (number, hit) in (1..).zip(done.report.hits.clone()) {
         let stall = hit.longest_stall(&done.journals).as_millis();
         println!("round {number}: publishers at surviving nodes stalled for up to {stall} ms");
         let dropped = hit.dropped_connections(&done.journals).into_iter();
-        done.report.add_broken(
+        done.report.add_violations(
             dropped
                 .map(|reason| format!("round {number}: a survivor's connection broke: {reason}")),
         );

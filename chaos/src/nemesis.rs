@@ -6,9 +6,9 @@
 //!  nemesis: one fault after the other ──────────────┴─ [namespace, ext4 in a file, node]
 //! ```
 //!
-//! Each fault comes when all is well, stays until the others have got on and a while longer, and goes;
-//! then all must be well again within a bound. A fault says whether it was seen to take hold. Where the
-//! machine permits no namespaces or no disks, the run says so and does what can be done without.
+//! Each fault is injected into a healthy cluster, and reverted a while after the other nodes have taken over. The
+//! cluster must then recover within a timeout. Each fault reports whether it took effect. Faults that need unavailable
+//! namespaces or disks are reported as skipped.
 
 mod availability;
 mod chance;
@@ -40,23 +40,23 @@ use roost_model::limits::MIN_RETENTION_BYTES;
 use tokio::time::{Instant, timeout};
 
 use crate::harness::{Clocks, Fleet, FleetPlan, Patience};
-use crate::mixed::{Done, Evidence, Hands, LIMITS, Work};
-use ground::Ground;
+use crate::mixed::{Done, Evidence, LIMITS, Work, WorkloadSize};
+use ground::Environment;
 use history::History;
-use scene::Scene;
+use scene::Testbed;
 
 /// Divides evenly among three or five nodes.
 const PARTITIONS: u16 = 15;
-const START: Patience = Patience::seconds(180);
-/// How old the certificates of a cluster are whose clocks are set.
+const START_TIMEOUT: Patience = Patience::seconds(180);
+/// The days by which certificates are backdated when clocks are shifted.
 const CERTIFICATE_DAYS: u32 = 7;
 /// Timeout for draining the workload.
-const END: Duration = Duration::from_secs(600);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs the scenario on a new cluster.
 ///
 /// # Errors
-/// The cluster cannot be started, or the report cannot be written. What the cluster does not come through is not an
+/// The cluster cannot be started, or the report cannot be written. A failure to recover is not an
 /// error here but is recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     Box::pin(run_until(plan, &Evidence::default())).await
@@ -77,20 +77,23 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
 
     let mut strikes = Vec::new();
     let mut broken = Vec::new();
-    if let Err(error) = Box::pin(strike(plan, &mut scene, &mut history, &mut strikes)).await {
+    if let Err(error) = Box::pin(inject_faults(plan, &mut scene, &mut history, &mut strikes)).await
+    {
         println!("stopped: {error:#}");
         broken.push(format!("{error:#}"));
     } else if let Err(error) = scene.work.until_covered(minimum, 0).await {
         broken.push(format!("{error:#}"));
     }
-    let done = match Box::pin(timeout(END, end(scene, &strikes))).await {
+    let done = match Box::pin(timeout(DRAIN_TIMEOUT, end(scene, &strikes))).await {
         Ok(Ok(done)) => Some(done),
         Ok(Err(error)) => {
-            broken.push(format!("work cannot be brought to its end: {error:#}"));
+            broken.push(format!("cannot drain the workload: {error:#}"));
             None
         }
         Err(_) => {
-            broken.push(format!("work did not come to its end within {END:?}"));
+            broken.push(format!(
+                "the workload did not drain within {DRAIN_TIMEOUT:?}"
+            ));
             None
         }
     };
@@ -109,9 +112,9 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
 }
 
 /// Injects the faults one at a time.
-async fn strike(
+async fn inject_faults(
     plan: &Plan,
-    scene: &mut Scene,
+    scene: &mut Testbed,
     history: &mut History,
     strikes: &mut Vec<Strike>,
 ) -> anyhow::Result<()> {
@@ -122,7 +125,7 @@ async fn strike(
         if again && begin.elapsed() >= plan.time {
             break;
         }
-        let hit = Box::pin(fault.strike(scene)).await?;
+        let hit = Box::pin(fault.inject(scene)).await?;
         if !matches!(hit.hold, Hold::Skipped(_)) {
             scene
                 .settled()
@@ -137,17 +140,17 @@ async fn strike(
     Ok(())
 }
 
-async fn end(scene: Scene, strikes: &[Strike]) -> anyhow::Result<Done> {
+async fn end(scene: Testbed, strikes: &[Strike]) -> anyhow::Result<Done> {
     let node = scene.first_node();
-    let excuses = strikes.iter().flat_map(Strike::excuses).collect();
+    let exemptions = strikes.iter().flat_map(Strike::exemptions).collect();
     scene
         .work
-        .finish(&scene.fleet, node, Vec::new(), excuses)
+        .finish(&scene.fleet, node, Vec::new(), exemptions)
         .await
 }
 
 /// Makes networks, disks, clocks and keys.
-async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
+async fn prepare(plan: &Plan) -> anyhow::Result<(Environment, Fleet)> {
     let folder = plan.folder.clone();
     let tag = plan.tag;
     let nodes = plan.nodes;
@@ -156,30 +159,30 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
     // Fake clocks are slower to read, so they are used only when needed.
     let sets_clocks = plan.sets_clocks();
     let prepared = tokio::task::spawn_blocking(move || {
-        let mut ground = Ground::clear(&folder, tag)?;
-        ground.lay_network(nodes)?;
+        let mut ground = Environment::clear(&folder, tag)?;
+        ground.create_network(nodes)?;
         let fleet = FleetPlan {
             first_address: ground.first_address(),
             partitions: PARTITIONS,
             events: &["twinChangeEvents"],
             limits: LIMITS,
-            // Events that were read may go, and do in a long run; the rest of a disk is for logs, and for files whose
-            // rows are dead.
+            // Retention may delete events that were read, and does in a long run. The rest of a disk is for logs and
+            // files that await compaction.
             retention: (disk / 8 / u64::from(PARTITIONS)).max(MIN_RETENTION_BYTES),
             logs,
             ..FleetPlan::new(&folder, nodes)
         };
-        let issuing = if sets_clocks {
+        let pki_launcher = if sets_clocks {
             // A node whose clock is days behind must still accept the others' certificates.
             Clocks::days_ago(CERTIFICATE_DAYS)
         } else {
             Vec::new()
         };
-        let mut fleet = Fleet::prepare_with(fleet, issuing)?;
-        ground.lay_disks(nodes, disk)?;
+        let mut fleet = Fleet::prepare_with(fleet, pki_launcher)?;
+        ground.create_disks(nodes, disk)?;
         if sets_clocks {
             fleet.trim_at_once();
-            ground.lay_clocks(nodes)?;
+            ground.create_clocks(nodes)?;
         }
         for place in 1..=nodes {
             fleet.place(place, ground.place(place, place));
@@ -189,39 +192,43 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Ground, Fleet)> {
     prepared.await?
 }
 
-async fn start(plan: &Plan, ground: Ground, mut fleet: Fleet) -> anyhow::Result<Scene> {
+async fn start(plan: &Plan, ground: Environment, mut fleet: Fleet) -> anyhow::Result<Testbed> {
     for id in 1..=plan.nodes {
         fleet.start(id, 1..=plan.nodes)?;
     }
     for id in 1..=plan.nodes {
-        fleet.probes(id)?.until_ready(START).await?;
+        fleet.probes(id)?.until_ready(START_TIMEOUT).await?;
     }
-    let hands = Hands {
+    let workload_size = WorkloadSize {
         nodes: plan.nodes,
         devices: plan.devices,
         sdk_devices: plan.sdk_devices,
         publishers: plan.publishers,
         pace: plan.pace,
     };
-    let work = Work::start(&fleet, hands).await?;
-    Ok(Scene::new(
+    let work = Work::start(&fleet, workload_size).await?;
+    Ok(Testbed::new(
         fleet, ground, work, plan.nodes, plan.hold, plan.seed,
     ))
 }
 
 /// The capabilities that this machine lacks, as text.
-fn limits(plan: &Plan, ground: &Ground) -> Vec<String> {
+fn limits(plan: &Plan, ground: &Environment) -> Vec<String> {
     let mut limits = Vec::new();
     if let Err(why) = ground.network() {
         limits.push(format!(
-            "nodes are on loopback, and their links stay whole: {why}"
+            "nodes are on loopback, so network faults are skipped: {why}"
         ));
     }
     if let Err(why) = ground.disks() {
-        limits.push(format!("nodes share a disk, which stays whole: {why}"));
+        limits.push(format!(
+            "nodes share a disk, so disk faults are skipped: {why}"
+        ));
     }
     if let (true, Err(why)) = (plan.sets_clocks(), ground.clocks()) {
-        limits.push(format!("nodes share a clock, which stays right: {why}"));
+        limits.push(format!(
+            "nodes share a clock, so clock faults are skipped: {why}"
+        ));
     }
     for limit in &limits {
         println!("{limit}");

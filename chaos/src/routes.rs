@@ -1,5 +1,5 @@
-//! Routes under faults: leaders and endpoints are killed while devices send, and what has arrived at each endpoint is
-//! held against what was acknowledged.
+//! Routes under faults: leaders and endpoints are killed while devices send, and each endpoint's messages are compared
+//! with the acknowledged ones.
 
 pub(crate) mod audit;
 
@@ -17,7 +17,7 @@ pub use audit::{Delivery, Report};
 const NODES: [u64; 3] = [1, 2, 3];
 const PARTITIONS: u16 = 4;
 /// Longer than a route worker's timeout and its longest pause together.
-const PATIENCE: Patience = Patience::seconds(180);
+const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 const JSON: [(&str, &str); 2] = [("$.ct", "application/json"), ("$.ce", "utf-8")];
 
 #[derive(Debug, Clone)]
@@ -25,20 +25,20 @@ pub struct Plan {
     pub devices: usize,
     /// Messages per second and device.
     pub rate: u32,
-    /// Each kills a node while endpoints work, and one while they are down.
+    /// Number of rounds. Each kills a node while endpoints work, and one while they are down.
     pub rounds: usize,
-    /// What is in it is lost.
+    /// Folder for the cluster's data; its contents are deleted.
     pub folder: PathBuf,
     pub first_address: Ipv4Addr,
 }
 
-struct Story {
+struct Scenario {
     fleet: Fleet,
     targets: Vec<Target>,
     load: Load,
 }
 
-/// Runs the story with the endpoints that [`Target::start_chosen`] starts.
+/// Runs the scenario with the endpoints that [`Target::start_chosen`] starts.
 ///
 /// # Errors
 /// The cluster or an endpoint does not come back. Broken promises are in the report.
@@ -51,32 +51,32 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 /// # Errors
 /// As for [`run`], or the load stops making progress.
 pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
-    let mut story = Story::start(plan).await?;
+    let mut scenario = Scenario::start(plan).await?;
     for _ in 0..plan.rounds {
-        story.until_all_advance().await?;
-        story.kill_busiest_node().await?;
-        for target in &mut story.targets {
+        scenario.until_all_advance().await?;
+        scenario.kill_busiest_node().await?;
+        for target in &mut scenario.targets {
             target.down().await?;
         }
-        story.kill_busiest_node().await?;
-        for target in &mut story.targets {
+        scenario.kill_busiest_node().await?;
+        for target in &mut scenario.targets {
             target.up().await?;
         }
     }
-    let Story {
+    let Scenario {
         fleet,
         targets,
         load,
-    } = story;
+    } = scenario;
     load.until_acked(min_acked).await?;
     let journals = load.finish().await;
-    until("endpoints without a backlog", PATIENCE, async || {
+    until("endpoints without a backlog", WAIT_TIMEOUT, async || {
         let health = health(&fleet).await?;
-        let behind: Vec<_> = health
+        let lagging: Vec<_> = health
             .iter()
             .filter(|one| sum(one, "backlog") > 0)
             .collect();
-        ensure!(behind.is_empty(), "{}", json!(behind));
+        ensure!(lagging.is_empty(), "{}", json!(lagging));
         anyhow::Ok(())
     })
     .await?;
@@ -91,7 +91,7 @@ pub async fn run_until(plan: &Plan, min_acked: u64) -> anyhow::Result<Report> {
     })
 }
 
-impl Story {
+impl Scenario {
     async fn start(plan: &Plan) -> anyhow::Result<Self> {
         let fleet = FleetPlan {
             first_address: plan.first_address,
@@ -138,10 +138,10 @@ impl Story {
         })
     }
 
-    /// Waits until every endpoint has got past where the stream ends now.
+    /// Waits until every endpoint has passed the current end of the stream.
     async fn until_all_advance(&self) -> anyhow::Result<()> {
-        self.load.goes_on(PATIENCE, |_| true).await?;
-        let first = until("the endpoints' health", PATIENCE, async || {
+        self.load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
+        let first = until("the endpoints' health", WAIT_TIMEOUT, async || {
             health(&self.fleet).await
         })
         .await?;
@@ -149,19 +149,19 @@ impl Story {
             .iter()
             .map(|one| sum(one, "nextSequenceNumber") + sum(one, "backlog"))
             .max();
-        until("endpoints that take messages", PATIENCE, async || {
+        until("endpoints that take messages", WAIT_TIMEOUT, async || {
             let health = health(&self.fleet).await?;
-            let behind: Vec<_> = health
+            let lagging: Vec<_> = health
                 .iter()
                 .filter(|one| Some(sum(one, "nextSequenceNumber")) <= end)
                 .collect();
-            ensure!(behind.is_empty(), "{}", json!(behind));
+            ensure!(lagging.is_empty(), "{}", json!(lagging));
             anyhow::Ok(())
         })
         .await
     }
 
-    /// Devices must go on without it, whatever the endpoints do.
+    /// Kills and restarts the busiest node. Devices must make progress meanwhile, even if endpoints are down.
     async fn kill_busiest_node(&mut self) -> anyhow::Result<()> {
         let victim = self
             .fleet
@@ -171,22 +171,22 @@ impl Story {
             .busiest()
             .context("no node leads")?;
         self.fleet.kill(victim)?;
-        self.load.goes_on(PATIENCE, |_| true).await?;
+        self.load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
         self.fleet.start(victim, NODES)?;
-        self.fleet.probes(victim)?.until_ready(PATIENCE).await
+        self.fleet.probes(victim)?.until_ready(WAIT_TIMEOUT).await
     }
 }
 
 async fn health(fleet: &Fleet) -> anyhow::Result<Vec<Value>> {
-    let mut answer: Value = fleet
+    let mut response: Value = fleet
         .service(1)?
         .call(Method::GET, "/admin/routing/health", None)
         .await?;
-    Ok(serde_json::from_value(answer["value"].take())?)
+    Ok(serde_json::from_value(response["value"].take())?)
 }
 
 /// Sums a field over all partitions of an endpoint.
-fn sum(endpoint: &Value, member: &str) -> u64 {
-    let lanes = endpoint["partitions"].as_array().into_iter().flatten();
-    lanes.filter_map(|lane| lane[member].as_u64()).sum()
+fn sum(endpoint: &Value, field: &str) -> u64 {
+    let workers = endpoint["partitions"].as_array().into_iter().flatten();
+    workers.filter_map(|worker| worker[field].as_u64()).sum()
 }

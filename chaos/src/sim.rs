@@ -3,7 +3,7 @@
 //! ```text
 //!             World ── one millisecond at a time
 //!   SimNetwork ◄─┬─► SimNode: a runtime of its own, paused time ── Cluster, Hubs, Edge
-//!                │       └─ Disk: writes the log when it says so
+//!                │       └─ Disk: controls when log writes complete
 //!   Nemesis ─────┤   crashes, pauses, partitions, clocks, disks
 //!   SimHubs ─────┘   per hub a Workload: clients at every node ──► History ──► invariants
 //! ```

@@ -16,7 +16,7 @@ use roost_engine::SeededBug;
 use crate::entropy;
 
 /// Open-ended runs start at a multiple of this seed, so that their ranges do not overlap.
-const APART: u64 = 1_000_000;
+const SEED_SPACING: u64 = 1_000_000;
 
 static FIRST_PANIC: OnceLock<String> = OnceLock::new();
 
@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         (None, Some(seeds), _) => many::run(seeds.clone(), None, arguments),
         (None, None, minutes) => {
             let time = Duration::from_secs(60 * minutes.unwrap_or(1));
-            let first = u64::from(rand::random::<u32>()) * APART;
+            let first = u64::from(rand::random::<u32>()) * SEED_SPACING;
             many::run(first..u64::MAX, Some(time), arguments)
         }
     }

@@ -1,4 +1,5 @@
-//! The files that clients have uploaded, and what a hub may hold of them. The simulation and the real runs share it.
+//! The files that clients have uploaded, and the versions that a hub may return. The simulation and the real runs share
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ pub(crate) struct Uploads(Mutex<BTreeMap<String, Versions>>);
 #[derive(Debug, Default)]
 struct Versions {
     acknowledged: Option<u64>,
-    /// Writes without an answer. Each may still take effect.
+    /// Writes without a response. Each may still take effect.
     unknown: BTreeSet<Option<u64>>,
     acknowledgements: u64,
 }
@@ -27,7 +28,7 @@ pub(crate) fn content(number: u64) -> Vec<u8> {
 }
 
 impl Uploads {
-    /// Is called before the request that commits or deletes.
+    /// Records a pending write. Call before the request that commits or deletes.
     pub(crate) fn begin(&self, name: &str, version: Option<u64>) {
         let mut names = self.0.lock();
         names
@@ -85,10 +86,10 @@ mod tests {
             uploads.acknowledge("a", version);
         }
         uploads.begin("a", Some(3));
-        let is_sound = |read: Option<&[u8]>| uploads.check("a", read).is_none();
-        assert!(is_sound(Some(&content(5))) && is_sound(Some(&content(3))));
-        assert!(!is_sound(None));
-        assert!(!is_sound(Some(&content(1))));
-        assert!(!is_sound(Some(&content(5)[..1000])));
+        let is_valid = |read: Option<&[u8]>| uploads.check("a", read).is_none();
+        assert!(is_valid(Some(&content(5))) && is_valid(Some(&content(3))));
+        assert!(!is_valid(None));
+        assert!(!is_valid(Some(&content(1))));
+        assert!(!is_valid(Some(&content(5)[..1000])));
     }
 }

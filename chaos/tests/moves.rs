@@ -1,5 +1,5 @@
 //! A hub's address fails over, and the hub moves with it to three other nodes: nothing acknowledged is lost, idle
-//! devices are told, and no device reconnects more than once.
+//! devices are disconnected, and no device reconnects more than once.
 
 use std::path::Path;
 

@@ -59,6 +59,6 @@ async fn the_hub_keeps_its_promises_whatever_is_broken() {
         broken.len(),
         broken.join("\n")
     );
-    let evidence = report.work.expect("work that came to its end").evidence;
+    let evidence = report.work.expect("the workload drained").evidence;
     assert_eq!(evidence.shortfalls(&minimum), [""; 0]);
 }

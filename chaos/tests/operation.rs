@@ -1,5 +1,4 @@
-//! Promises to operators, with three real nodes that have nothing else to do: wrong clocks cost nothing, and
-//! a node that has lost the others says so.
+//! Checks on three idle nodes that wrong clocks lose no data, and that a node reports the loss of its quorum.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,9 +23,9 @@ const TWO_DAYS: i32 = 2 * 24 * 60 * 60;
 /// Five retention checks at the interval that the test sets.
 const MANY_RETENTION_ROUNDS: Duration = Duration::from_secs(10);
 /// A timeout generous enough for a machine that is also compiling.
-const PATIENCE: Patience = Patience::seconds(180);
+const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 
-/// Its description in `roost cluster status`.
+/// The text for quorum loss in `roost cluster status`.
 const LOST: &str = "the meta group has no leader";
 
 fn prepare(name: &str) -> anyhow::Result<Fleet> {
@@ -38,9 +37,9 @@ fn prepare(name: &str) -> anyhow::Result<Fleet> {
     Fleet::prepare(plan)
 }
 
-async fn even_leaders(fleet: &Fleet, asked: u64) -> anyhow::Result<ClusterStatus> {
-    let node = fleet.service(asked)?;
-    let even = node.until_led("even leaders", PATIENCE, ClusterStatus::is_even);
+async fn even_leaders(fleet: &Fleet, via: u64) -> anyhow::Result<ClusterStatus> {
+    let node = fleet.service(via)?;
+    let even = node.until_led("balanced leaders", WAIT_TIMEOUT, ClusterStatus::is_even);
     even.await
 }
 
@@ -89,32 +88,32 @@ fn set_up_clocks(fleet: &mut Fleet, variables: &[&str]) -> anyhow::Result<Clocks
 /// devices.
 async fn fill(fleet: &Fleet, status: &ClusterStatus, node: u64) -> anyhow::Result<Vec<DeviceId>> {
     let owner = fleet.service(1)?;
-    let mut addressees: Vec<DeviceId> = Vec::new();
+    let mut recipients: Vec<DeviceId> = Vec::new();
     for number in 0..DEVICES {
         let device: DeviceId = format!("clock-{number:02}").parse()?;
         send_events(fleet, &owner.create_device(&device).await?).await?;
         let partition = &status.partitions[usize::from(partition_of(&device, PARTITIONS).0)];
-        if partition.leader == Some(node) && addressees.len() < MESSAGES {
+        if partition.leader == Some(node) && recipients.len() < MESSAGES {
             let body = b"stay".to_vec();
             owner.send_message(&device, &[], body).await?;
-            addressees.push(device);
+            recipients.push(device);
         }
     }
-    assert_eq!(addressees.len(), MESSAGES, "node {node} leads too little");
+    assert_eq!(recipients.len(), MESSAGES, "node {node} leads too little");
     assert_eq!(stored_events(&owner).await?, DEVICES * EVENTS);
-    Ok(addressees)
+    Ok(recipients)
 }
 
-/// Waits until a node says that the clock of another one is two days ahead.
-async fn until_told(fleet: &Fleet, at: u64, of: u64) -> anyhow::Result<()> {
+/// Waits until a node reports that the clock of another one is two days ahead.
+async fn wait_for_peer_offset(fleet: &Fleet, at: u64, of: u64) -> anyhow::Result<()> {
     let probes = fleet.probes(at)?;
     let offset = format!("roost_clock_offset_seconds{{peer=\"{of}\"}}");
     until(
-        "a node that tells of a wrong clock",
-        PATIENCE,
+        "the peer's clock offset metric",
+        WAIT_TIMEOUT,
         async || match probes.metric(&offset).await {
-            Ok(told) if (told - f64::from(TWO_DAYS)).abs() < 2.0 => Ok(()),
-            told => Err(format!("{offset} is {told:?}")),
+            Ok(output) if (output - f64::from(TWO_DAYS)).abs() < 2.0 => Ok(()),
+            output => Err(format!("{offset} is {output:?}")),
         },
     )
     .await
@@ -128,15 +127,15 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     fleet.start_all(1..=NODES).await?;
     let status = even_leaders(&fleet, 1).await?;
     let busiest = status.busiest().context("a cluster without nodes")?;
-    let addressees = fill(&fleet, &status, busiest).await?;
+    let recipients = fill(&fleet, &status, busiest).await?;
 
-    // From its next start on its clock is two days ahead, it leads its share by it, and another node says so.
+    // Restart the node two days ahead. It must regain its share of leaders, and a peer must report the offset.
     fleet.kill(busiest)?;
     clocks.set(busiest, TWO_DAYS)?;
     fleet.start(busiest, 1..=NODES)?;
     fleet.until_ready(busiest).await?;
     let other = if busiest == 1 { 2 } else { 1 };
-    until_told(&fleet, other, busiest).await?;
+    wait_for_peer_offset(&fleet, other, busiest).await?;
     let leaders = even_leaders(&fleet, other).await?.leaders();
     assert!(
         leaders.iter().any(|(id, led)| *id == busiest && *led >= 5),
@@ -148,12 +147,12 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     let begin = Instant::now();
     while begin.elapsed() < MANY_RETENTION_ROUNDS {
         assert_eq!(stored_events(&owner).await?, DEVICES * EVENTS);
-        let waiting = waiting_messages(&owner, &addressees).await?;
+        let waiting = waiting_messages(&owner, &recipients).await?;
         assert_eq!(waiting, MESSAGES as u64);
         sleep(Duration::from_secs(1)).await;
     }
 
-    // Leaders do look at the age of events all the while.
+    // Verify that age-based retention is active.
     let operator = fleet.operator(other);
     let shorter = ["hub", "set", "retention.age=1min"];
     operator.run(&shorter).await?;
@@ -162,8 +161,8 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
         clocks.set(id, 120)?;
     }
     until(
-        "events that go when they are too old",
-        PATIENCE,
+        "old events to expire",
+        WAIT_TIMEOUT,
         async || match stored_events(&owner).await {
             Ok(0) => Ok(()),
             stored => Err(format!("{stored:?} are there")),
@@ -172,16 +171,16 @@ async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Resul
     .await
 }
 
-/// Sets all clocks, and waits until every node says that the time has moved that way.
+/// Sets all clocks, and waits until every node reports that the time has moved that way.
 async fn move_time(
     fleet: &Fleet,
     clocks: &Clocks,
     nodes: u64,
-    (ahead, way): (i32, &str),
+    (ahead, direction): (i32, &str),
 ) -> anyhow::Result<()> {
     (1..=nodes).try_for_each(|id| clocks.set(id, ahead))?;
-    let line = format!("the cluster's time moved {way}");
-    until("nodes that follow their clocks", PATIENCE, async || {
+    let line = format!("the cluster's time moved {direction}");
+    until("nodes that follow their clocks", WAIT_TIMEOUT, async || {
         let silent = (1..=nodes)
             .map(|id| fleet.log(id))
             .find(|log| !log.contains(&line));
@@ -202,7 +201,7 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
         let device = owner.create_device(&id).await?;
         send_events(&fleet, &device).await?;
         move_time(&fleet, &clocks, nodes, (TWO_DAYS, "forward")).await?;
-        // Nothing is to happen, in several rounds of retention.
+        // Let retention run several times; it must delete nothing.
         sleep(Duration::from_secs(4)).await;
         move_time(&fleet, &clocks, nodes, (0, "back")).await?;
         send_events(&fleet, &device).await?;
@@ -213,33 +212,35 @@ async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() ->
     Ok(())
 }
 
-/// Waits until `/readyz`, the metrics and `roost cluster status` of a node say that it has lost the others.
-async fn until_alone(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
+/// Waits until `/readyz`, the metrics and `roost cluster status` of a node report the loss of its quorum.
+async fn wait_for_quorum_loss(fleet: &Fleet, survivor: u64) -> anyhow::Result<()> {
     let probes = fleet.probes(survivor)?;
     let operator = fleet.operator(survivor);
-    let readiness = until("a node that is not ready", PATIENCE, async || {
-        let told = probes.readiness().await?;
-        ensure!(!told.ready && !told.reasons.is_empty(), "{told:?}");
+    let readiness = until("a node that is not ready", WAIT_TIMEOUT, async || {
+        let output = probes.readiness().await?;
+        ensure!(!output.ready && !output.reasons.is_empty(), "{output:?}");
         Ok(())
     });
-    let metrics = until("metrics that say so", PATIENCE, async || {
+    let metrics = until("quorum loss in metrics", WAIT_TIMEOUT, async || {
         let down = probes.metric("roost_nodes_down").await?;
         let led = probes.metric("roost_partitions_led").await?;
         ensure!((down, led) == (2.0, 0.0), "{down} down, {led} led");
         Ok(())
     });
-    // The command fails, as the cluster is not whole, and prints what is wrong.
-    let status = until("a status that says so", PATIENCE, async || {
-        match operator.status().await {
-            Err(told) if told.to_string().contains(LOST) => Ok(()),
-            told => Err(format!("{told:?}")),
-        }
-    });
+    // The command fails, as the cluster is degraded, and prints what is wrong.
+    let status = until(
+        "quorum loss in status",
+        WAIT_TIMEOUT,
+        async || match operator.status().await {
+            Err(output) if output.to_string().contains(LOST) => Ok(()),
+            output => Err(format!("{output:?}")),
+        },
+    );
     tokio::try_join!(readiness, metrics, status).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
+async fn a_node_reports_the_loss_of_its_quorum() -> anyhow::Result<()> {
     let mut fleet = prepare("lost-majority")?;
     fleet.start_all(1..=NODES).await?;
     even_leaders(&fleet, 1).await?;
@@ -251,7 +252,7 @@ async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
         }
         // `sim/stories/leadership.rs` asserts the bound of two seconds, in simulated time.
         let lost_at = Instant::now();
-        until_alone(&fleet, survivor).await?;
+        wait_for_quorum_loss(&fleet, survivor).await?;
         publish(&format!(
             "{signal:?}: quorum loss reported after {:?}",
             lost_at.elapsed()
@@ -279,10 +280,10 @@ async fn a_node_without_a_majority_says_so() -> anyhow::Result<()> {
     fleet.kill(3)?;
     until(
         "a refusal to stop node 2",
-        PATIENCE,
+        WAIT_TIMEOUT,
         async || match operator.run(&may_stop).await {
-            Err(told) if told.to_string().contains("majority") => Ok(()),
-            told => Err(format!("{told:?}")),
+            Err(output) if output.to_string().contains("majority") => Ok(()),
+            output => Err(format!("{output:?}")),
         },
     )
     .await

@@ -1,5 +1,5 @@
 //! Leaders and endpoints are killed while devices send: every acknowledged message arrives, in the order of its
-//! device, and once where the endpoint can tell.
+//! device, and once if the endpoint deduplicates.
 
 use std::net::Ipv4Addr;
 use std::path::Path;

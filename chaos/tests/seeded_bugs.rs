@@ -9,7 +9,7 @@ use roost_engine::SeededBug;
 const SEEDS: u64 = 100;
 
 /// Part of the violation of a cluster that does not serve again.
-const NOT_HEALED: &str = "after every fault was taken away";
+const NOT_HEALED: &str = "after every fault was removed";
 
 /// The violations that a run of this seed reports.
 fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
@@ -34,13 +34,13 @@ fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
     let others = (1..=SEEDS).filter(|seed| *seed != first_seed);
     let found = std::iter::once(first_seed).chain(others).find_map(|seed| {
         let mut broken = broken(seed, Some(bug)).into_iter();
-        Some((seed, broken.find(|breach| breach.contains(promise))?))
+        Some((seed, broken.find(|violation| violation.contains(promise))?))
     });
     let name = bug.name();
-    let Some((seed, breach)) = found else {
+    let Some((seed, violation)) = found else {
         panic!("no seed of {SEEDS} with {name} breaks the promise \"{promise}\"");
     };
-    println!("{name}: seed {seed}: {breach}");
+    println!("{name}: seed {seed}: {violation}");
     if seed != first_seed {
         publish(&format!(
             "{name}: change the first seed in {} from {first_seed} to {seed}",
@@ -56,13 +56,13 @@ fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
 
 #[test]
 fn an_acknowledgement_before_the_fsync_is_found() {
-    let promise = "replicas do not come to the same position";
+    let promise = "replicas do not reach the same position";
     assert_found(SeededBug::AckBeforeFsync, 16, promise);
 }
 
 #[test]
 fn a_proposal_that_is_not_bound_to_its_term_is_found() {
-    let promise = "what was decided in one term is not written in another";
+    let promise = "proposals for a stale term are rejected";
     assert_found(SeededBug::UnfencedProposal, 1, promise);
 }
 
@@ -87,7 +87,7 @@ fn an_event_that_is_stored_twice_is_found() {
     assert_found(
         SeededBug::SkippedDedup,
         1,
-        "what was acknowledged is stored, once",
+        "acknowledged events are stored exactly once",
     );
 }
 
@@ -97,10 +97,10 @@ fn a_message_that_is_delivered_after_it_was_completed_is_found() {
 }
 
 #[test]
-fn a_hub_that_goes_by_the_clock_of_its_leader_is_found() {
+fn a_hub_that_uses_its_leaders_clock_is_found() {
     assert_found(
         SeededBug::OwnClock,
         1,
-        "nodes know the time while most clocks are right",
+        "cluster time is correct while most clocks are",
     );
 }

@@ -11,7 +11,7 @@ fn simulate(seed: u64, seconds: u64) -> Output {
         .expect("this crate's binary starts")
 }
 
-fn assert_sound(seed: u64, output: &Output) {
+fn assert_success(seed: u64, output: &Output) {
     let history = String::from_utf8_lossy(&output.stdout);
     let tail: Vec<&str> = history.lines().rev().take(40).collect();
     assert!(
@@ -27,7 +27,7 @@ fn assert_sound(seed: u64, output: &Output) {
 fn the_same_seed_gives_the_same_history_byte_for_byte() {
     let one = simulate(7, 10);
     let other = simulate(7, 10);
-    assert_sound(7, &one);
+    assert_success(7, &one);
     let end = String::from_utf8_lossy(&one.stdout);
     assert!(end.lines().count() > 1_000, "hardly anything happened");
     assert!(one.stdout == other.stdout, "two runs of one seed differ");
@@ -43,13 +43,13 @@ fn a_run_in_which_a_hub_is_deleted_and_created_again_is_the_same_twice() {
     let (seed, one) = runs
         .find(|(_, run)| String::from_utf8_lossy(&run.stdout).contains("[hub 2] created"))
         .expect("a seed that creates a hub again");
-    assert_sound(seed, &one);
+    assert_success(seed, &one);
     assert!(one.stdout == simulate(seed, 3).stdout, "two runs differ");
 }
 
 #[test]
 fn no_seed_breaks_a_promise() {
     for seed in 100..108 {
-        assert_sound(seed, &simulate(seed, 10));
+        assert_success(seed, &simulate(seed, 10));
     }
 }

@@ -1,7 +1,7 @@
 //! A low-level AMQP 1.0 client for tests and benchmarks.
 //!
-//! [`Wire`] is bytes and frames over TLS; [`frames`] is what a well-behaved client says, to be
-//! changed at will; [`Peer`] has an open connection with one session.
+//! [`Wire`] carries bytes and frames over TLS; [`frames`] builds valid frames that tests can modify; [`Peer`] has an
+//! open connection with one session.
 
 pub mod frames;
 mod peer;

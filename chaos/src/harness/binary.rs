@@ -5,7 +5,7 @@ use anyhow::{Context, bail};
 /// The `roost` binary to start: `ROOST_BINARY`, or the one that was built beside the running program.
 ///
 /// # Errors
-/// There is no such file; the text says how to build it.
+/// There is no such file; the error explains how to build it.
 pub fn roost_binary() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("ROOST_BINARY").map(PathBuf::from) {
         return if path.is_file() {

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-/// Where Debian puts the library, under `/usr/lib` or a folder for the processor's kind in it.
+/// Debian's path of the library, below `/usr/lib` or its architecture subfolder.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 /// The files that the library leaves in shared memory for every killed process.
 const SHARED: [&str; 2] = ["faketime_shm_", "sem.faketime_sem_"];
@@ -23,7 +23,7 @@ impl Clocks {
     /// Creates the clocks in `folder`, with zero offsets.
     ///
     /// # Errors
-    /// There is no library for it on this machine, or it does nothing here.
+    /// `libfaketime` is missing or has no effect.
     pub fn create(folder: &Path, places: u64) -> anyhow::Result<Self> {
         let clocks = Self {
             folder: folder.to_owned(),
@@ -32,11 +32,11 @@ impl Clocks {
         for place in 1..=places {
             clocks.set(place, 0)?;
         }
-        clocks.try_out()?;
+        clocks.verify()?;
         Ok(clocks)
     }
 
-    /// Whether this machine has the library for them.
+    /// Returns whether `libfaketime` is installed.
     pub fn are_permitted() -> bool {
         library().is_some()
     }
@@ -44,12 +44,12 @@ impl Clocks {
     /// Returns the command prefix that runs a process with the clock of `place`.
     pub fn launcher(&self, place: u64) -> Vec<String> {
         let file = self.file(place);
-        let mut words = with(&self.preload);
-        words.extend([
+        let mut args = preload_prefix(&self.preload);
+        args.extend([
             format!("FAKETIME_TIMESTAMP_FILE={}", file.display()),
             "FAKETIME_CACHE_DURATION=1".to_owned(),
         ]);
-        words
+        args
     }
 
     /// Returns the command prefix that sets the clock back by `days`; empty if the library is not installed.
@@ -57,21 +57,21 @@ impl Clocks {
         let Some(preload) = library() else {
             return Vec::new();
         };
-        let mut words = with(&preload);
-        words.push(format!("FAKETIME=-{days}d"));
-        words
+        let mut args = preload_prefix(&preload);
+        args.push(format!("FAKETIME=-{days}d"));
+        args
     }
 
-    /// Lets the clock of a place be this many seconds ahead; negative for behind. Processes see it within two seconds.
+    /// Sets the clock offset of `place` in seconds. Processes see it within two seconds.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn set(&self, place: u64, ahead: i32) -> anyhow::Result<()> {
-        // Renamed into its place, as it may be read at any moment.
+        // Replace the file atomically, as it may be read at any moment.
         let file = self.file(place);
-        let draft = self.file(place).with_extension("new");
-        fs::write(&draft, format!("{ahead:+}\n"))?;
-        Ok(fs::rename(draft, file)?)
+        let temporary = self.file(place).with_extension("new");
+        fs::write(&temporary, format!("{ahead:+}\n"))?;
+        Ok(fs::rename(temporary, file)?)
     }
 
     fn file(&self, place: u64) -> PathBuf {
@@ -79,7 +79,7 @@ impl Clocks {
     }
 
     /// Verifies that a child process observes a clock offset.
-    fn try_out(&self) -> anyhow::Result<()> {
+    fn verify(&self) -> anyhow::Result<()> {
         const HOUR: i32 = 3600;
         self.set(1, HOUR)?;
         let wrong = seconds(&self.launcher(1));
@@ -99,8 +99,8 @@ impl Drop for Clocks {
     }
 }
 
-/// The beginning of a command that runs under the library.
-fn with(preload: &Path) -> Vec<String> {
+/// Returns the command prefix that preloads the library.
+fn preload_prefix(preload: &Path) -> Vec<String> {
     vec![
         "env".to_owned(),
         format!("LD_PRELOAD={}", preload.display()),
@@ -110,14 +110,15 @@ fn with(preload: &Path) -> Vec<String> {
 
 /// Returns the Unix time in seconds as seen by a process started with `launcher`.
 fn seconds(launcher: &[String]) -> anyhow::Result<i64> {
-    let (program, words) = launcher.split_first().context("an empty launcher")?;
+    let (program, args) = launcher.split_first().context("an empty launcher")?;
     let output = Command::new(program)
-        .args(words)
+        .args(args)
         .args(["date", "+%s"])
         .output()
         .context("cannot start date")?;
-    let said = String::from_utf8_lossy(&output.stdout);
-    said.trim()
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    stdout
+        .trim()
         .parse()
         .with_context(|| format!("date: {}", String::from_utf8_lossy(&output.stderr)))
 }
@@ -136,7 +137,7 @@ pub(crate) fn sweep() {
     }
 }
 
-/// The library, where it is installed.
+/// Returns the library's path, if it is installed.
 fn library() -> Option<PathBuf> {
     let root = Path::new("/usr/lib");
     let folders = fs::read_dir(root).ok()?.flatten().map(|entry| entry.path());

@@ -9,7 +9,7 @@ use super::{Patience, ServiceClient, until};
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
-    /// The leader of the meta group, as far as the answering node knows.
+    /// The leader of the meta group, according to the responding node.
     #[serde(default)]
     pub meta_leader: Option<u64>,
     /// The level that all nodes understand; the first release reports none.
@@ -30,17 +30,17 @@ pub struct NodeStatus {
 #[serde(rename_all = "camelCase")]
 pub struct PartitionStatus {
     pub id: u16,
-    /// The node that leads it, as far as the answering node knows.
+    /// The node that leads it, according to the responding node.
     pub leader: Option<u64>,
-    /// Where its replicas should be.
+    /// The planned placement of its replicas.
     pub replicas: Vec<u64>,
-    /// Its voters; empty when the answering node holds no replica.
+    /// Its voters; empty when the responding node holds no replica.
     pub voters: Vec<u64>,
     pub term: Option<u64>,
-    /// The last index of the answering node's log, and the last purged one.
+    /// The last index of the responding node's log, and the last purged one.
     pub last_log_index: Option<u64>,
     pub purged_index: Option<u64>,
-    /// The last entry that the answering node has applied.
+    /// The last entry that the responding node has applied.
     pub applied_index: Option<u64>,
     /// The last log index replicated to each node. Only the leader reports it.
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,

@@ -26,7 +26,7 @@ impl ServiceClient {
         sent["sequenceNumber"].as_u64().context("no sequenceNumber")
     }
 
-    /// How many messages wait for a device, those that it holds included.
+    /// Returns the number of a device's queued messages, including locked ones.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

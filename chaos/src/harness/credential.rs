@@ -11,7 +11,7 @@ const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 /// A device's hub, identity and key.
 #[derive(Debug, Clone)]
 pub struct DeviceCredential {
-    /// The hub's name as connection strings have it.
+    /// The hub's name as it appears in connection strings.
     pub host: HubName,
     pub identity: Identity,
     pub key: SymmetricKey,

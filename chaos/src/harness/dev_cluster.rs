@@ -11,11 +11,11 @@ use anyhow::{Context, bail};
 use super::{DevFile, roost_binary};
 
 /// A cold start takes two seconds; a machine that compiles next to it takes longer.
-const START_LIMIT: Duration = Duration::from_secs(180);
-const STOP_LIMIT: Duration = Duration::from_secs(90);
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 const INTERVAL: Duration = Duration::from_millis(20);
 
-/// A fresh cluster of real node processes, started with `roost dev` and stopped with its owner.
+/// A fresh cluster of real node processes, started with `roost dev` and stopped on drop.
 ///
 /// `roost dev --until-stdin-closes` ends when this process does, however that happens: a cluster that
 /// lives in a `static`, whose destructor never runs, is stopped all the same.
@@ -24,7 +24,7 @@ pub struct DevCluster {
     folder: PathBuf,
     binary: PathBuf,
     file: DevFile,
-    /// Stops every node, whoever started it.
+    /// Dropping this stops every node, including restarted ones.
     process: Option<DevProcess>,
     /// Nodes that were killed and started again.
     restarted: Vec<(u64, Restarted)>,
@@ -37,7 +37,7 @@ impl DevCluster {
     /// A cluster of an earlier run on the same addresses that is still stopping is waited for.
     ///
     /// # Errors
-    /// There is no binary, or the cluster does not come up; the text holds what it logged.
+    /// There is no binary, or the cluster does not come up; the error contains its log.
     pub fn start(folder: &Path, nodes: usize, first_address: Ipv4Addr) -> anyhow::Result<Self> {
         let address = first_address.to_string();
         let nodes = nodes.to_string();
@@ -57,7 +57,7 @@ impl DevCluster {
     fn begin(folder: &Path, first_address: Ipv4Addr, plan: &[&str]) -> anyhow::Result<Self> {
         let binary = roost_binary()?;
         let mut process = DevProcess::start(&binary, folder, first_address, plan)?;
-        let file = process.wait_until_it_serves(folder)?;
+        let file = process.wait_until_ready(folder)?;
         let folder = folder.to_owned();
         Ok(Self {
             folder,
@@ -68,7 +68,7 @@ impl DevCluster {
         })
     }
 
-    /// The description that `roost dev` gave of the cluster when it began to serve.
+    /// Returns the cluster's `dev.json`.
     pub fn file(&self) -> &DevFile {
         &self.file
     }
@@ -187,8 +187,8 @@ impl DevProcess {
         Ok(Self { child, log })
     }
 
-    fn wait_until_it_serves(&mut self, folder: &Path) -> anyhow::Result<DevFile> {
-        let deadline = Instant::now() + START_LIMIT;
+    fn wait_until_ready(&mut self, folder: &Path) -> anyhow::Result<DevFile> {
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             if let Some(status) = self.child.try_wait()? {
                 bail!("roost dev ended with {status}:\n{}", self.log_text());
@@ -199,7 +199,7 @@ impl DevProcess {
             }
             if Instant::now() > deadline {
                 bail!(
-                    "roost dev does not serve after {START_LIMIT:?}:\n{}",
+                    "roost dev does not serve after {START_TIMEOUT:?}:\n{}",
                     self.log_text()
                 );
             }
@@ -213,10 +213,10 @@ impl DevProcess {
 }
 
 impl Drop for DevProcess {
-    /// Has the nodes stopped and waits until they have ended.
+    /// Stops the nodes and waits for them to exit.
     fn drop(&mut self) {
         drop(self.child.stdin.take());
-        let deadline = Instant::now() + STOP_LIMIT;
+        let deadline = Instant::now() + STOP_TIMEOUT;
         while Instant::now() < deadline {
             if !matches!(self.child.try_wait(), Ok(None)) {
                 return;
@@ -242,7 +242,7 @@ fn claim(log: &Path) -> anyhow::Result<File> {
     Ok(file)
 }
 
-/// The file of an earlier run must not be taken for this one's.
+/// Removes an earlier run's file, which would falsely signal readiness.
 fn remove_stale(file: &Path) -> anyhow::Result<()> {
     match std::fs::remove_file(file) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),

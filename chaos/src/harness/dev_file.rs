@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 
-/// `dev.json`: what `roost dev` says about the cluster that it serves.
+/// `dev.json`: the cluster description written by `roost dev`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct DevFile {
     /// `HostName=` of the connection strings.
@@ -44,7 +44,7 @@ impl DevFile {
     /// Reads `dev.json` of a cluster's folder.
     ///
     /// # Errors
-    /// The file is missing or has another form.
+    /// The file is missing or malformed.
     pub fn read(folder: &Path) -> anyhow::Result<Self> {
         let path = folder.join(Self::NAME);
         let text = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;

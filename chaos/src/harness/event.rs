@@ -40,10 +40,10 @@ impl Event {
         self.system("iothub-message-source") == Some("Telemetry")
     }
 
-    /// When the hub says that it stored it.
+    /// Returns the event's enqueue time.
     ///
     /// # Errors
-    /// The service sent something that is no time.
+    /// The timestamp is malformed.
     pub fn enqueued_at(&self) -> anyhow::Result<Timestamp> {
         Ok(Timestamp::parse_iso(&self.enqueued_time_utc)?)
     }

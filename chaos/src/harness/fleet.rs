@@ -19,7 +19,7 @@ const HUB: &str = "fleet.example.com";
 /// Long enough for a machine that is also compiling.
 const START_TIMEOUT: Patience = Patience::seconds(180);
 
-/// More bytes of events than a short run makes.
+/// A retention size that keeps all events of a short run.
 pub const EVERYTHING: u64 = 4 << 30;
 
 /// The shape and settings of a fleet.
@@ -29,14 +29,14 @@ pub struct FleetPlan {
     pub folder: PathBuf,
     /// Loopback address of node 1; node n has the n-th one from here.
     pub first_address: Ipv4Addr,
-    /// The nodes that form the cluster are 1 to this.
+    /// The number of initial nodes, whose ids start at 1.
     pub founders: u64,
     /// The highest id that a node will ever have: certificates cover its address.
     pub most: u64,
     pub partitions: u16,
     /// The device event kinds to emit (`hub.events`).
     pub events: &'static [&'static str],
-    /// The lines of `[limits]`: what differs from the defaults.
+    /// The lines of `[limits]`, which override the defaults.
     pub limits: &'static str,
     /// Bytes of events that a partition keeps.
     pub retention: u64,
@@ -89,16 +89,16 @@ pub struct Place {
 }
 
 /// Nodes that are set up as on machines of their own: keys from `roost pki`, a configuration file
-/// each, started one by one with `roost node --config`. They end with their owner.
+/// each, started one by one with `roost node --config`. They are killed on drop.
 #[derive(Debug)]
 pub struct Fleet {
     plan: FleetPlan,
     /// The binary of operators, and of nodes unless another release was installed.
     release: Release,
-    /// Nodes that run another one.
+    /// Per-node overrides of `release`.
     releases: BTreeMap<u64, Release>,
     /// The command prefix of `roost pki`.
-    issuing: Vec<String>,
+    pki_launcher: Vec<String>,
     /// Whether retention runs immediately after the cluster's time jumps.
     trims_at_once: bool,
     /// Connection string of the policy `iothubowner`.
@@ -106,9 +106,9 @@ pub struct Fleet {
     /// Connection string of the cluster key, once there is one.
     cluster_key: Option<String>,
     /// The CA certificate, as PEM.
-    authority: String,
+    ca_pem: String,
     running: BTreeMap<u64, NodeProcess>,
-    /// Nodes that are somewhere else than the plan says.
+    /// Per-node overrides of address, data folder and launcher.
     places: BTreeMap<u64, Place>,
     /// The zones of the nodes that name one.
     zones: BTreeMap<u64, String>,
@@ -130,7 +130,7 @@ impl Fleet {
     ///
     /// # Errors
     /// As for [`Fleet::prepare`].
-    pub fn prepare_with(plan: FleetPlan, issuing: Vec<String>) -> anyhow::Result<Self> {
+    pub fn prepare_with(plan: FleetPlan, pki_launcher: Vec<String>) -> anyhow::Result<Self> {
         let release = Release::current()?;
         let claim = claim(plan.first_address)?;
         for id in 1..=plan.most {
@@ -140,7 +140,7 @@ impl Fleet {
             fs::remove_dir_all(&plan.folder).context("cannot empty the fleet's folder")?;
         }
         fs::create_dir_all(&plan.folder)?;
-        let pki = |arguments: &[&str]| pki(&issuing, &release.binary, &plan.folder, arguments);
+        let pki = |arguments: &[&str]| pki(&pki_launcher, &release.binary, &plan.folder, arguments);
         let printed = pki(&["init", "--hub", HUB])?;
         let owner = printed.lines().find_map(|line| line.strip_prefix("owner"));
         let owner = owner
@@ -155,16 +155,16 @@ impl Fleet {
             server.extend(["--ip", address]);
         }
         pki(&server)?;
-        let authority = fs::read_to_string(plan.folder.join("ca.pem"))?;
+        let ca_pem = fs::read_to_string(plan.folder.join("ca.pem"))?;
         Ok(Self {
             plan,
             release,
             releases: BTreeMap::new(),
-            issuing,
+            pki_launcher,
             trims_at_once: false,
             owner,
             cluster_key: None,
-            authority,
+            ca_pem,
             running: BTreeMap::new(),
             places: BTreeMap::new(),
             zones: BTreeMap::new(),
@@ -183,7 +183,7 @@ impl Fleet {
         }
         let file = self.configure(id, peers)?;
         let release = self.releases.get(&id).unwrap_or(&self.release);
-        // The log of its last process tells why that ended.
+        // Keep the previous log, which has the exit reason.
         let log = self.log_of(id);
         if log.exists() {
             fs::rename(&log, log.with_extension("log.before"))?;
@@ -229,7 +229,7 @@ impl Fleet {
     ) -> anyhow::Result<PathBuf> {
         let folder = &self.plan.folder;
         let words = ["issue", "node", "--id", &id.to_string()];
-        pki(&self.issuing, &self.release.binary, folder, &words)?;
+        pki(&self.pki_launcher, &self.release.binary, folder, &words)?;
         let release = self.releases.get(&id).unwrap_or(&self.release);
         let config = NodeConfig {
             id,
@@ -281,7 +281,7 @@ impl Fleet {
             .pid()
     }
 
-    /// Where node `id` runs from its next start on.
+    /// Sets where node `id` runs from its next start on.
     pub fn place(&mut self, id: u64, place: Place) {
         self.places.insert(id, place);
     }
@@ -296,12 +296,12 @@ impl Fleet {
         self.place(id, place);
     }
 
-    /// The zone that node `id` names from its next start on.
+    /// Sets the zone of node `id` from its next start on.
     pub fn set_zone(&mut self, id: u64, zone: &str) {
         self.zones.insert(id, zone.to_owned());
     }
 
-    /// Which release node `id` runs from its next start on.
+    /// Sets which release node `id` runs from its next start on.
     pub fn install(&mut self, id: u64, release: &Release) {
         self.releases.insert(id, release.clone());
     }
@@ -343,7 +343,7 @@ impl Fleet {
         fs::read_to_string(self.log_of(id)).unwrap_or_default()
     }
 
-    /// A back end with the hub owner's rights at node `id`.
+    /// Returns a client with the hub owner's rights for node `id`.
     ///
     /// # Errors
     /// The connection string or the certificate cannot be read.
@@ -377,12 +377,12 @@ impl Fleet {
     pub fn service_as(&self, id: u64, connection_string: &str) -> anyhow::Result<ServiceClient> {
         ServiceClient::at(
             (self.address(id), 443).into(),
-            &self.authority,
+            &self.ca_pem,
             connection_string,
         )
     }
 
-    /// The plain listener of node `id`.
+    /// Returns a readiness and metrics client for node `id`.
     ///
     /// # Errors
     /// No HTTP client can be made.
@@ -390,7 +390,7 @@ impl Fleet {
         Probes::at((self.address(id), 9600).into())
     }
 
-    /// An operator who talks to node `via`.
+    /// Returns a CLI runner that connects to node `via`.
     pub fn operator(&self, via: u64) -> Operator {
         Operator {
             binary: self.release.binary.clone(),
@@ -405,10 +405,10 @@ impl Fleet {
     /// # Errors
     /// The certificate cannot be read.
     pub fn trust(&self) -> anyhow::Result<Trust> {
-        Trust::from_pem(&self.authority)
+        Trust::from_pem(&self.ca_pem)
     }
 
-    /// Where node `id` speaks MQTT over TLS.
+    /// Returns the MQTT over TLS address of node `id`.
     pub fn mqtt_address(&self, id: u64) -> SocketAddr {
         (self.address(id), 8883).into()
     }
@@ -464,9 +464,9 @@ fn pki(
         .output()
         .context("cannot start roost pki")?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         bail!(
-            "roost pki {arguments:?} ended with {}: {said}",
+            "roost pki {arguments:?} ended with {}: {stderr}",
             output.status
         );
     }
@@ -476,7 +476,7 @@ fn pki(
 /// Waits until no other fleet has these addresses.
 fn claim(first_address: Ipv4Addr) -> anyhow::Result<File> {
     let path = std::env::temp_dir().join(format!("roost-fleet-{first_address}.lock"));
-    // Another user may have made it, and a lock needs no right to write.
+    // Another user may own the file, and locking needs no write permission.
     let file = File::open(&path).or_else(|_| File::create(&path));
     let file = file.with_context(|| format!("cannot open {}", path.display()))?;
     file.lock()

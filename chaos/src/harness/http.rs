@@ -1,6 +1,6 @@
 use reqwest::ClientBuilder;
 
-/// A client that goes straight to the node. Makes sure that TLS has its provider.
+/// Returns a client builder that ignores proxies. Installs the TLS crypto provider if necessary.
 pub(super) fn builder() -> ClientBuilder {
     // Another library may have installed the same provider before.
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -6,13 +6,13 @@ use std::process::Stdio;
 use anyhow::{Context, bail};
 use tokio::process::Command;
 
-/// An operator at a shell: commands of `roost` against one node.
+/// Runs `roost` commands against one node.
 #[derive(Debug, Clone)]
 pub struct Operator {
     pub(super) binary: PathBuf,
     pub(super) connection_string: String,
     pub(super) ca: PathBuf,
-    /// The node that is talked to.
+    /// The node that receives the commands.
     pub(super) via: SocketAddr,
 }
 
@@ -28,7 +28,7 @@ impl Operator {
     /// `roost cluster join`
     ///
     /// # Errors
-    /// The command fails; the text holds what it printed.
+    /// The command fails; the error contains its output.
     pub async fn join(&self, id: u64, address: SocketAddr) -> anyhow::Result<()> {
         let id = id.to_string();
         let address = address.to_string();
@@ -58,7 +58,7 @@ impl Operator {
     /// `roost cluster verify`
     ///
     /// # Errors
-    /// As for [`Operator::join`]; so it does when copies differ.
+    /// As for [`Operator::join`]. The command fails if replicas differ.
     pub async fn verify(&self) -> anyhow::Result<String> {
         self.run(&["cluster", "verify"]).await
     }
@@ -93,7 +93,7 @@ impl Operator {
         ]
     }
 
-    /// A command as it is given, for a process that runs until it is dropped.
+    /// Builds a command whose process is killed on drop.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command
@@ -116,10 +116,10 @@ impl Operator {
             .await
             .context("cannot start roost")?;
         if !output.status.success() {
-            let told = String::from_utf8_lossy(&output.stdout);
-            let said = String::from_utf8_lossy(&output.stderr);
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             bail!(
-                "roost {arguments:?} ended with {}: {told}{said}",
+                "roost {arguments:?} ended with {}: {stdout}{stderr}",
                 output.status
             );
         }

@@ -9,7 +9,7 @@ use time::format_description::well_known::Rfc2822;
 
 use super::{Patience, http, now, until};
 
-const LIMIT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client of a node's plain listener: readiness and metrics.
 #[derive(Debug, Clone)]
@@ -18,7 +18,7 @@ pub struct Probes {
     base: String,
 }
 
-/// The answer of `/readyz`.
+/// The response of `/readyz`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Readiness {
     pub ready: bool,
@@ -32,7 +32,7 @@ impl Probes {
     /// # Errors
     /// No HTTP client can be made.
     pub fn at(address: SocketAddr) -> anyhow::Result<Self> {
-        let http = http::builder().timeout(LIMIT).build()?;
+        let http = http::builder().timeout(REQUEST_TIMEOUT).build()?;
         let base = format!("http://{address}");
         Ok(Self { http, base })
     }
@@ -49,20 +49,20 @@ impl Probes {
     /// By how many seconds the node's clock is ahead of this machine's; negative for behind.
     ///
     /// # Errors
-    /// The listener does not answer, or with something else than a date.
+    /// The request fails, or the response has no valid date.
     pub async fn clock_ahead(&self) -> anyhow::Result<i64> {
-        let answer = self
+        let response = self
             .http
             .get(format!("{}/readyz", self.base))
             .send()
             .await?;
-        let date = answer
+        let date = response
             .headers()
             .get(DATE)
-            .context("an answer without a date")?;
-        let told = OffsetDateTime::parse(date.to_str()?, &Rfc2822)?;
-        let here = i64::try_from(now().0 / 1000)?;
-        Ok(told.unix_timestamp() - here)
+            .context("a response without a date")?;
+        let reported = OffsetDateTime::parse(date.to_str()?, &Rfc2822)?;
+        let local = i64::try_from(now().0 / 1000)?;
+        Ok(reported.unix_timestamp() - local)
     }
 
     /// Waits until the node serves.
@@ -70,12 +70,12 @@ impl Probes {
     /// # Errors
     /// The wait times out.
     pub async fn until_ready(&self, patience: Patience) -> anyhow::Result<()> {
-        until("a node that serves", patience, async || {
-            let told = self.readiness().await.map_err(|error| error.to_string())?;
-            if told.ready {
+        until("node readiness", patience, async || {
+            let reported = self.readiness().await.map_err(|error| error.to_string())?;
+            if reported.ready {
                 Ok(())
             } else {
-                Err(format!("{:?}", told.reasons))
+                Err(format!("{:?}", reported.reasons))
             }
         })
         .await
@@ -85,7 +85,7 @@ impl Probes {
     /// if there is none.
     ///
     /// # Errors
-    /// The listener does not answer, or with something else than numbers.
+    /// The request fails, or a value is not a number.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let url = format!("{}/metrics", self.base);
         let text = self.http.get(url).send().await?.text().await?;
@@ -96,8 +96,8 @@ impl Probes {
 fn sum_series(exposition: &str, selector: &str) -> Result<f64, std::num::ParseFloatError> {
     let (name, labels) = split_series(selector);
     let is_selected = |series| {
-        let (its_name, its_labels) = split_series(series);
-        its_name == name && labels.iter().all(|label| its_labels.contains(label))
+        let (series_name, series_labels) = split_series(series);
+        series_name == name && labels.iter().all(|label| series_labels.contains(label))
     };
     exposition
         .lines()

@@ -27,10 +27,10 @@ pub struct Release {
 }
 
 impl Release {
-    /// The one that is tested.
+    /// Returns the release under test.
     ///
     /// # Errors
-    /// There is no binary; the text says how to build it.
+    /// There is no binary; the error explains how to build it.
     pub fn current() -> anyhow::Result<Self> {
         Ok(Self {
             binary: roost_binary()?,
@@ -78,10 +78,10 @@ impl Release {
             .starts_with(format!("roost {release}.").as_bytes()))
     }
 
-    /// The one that `ROOST_OLD_BINARY` names; none when it is not set.
+    /// Returns the release that `ROOST_OLD_BINARY` names, or `None` if it is not set.
     ///
     /// # Errors
-    /// It names something else than a file.
+    /// The path is not a file.
     pub fn earlier() -> anyhow::Result<Option<Self>> {
         let Some(binary) = std::env::var_os(EARLIER).map(PathBuf::from) else {
             return Ok(None);

@@ -8,7 +8,7 @@ use super::ServiceClient;
 use super::service::accepted;
 
 /// Timeout for a partition's replicas to read all their rows.
-const READING: Duration = Duration::from_secs(600);
+const CHECKSUM_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The response to `GET /admin/cluster/partitions/{p}/checksums`.
 #[derive(Debug, Clone, Deserialize)]
@@ -17,7 +17,7 @@ struct Checksums {
     partition: u16,
     /// The entry of the log as of which the rows were read.
     applied_index: u64,
-    /// By node; none for one that did not answer.
+    /// The checksum of each node; `None` if it did not respond.
     replicas: BTreeMap<u64, Option<String>>,
 }
 
@@ -40,25 +40,27 @@ impl ServiceClient {
         let mut replicas = Replicas::default();
         for partition in 0..self.partition_count().await? {
             let path = format!("/admin/cluster/partitions/{partition}/checksums");
-            let request = self.authorized(Method::GET, &path).timeout(READING);
-            let told: Checksums = accepted(request.send().await?).await?.json().await?;
-            replicas.add(&told);
+            let request = self
+                .authorized(Method::GET, &path)
+                .timeout(CHECKSUM_TIMEOUT);
+            let response: Checksums = accepted(request.send().await?).await?.json().await?;
+            replicas.add(&response);
         }
         Ok(replicas)
     }
 }
 
 impl Replicas {
-    fn add(&mut self, told: &Checksums) {
-        let mut checksums = told.replicas.values();
+    fn add(&mut self, response: &Checksums) {
+        let mut checksums = response.replicas.values();
         let first = checksums.next();
         if first.is_none_or(Option::is_none) || checksums.any(|one| Some(one) != first) {
-            let partition = told.partition;
-            let entry = told.applied_index;
+            let partition = response.partition;
+            let entry = response.applied_index;
             let what = format!("replicas of partition {partition} at entry {entry}");
-            self.broken.push(format!("{what}: {:?}", told.replicas));
+            self.broken.push(format!("{what}: {:?}", response.replicas));
         }
-        self.compared += told.replicas.values().flatten().count() as u64;
+        self.compared += response.replicas.values().flatten().count() as u64;
     }
 }
 
@@ -71,9 +73,9 @@ mod tests {
     #[test]
     fn a_divergent_or_missing_replica_is_reported() {
         let compare = |replicas: serde_json::Value| {
-            let told = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
+            let response = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
             let mut all = Replicas::default();
-            all.add(&serde_json::from_value(told).unwrap());
+            all.add(&serde_json::from_value(response).unwrap());
             (all.compared, all.broken.len())
         };
         assert_eq!(compare(json!({"1": "a", "2": "a", "3": "a"})), (3, 0));

@@ -23,8 +23,8 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~');
 /// Tokens are made per request, as the SDKs do.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
-const REQUEST_LIMIT: Duration = Duration::from_secs(30);
-/// Events per page; the most that the service gives.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Events per page; the service's maximum.
 const PAGE: u64 = 1000;
 
 /// A back end that talks to one node over HTTPS with a shared access policy.
@@ -39,7 +39,7 @@ pub struct ServiceClient {
     pub(super) operator: Option<Box<ServiceClient>>,
 }
 
-/// An answer other than 2xx.
+/// A non-2xx response.
 #[derive(Debug)]
 pub struct ServiceRefusal {
     pub status: u16,
@@ -85,7 +85,7 @@ impl ServiceClient {
         let trust = Certificate::from_pem(trust.as_bytes())?;
         let http = http::builder()
             .tls_certs_only([trust])
-            .timeout(REQUEST_LIMIT)
+            .timeout(REQUEST_TIMEOUT)
             .build()?;
         let base = format!("https://{node}");
         Ok(Self {
@@ -121,10 +121,10 @@ impl ServiceClient {
         roost_model::sign(&resource, &self.key, expires, Some(&self.policy))
     }
 
-    /// Sends an authorized request and reads the JSON of a 2xx answer.
+    /// Sends an authorized request and reads the JSON of a 2xx response.
     ///
     /// # Errors
-    /// No answer, a [`ServiceRefusal`], or something else than JSON.
+    /// The request fails, is refused with a [`ServiceRefusal`], or returns invalid JSON.
     pub async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -135,11 +135,11 @@ impl ServiceClient {
         if let Some(body) = body {
             request = request.json(body);
         }
-        let answer = accepted(request.send().await?).await?;
-        answer
+        let response = accepted(request.send().await?).await?;
+        response
             .json()
             .await
-            .with_context(|| format!("the answer to {path}"))
+            .with_context(|| format!("the response to {path}"))
     }
 
     /// Creates a device with generated keys.
@@ -149,8 +149,8 @@ impl ServiceClient {
     pub async fn create_device(&self, device: &DeviceId) -> anyhow::Result<DeviceCredential> {
         let body = json!({ "deviceId": device.as_str() });
         let path = device_path(device);
-        let made: Value = self.call(Method::PUT, &path, Some(&body)).await?;
-        self.credential(device, &made)
+        let created: Value = self.call(Method::PUT, &path, Some(&body)).await?;
+        self.credential(device, &created)
     }
 
     /// Creates a device unless it exists.
@@ -163,14 +163,14 @@ impl ServiceClient {
                 let found = self.device(device).await?;
                 self.credential(device, &found)
             }
-            answer => answer,
+            response => response,
         }
     }
 
     /// A device's credential from its identity document.
     fn credential(&self, device: &DeviceId, document: &Value) -> anyhow::Result<DeviceCredential> {
         let key = document["authentication"]["symmetricKey"]["primaryKey"].as_str();
-        let key = SymmetricKey::from_base64(key.context("the answer has no primary key")?)?;
+        let key = SymmetricKey::from_base64(key.context("the response has no primary key")?)?;
         Ok(DeviceCredential::new(self.hub.clone(), device.clone(), key))
     }
 
@@ -194,7 +194,7 @@ impl ServiceClient {
         Ok(u16::try_from(count)?)
     }
 
-    /// One page of a partition's events; `from` is the part of the query that says where to begin.
+    /// One page of a partition's events; `from` is the query parameter for the start position.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].
@@ -203,7 +203,7 @@ impl ServiceClient {
         self.call(Method::GET, &path, None).await
     }
 
-    /// The first event of a partition from some place on, if there is one; `from` is as for [`ServiceClient::page`].
+    /// The first event of a partition from a start position, if there is one; `from` is as for [`ServiceClient::page`].
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].
@@ -258,16 +258,16 @@ fn is_conflict(error: &anyhow::Error) -> bool {
         .is_some_and(|refusal| refusal.status == 409)
 }
 
-pub(super) async fn accepted(answer: Response) -> anyhow::Result<Response> {
-    if answer.status().is_success() {
-        return Ok(answer);
+pub(super) async fn accepted(response: Response) -> anyhow::Result<Response> {
+    if response.status().is_success() {
+        return Ok(response);
     }
-    let status = answer.status().as_u16();
-    let error = answer.headers().get("iothub-errorcode");
+    let status = response.status().as_u16();
+    let error = response.headers().get("iothub-errorcode");
     let error = error
         .and_then(|value| value.to_str().ok())
         .map(str::to_owned);
-    let body = answer.text().await.unwrap_or_default();
+    let body = response.text().await.unwrap_or_default();
     Err(ServiceRefusal {
         status,
         error,

@@ -30,9 +30,9 @@ pub struct Target {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetFacts {
-    /// Its list in the routing document.
+    /// The endpoint kind, as named in the routing document.
     pub kind: String,
-    /// Its entry there, without a name.
+    /// The endpoint definition, without a name.
     pub endpoint: Value,
     /// Whether it holds each message once, however often it is sent.
     pub once: bool,
@@ -47,12 +47,12 @@ pub struct TargetFault {
     pub change: BTreeMap<String, Value>,
     pub error: String,
     pub reason: String,
-    /// The large messages that are dead-lettered all the same, because the server has told its limit.
+    /// The large messages that are dead-lettered anyway, because the server has reported its limit.
     #[serde(default, rename = "setAside")]
     pub set_aside: u64,
 }
 
-/// A message as the target has it.
+/// A message that the target received.
 #[derive(Debug, Deserialize)]
 pub struct Arrival {
     pub device: String,
@@ -62,7 +62,7 @@ pub struct Arrival {
 }
 
 impl Target {
-    /// Starts those that `ROOST_TARGETS` names, with commas between or as `all`; by default the quick ones. They
+    /// Starts the servers that `ROOST_TARGETS` names, separated by commas or as `all`; by default the quick ones. They
     /// listen on `host`, for which `pki` has a certificate.
     ///
     /// # Errors
@@ -99,7 +99,7 @@ impl Target {
         Ok(started)
     }
 
-    /// Starts one, chosen or not. The inner error is the program that is missing.
+    /// Starts a server regardless of `ROOST_TARGETS`. The inner error is the program that is missing.
     ///
     /// # Errors
     /// It does not start.
@@ -150,15 +150,15 @@ impl Target {
     /// Kills it, or pauses one that keeps its messages in memory.
     ///
     /// # Errors
-    /// Its program has ended.
+    /// The helper process has exited.
     pub async fn down(&mut self) -> anyhow::Result<()> {
-        self.ask("down").await
+        self.send_command("down").await
     }
 
     /// # Errors
-    /// It does not come back.
+    /// The server fails to restart.
     pub async fn up(&mut self) -> anyhow::Result<()> {
-        self.ask("up").await
+        self.send_command("up").await
     }
 
     /// Everything that has arrived, in the target's order.
@@ -166,7 +166,7 @@ impl Target {
     /// # Errors
     /// It cannot be read.
     pub async fn read(&mut self) -> anyhow::Result<Vec<Arrival>> {
-        self.ask("read").await
+        self.send_command("read").await
     }
 
     /// Calls a method of its class in `chaos/targets`, as in `sql SELECT 1`.
@@ -174,10 +174,10 @@ impl Target {
     /// # Errors
     /// The method fails.
     pub async fn call(&mut self, line: &str) -> anyhow::Result<Value> {
-        self.ask(line).await
+        self.send_command(line).await
     }
 
-    /// Ends it and waits for that.
+    /// Stops the server and waits for it to exit.
     ///
     /// # Errors
     /// Its program cannot be waited for.
@@ -186,11 +186,13 @@ impl Target {
         Ok(self.process.wait().await.map(drop)?)
     }
 
-    async fn ask<T: DeserializeOwned>(&mut self, word: &str) -> anyhow::Result<T> {
-        self.input.write_all(format!("{word}\n").as_bytes()).await?;
+    async fn send_command<T: DeserializeOwned>(&mut self, command: &str) -> anyhow::Result<T> {
+        self.input
+            .write_all(format!("{command}\n").as_bytes())
+            .await?;
         next_document(&mut self.output)
             .await
-            .with_context(|| format!("{}: {word}", self.name))
+            .with_context(|| format!("{}: {command}", self.name))
     }
 }
 

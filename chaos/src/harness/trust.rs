@@ -34,12 +34,12 @@ impl Trust {
         })
     }
 
-    /// The configuration itself, for TLS that is spoken by hand.
+    /// Returns the TLS configuration, for raw connections.
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.config)
     }
 
-    /// How a device connects to the node at `address`.
+    /// Returns the options for connecting a device to the node at `address`.
     pub fn options(&self, address: SocketAddr, device: &DeviceCredential) -> ConnectOptions {
         ConnectOptions {
             tls: Some(Tls {

@@ -14,7 +14,7 @@ pub fn now() -> Timestamp {
     Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// The moment that lies `duration` ahead.
+/// Returns the current time plus `duration`.
 pub fn from_now(duration: Duration) -> Timestamp {
     now().saturating_add(duration)
 }

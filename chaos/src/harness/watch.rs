@@ -16,7 +16,7 @@ pub struct Patience {
 }
 
 impl Patience {
-    /// Looks every 50 ms for at most `seconds`.
+    /// Polls every 50 ms for at most `seconds`.
     pub const fn seconds(seconds: u64) -> Self {
         Self {
             limit: Duration::from_secs(seconds),
@@ -25,14 +25,14 @@ impl Patience {
     }
 }
 
-/// Polls `look` until it returns `Ok`. A timeout reports the last `Err`.
+/// Calls `poll` until it returns `Ok`. A timeout reports the last `Err`.
 ///
 /// # Errors
-/// Nothing was found in time.
+/// The wait times out.
 pub async fn until<T, W, F>(
     what: &str,
     patience: Patience,
-    mut look: impl FnMut() -> F,
+    mut poll: impl FnMut() -> F,
 ) -> anyhow::Result<T>
 where
     W: fmt::Display,
@@ -41,13 +41,13 @@ where
     let deadline = Instant::now() + patience.limit;
     loop {
         let polled_at = Instant::now();
-        let why_not_yet = match look().await {
+        let why_not_yet = match poll().await {
             Ok(found) => return Ok(found),
             Err(why) => why,
         };
         if Instant::now() >= deadline {
             bail!(
-                "waited {:?} in vain for {what}: {why_not_yet}",
+                "timed out after {:?} waiting for {what}: {why_not_yet}",
                 patience.limit
             );
         }

@@ -10,15 +10,15 @@ pub(super) struct Hit {
     /// Partitions that the victim led.
     pub(super) led: usize,
     pub(super) killed: Instant,
-    /// Every partition was known to have a leader among the survivors.
+    /// When every partition had a leader among the survivors.
     pub(super) elected: Instant,
     pub(super) restarted: Instant,
-    /// Leaders were even again and the victim's devices were served.
+    /// When leaders were balanced again and the victim's devices were served.
     pub(super) end: Instant,
 }
 
 impl Hit {
-    /// How long the cluster took to be as before once the victim was started again.
+    /// Returns the time from the restart to full recovery.
     pub(super) fn recovery(&self) -> Duration {
         self.end - self.restarted
     }
@@ -35,7 +35,7 @@ impl fmt::Display for Hit {
         )?;
         write!(
             f,
-            "{elected} ms, and all was as before {recovery:.1} s after its restart"
+            "{elected} ms, and the cluster recovered {recovery:.1} s after its restart"
         )
     }
 }

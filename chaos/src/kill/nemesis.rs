@@ -7,9 +7,9 @@ use crate::load::Load;
 use super::hit::Hit;
 
 /// How long the survivors may take to have a leader for every partition.
-const ELECTIONS: Patience = Patience::seconds(30);
+const ELECTION_TIMEOUT: Patience = Patience::seconds(30);
 /// Timeout for a restarted node to become ready, catch up and regain its share of leaders.
-const RETURN: Patience = Patience::seconds(60);
+const RECOVERY_TIMEOUT: Patience = Patience::seconds(60);
 
 /// Kills nodes and starts them again.
 #[derive(Debug)]
@@ -25,9 +25,9 @@ impl Nemesis {
     /// Kills the node that leads the most partitions, waits until the others serve everything, starts
     /// it again, and waits until every device is served and every node has its share of the partitions.
     pub(super) async fn round(&mut self, load: &Load) -> anyhow::Result<Hit> {
-        let anyone = self.service(0)?;
-        let status = anyone
-            .until_led("even leaders", RETURN, ClusterStatus::is_even)
+        let client = self.service(0)?;
+        let status = client
+            .until_led("balanced leaders", RECOVERY_TIMEOUT, ClusterStatus::is_even)
             .await?;
         let victim = status.busiest().context("the cluster has no nodes")?;
         let led = status
@@ -35,23 +35,26 @@ impl Nemesis {
             .iter()
             .filter(|p| p.leader == Some(victim))
             .count();
-        let witness = self.witness(victim)?;
+        let observer = self.observer(victim)?;
 
         self.cluster.kill(victim)?;
         let killed = Instant::now();
         let led_by_others = |status: &ClusterStatus| status.is_led_without(victim);
         let what = "leaders among the survivors";
-        witness.until_led(what, ELECTIONS, led_by_others).await?;
+        observer
+            .until_led(what, ELECTION_TIMEOUT, led_by_others)
+            .await?;
         let elected = Instant::now();
-        load.goes_on(RETURN, |home| home != victim).await?;
+        load.wait_for_progress(RECOVERY_TIMEOUT, |home| home != victim)
+            .await?;
 
         self.cluster.restart(victim)?;
         let restarted = Instant::now();
-        let what = "even leaders after the restart";
-        witness
-            .until_led(what, RETURN, ClusterStatus::is_even)
+        let what = "balanced leaders after the restart";
+        observer
+            .until_led(what, RECOVERY_TIMEOUT, ClusterStatus::is_even)
             .await?;
-        load.goes_on(RETURN, |_| true).await?;
+        load.wait_for_progress(RECOVERY_TIMEOUT, |_| true).await?;
         let end = Instant::now();
         Ok(Hit {
             victim,
@@ -64,10 +67,10 @@ impl Nemesis {
     }
 
     /// A node other than `victim`.
-    fn witness(&self, victim: u64) -> anyhow::Result<ServiceClient> {
+    fn observer(&self, victim: u64) -> anyhow::Result<ServiceClient> {
         let nodes = &self.cluster.file().nodes;
         let survivor = nodes.iter().position(|node| node.id != victim);
-        self.service(survivor.context("nobody survives")?)
+        self.service(survivor.context("no surviving node")?)
     }
 
     fn service(&self, index: usize) -> anyhow::Result<ServiceClient> {

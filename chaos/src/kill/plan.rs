@@ -9,9 +9,9 @@ pub struct Plan {
     pub devices: usize,
     /// How often a node is killed.
     pub rounds: usize,
-    /// Unacknowledged messages that a device may have.
+    /// Maximum unacknowledged messages per device.
     pub window: usize,
-    /// Messages per second that each device wants to send.
+    /// Target messages per second per device.
     pub rate: u32,
     /// Folder for the cluster's data; its contents are deleted.
     pub folder: PathBuf,

@@ -18,7 +18,7 @@ pub struct Report {
     pub load: Duration,
     pub rounds: Vec<Round>,
     pub findings: Findings,
-    /// All replicas in the end.
+    /// The final comparison of all replicas.
     pub replicas: Replicas,
 }
 
@@ -103,7 +103,7 @@ impl fmt::Display for Report {
             broken,
         } = &self.findings;
         let seconds = self.load.as_secs_f64();
-        #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+        #[expect(clippy::cast_precision_loss, reason = "only displayed")]
         let rate = *acked as f64 / seconds;
         writeln!(
             f,

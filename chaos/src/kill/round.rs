@@ -16,7 +16,7 @@ pub struct Round {
     pub after_restart: Stalls,
     /// Connections to surviving nodes that broke, with their reasons.
     pub dropped: Vec<String>,
-    /// From the restart until all was as before.
+    /// From the restart until the cluster recovered.
     pub recovery: Duration,
 }
 

@@ -11,11 +11,11 @@ pub struct Findings {
     /// Messages that were stored twice, as they may be: the first sending was never acknowledged, and
     /// the device sent again on its next connection.
     pub sent_again: u64,
-    /// Every broken promise in words; empty when all is well.
+    /// A description of each violation.
     pub broken: Vec<String>,
 }
 
-/// Compares what devices noted with all telemetry of the hub.
+/// Compares the devices' journals with all telemetry of the hub.
 pub(crate) fn audit(journals: &[Journal], mut stored: Stored) -> Findings {
     let mut findings = Findings {
         stored: stored.events,
@@ -25,16 +25,16 @@ pub(crate) fn audit(journals: &[Journal], mut stored: Stored) -> Findings {
         let device = journal.device.as_str();
         let runs = stored.remove(device);
         findings.acked += journal.acked();
-        let told = findings.broken.len();
+        let first_new = findings.broken.len();
         findings.sent_again += compare(&journal.connections, &runs, &mut findings.broken);
-        for broken in &mut findings.broken[told..] {
+        for broken in &mut findings.broken[first_new..] {
             *broken = format!("{device}: {broken}");
         }
     }
     let unknown = stored.rest();
     let unknown = unknown.map(|device| format!("events of the unknown device {device}"));
     findings.broken.extend(unknown);
-    findings.broken.extend(stored.odd);
+    findings.broken.extend(stored.unexpected);
     findings
 }
 
@@ -44,30 +44,27 @@ pub(crate) fn audit(journals: &[Journal], mut stored: Stored) -> Findings {
 /// Returns the number of messages that more than one connection stored.
 pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut Vec<String>) -> u64 {
     if !stored.is_sorted_by_key(|run| run.connection) {
-        broken.push("events of an older connection stand behind those of a newer one".to_owned());
+        broken
+            .push("events of an older connection are stored after those of a newer one".to_owned());
     }
     for (index, connection) in connections.iter().enumerate() {
-        let mut of_it = stored.iter().filter(|run| run.connection == index);
+        let mut runs = stored.iter().filter(|run| run.connection == index);
         let first = connection.first;
         let sent = connection.first + connection.sent;
-        let end = match of_it.next() {
+        let end = match runs.next() {
             None => first,
             Some(run) if run.first == first && run.end <= sent => run.end,
             Some(run) => {
                 let from = run.first;
                 let to = run.end - 1;
                 let what = format!("connection {index} stored {from} to {to}");
-                broken.push(format!(
-                    "{what}, and had sent {first} to {sent} without the last"
-                ));
+                broken.push(format!("{what}, and had sent {first}..{sent}"));
                 continue;
             }
         };
-        if let Some(run) = of_it.next() {
+        if let Some(run) = runs.next() {
             let next = run.first;
-            broken.push(format!(
-                "connection {index} stored {next} at the place of {end}"
-            ));
+            broken.push(format!("connection {index} stored {next} instead of {end}"));
         }
         let acked = first + connection.acked;
         if end < acked {
@@ -78,7 +75,7 @@ pub(crate) fn compare(connections: &[Connection], stored: &[Run], broken: &mut V
         }
     }
     if stored.iter().any(|run| run.connection >= connections.len()) {
-        broken.push("events of connections that never were".to_owned());
+        broken.push("events of unknown connections".to_owned());
     }
     repeated(stored)
 }
@@ -138,9 +135,9 @@ mod tests {
         for first in [3, 4, 5] {
             let mut stored: Vec<_> = (0..first).map(|number| (number, 0)).collect();
             stored.extend((3..6).map(|number| (number, 1)));
-            let mut told = Vec::new();
-            let again = compare(&two_connections(), &runs(&stored), &mut told);
-            assert_eq!((again, told), (first - 3, Vec::new()));
+            let mut violations = Vec::new();
+            let again = compare(&two_connections(), &runs(&stored), &mut violations);
+            assert_eq!((again, violations), (first - 3, Vec::new()));
         }
     }
 
@@ -151,9 +148,12 @@ mod tests {
             (&[(0, 0), (1, 0), (2, 0)], "3 to 5"),
             (&[(3, 1), (4, 1), (5, 1)], "0 to 2"),
         ] {
-            let told = broken(&two_connections(), stored);
-            let named = format!("lost acknowledged messages: {lost}");
-            assert!(told.iter().any(|told| told.contains(&named)), "{told:?}");
+            let violations = broken(&two_connections(), stored);
+            let expected = format!("lost acknowledged messages: {lost}");
+            assert!(
+                violations.iter().any(|text| text.contains(&expected)),
+                "{violations:?}"
+            );
         }
         let hole = [(0, 0), (2, 0), (3, 1), (4, 1), (5, 1)];
         assert!(!broken(&two_connections(), &hole).is_empty());

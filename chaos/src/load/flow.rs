@@ -4,9 +4,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Shorter waits are harmless and too numerous to record.
-pub(super) const NOTABLE: Duration = Duration::from_millis(50);
+pub(super) const MIN_RECORDED_WAIT: Duration = Duration::from_millis(50);
 
-/// A time without an acknowledgement for a device that was owed one, or could not send.
+/// A period in which a device awaited an acknowledgement or could not send.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Wait {
     pub(crate) until: Instant,
@@ -31,7 +31,7 @@ pub(crate) struct Flow {
 
 #[derive(Debug)]
 struct State {
-    /// Devices that are owed an acknowledgement.
+    /// The number of devices that await an acknowledgement.
     waiting: usize,
     /// The last acknowledgement, or when the first of these began to wait, if that was later.
     since: Instant,
@@ -52,7 +52,7 @@ impl Default for Flow {
 }
 
 impl Flow {
-    /// One more device is owed an acknowledgement.
+    /// Records that another device awaits an acknowledgement.
     pub(super) fn waits(&self, now: Instant) {
         let mut state = self.state.lock();
         if state.waiting == 0 {
@@ -61,15 +61,15 @@ impl Flow {
         state.waiting += 1;
     }
 
-    /// Records an acknowledgement. `is_owed` is true if the device awaits another.
-    pub(super) fn acknowledged(&self, now: Instant, is_owed: bool) {
+    /// Records an acknowledgement. `awaits_ack` is true if the device awaits another.
+    pub(super) fn acknowledged(&self, now: Instant, awaits_ack: bool) {
         let mut state = self.state.lock();
         let length = now.saturating_duration_since(state.since);
-        if length >= NOTABLE {
+        if length >= MIN_RECORDED_WAIT {
             state.gaps.push(Wait { until: now, length });
         }
         state.since = now;
-        if !is_owed {
+        if !awaits_ack {
             state.waiting = state.waiting.saturating_sub(1);
         }
     }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_takes_writes_as_long_as_anybody_is_acknowledged() {
+    fn any_acknowledgement_ends_a_write_gap() {
         let flow = Flow::default();
         let begin = Instant::now();
         let at = |millis| begin + Duration::from_millis(millis);

@@ -4,7 +4,7 @@ use std::time::Duration;
 use roost_model::DeviceId;
 use tokio::time::Instant;
 
-use super::flow::{Flow, NOTABLE, Wait};
+use super::flow::{Flow, MIN_RECORDED_WAIT, Wait};
 
 /// A device's sent and acknowledged messages. Its size depends on connections and long waits, not on the message count.
 ///
@@ -19,12 +19,12 @@ pub(crate) struct Journal {
     /// Acknowledgements in each second since then.
     pub(crate) by_second: Vec<u32>,
     acked: u64,
-    /// Since when the device has had something to send that is not acknowledged.
+    /// When the current wait for an acknowledgement began.
     waits_since: Option<Instant>,
     /// Shared with the devices of its partition, if that is known; else its own.
     pub(crate) flow: Arc<Flow>,
     /// Whether the device is registered with `flow` as awaiting an acknowledgement.
-    is_owed: bool,
+    awaits_ack: bool,
 }
 
 /// One connection of a device.
@@ -54,7 +54,7 @@ impl Journal {
             acked: 0,
             waits_since: None,
             flow: Arc::default(),
-            is_owed: false,
+            awaits_ack: false,
         }
     }
 
@@ -63,7 +63,7 @@ impl Journal {
         self.acked
     }
 
-    /// A new connection goes on where acknowledgements ended.
+    /// Records a new connection, which resumes at the first unacknowledged message.
     pub(crate) fn connected(&mut self, node: u64) {
         self.connections.push(Connection {
             node,
@@ -82,7 +82,7 @@ impl Journal {
         connection.sent += 1;
         let now = Instant::now();
         self.waits_since.get_or_insert(now);
-        if !std::mem::replace(&mut self.is_owed, true) {
+        if !std::mem::replace(&mut self.awaits_ack, true) {
             self.flow.waits(now);
         }
         Some((connection.first + connection.sent - 1, number))
@@ -100,25 +100,25 @@ impl Journal {
             .resize(self.by_second.len().max(second + 1), 0);
         self.by_second[second] += 1;
         let length = self.waits_since.map_or(Duration::ZERO, |since| now - since);
-        if length >= NOTABLE {
+        if length >= MIN_RECORDED_WAIT {
             self.waits.push(Wait { until: now, length });
         }
         self.waits_since = None;
         if let Some(connection) = self.connections.last_mut() {
             connection.acked += 1;
-            self.is_owed = connection.sent > connection.acked;
-            self.waits_since = self.is_owed.then_some(now);
+            self.awaits_ack = connection.sent > connection.acked;
+            self.waits_since = self.awaits_ack.then_some(now);
         }
-        self.flow.acknowledged(now, self.is_owed);
+        self.flow.acknowledged(now, self.awaits_ack);
     }
 
     /// Whether something was sent that is not acknowledged.
-    pub(super) fn is_owed(&self) -> bool {
-        self.is_owed
+    pub(super) fn awaits_ack(&self) -> bool {
+        self.awaits_ack
     }
 
     /// Records a disconnect. The wait counts from `due`, when the device next has a message to send.
-    pub(crate) fn broke(&mut self, why: String, due: Instant) {
+    pub(crate) fn record_disconnect(&mut self, why: String, due: Instant) {
         let now = Instant::now();
         self.waits_since.get_or_insert(due.max(now));
         if let Some(connection) = self.connections.last_mut() {
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_begins_with_what_is_sent_and_counts_whole_where_it_ends() {
+    fn a_wait_starts_at_the_send_and_counts_in_the_period_where_it_ends() {
         let mut journal = Journal::new("d".parse().unwrap());
         journal.connected(1);
         journal.sends();
@@ -163,7 +163,7 @@ mod tests {
         let at = |millis| zero + Duration::from_millis(millis);
         journal.sends();
         journal.acknowledged_at(at(10));
-        // One is still owed; then nothing is, for as long as the device has nothing to say.
+        // After this acknowledgement nothing is pending, so the idle time is not a wait.
         journal.acknowledged_at(at(400));
         journal.sends();
         journal.waits_since = Some(at(1000));
@@ -186,7 +186,7 @@ mod tests {
         journal.sends();
         journal.acknowledged();
         let due = Instant::now() + Duration::from_secs(2);
-        journal.broke("gone".to_owned(), due);
+        journal.record_disconnect("gone".to_owned(), due);
         journal.connected(2);
         journal.sends();
         journal.acknowledged_at(due + Duration::from_secs(3));

@@ -9,8 +9,7 @@ use tokio::time::{Instant, sleep_until};
 pub enum Pace {
     /// Messages per second per device.
     Rate(u32),
-    /// Half of what all devices together get acknowledged when each sends one message after the other, which is
-    /// measured first.
+    /// Half of the peak throughput, which is measured first with one message in flight per device.
     HalfOfPeak,
 }
 
@@ -28,14 +27,14 @@ impl FromStr for Pace {
     }
 }
 
-/// When a device sends its next message. The time between two can change at any moment.
+/// Paces a device's messages. The interval can change at any time.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct Ticker {
     pause: watch::Receiver<Duration>,
     next: Instant,
 }
 
-impl Turns {
+impl Ticker {
     pub(super) fn new(pause: watch::Receiver<Duration>) -> Self {
         Self {
             pause,
@@ -43,27 +42,27 @@ impl Turns {
         }
     }
 
-    /// Returns the in-flight limit: `most`, or 1 while the peak is measured. Batched messages are much cheaper, so they
-    /// would overstate the peak for the paced load that follows.
-    pub(super) fn window(&self, most: usize) -> usize {
+    /// Returns the in-flight limit: `limit`, or 1 while the peak is measured. Batched messages are much cheaper, so
+    /// they would overstate the peak for the paced load that follows.
+    pub(super) fn window(&self, limit: usize) -> usize {
         if self.pause.borrow().is_zero() {
-            most.min(1)
+            limit.min(1)
         } else {
-            most
+            limit
         }
     }
 
-    /// When the next turn is.
+    /// Returns the time of the next tick.
     pub(super) fn due(&self) -> Instant {
         self.next
     }
 
     /// Makes the next send due immediately.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.next = Instant::now();
     }
 
-    /// Waits for the next turn. Turns that were missed are not made up for.
+    /// Waits for the next tick, skipping missed ticks.
     pub(super) async fn next(&mut self) {
         sleep_until(self.next).await;
         let pause = *self.pause.borrow();

@@ -10,15 +10,15 @@ use tokio::time::{sleep, timeout};
 
 use super::flow::Flow;
 use super::journal::Journal;
-use super::pace::Turns;
+use super::pace::Ticker;
 use crate::harness::{DeviceCredential, Trust};
 
 /// Bytes of a message.
 const PAYLOAD: usize = 256;
 /// Pause between attempts to reach a node that is down.
-const RECONNECT: Duration = Duration::from_millis(50);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a device waits for its last acknowledgements, and for a node that does not come back.
-const FAREWELL: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The state of a running device that other tasks may read.
 #[derive(Debug, Default)]
@@ -46,17 +46,17 @@ struct Route {
     options: ConnectOptions,
 }
 
-/// One device that publishes until it is told to stop.
+/// One device that publishes until stopped.
 #[derive(Debug)]
 pub(crate) struct Publisher {
-    /// The home first; the next one is tried when a connection breaks or cannot be made. A device that was
-    /// elsewhere goes home first, so that they do not all end up at one node.
+    /// The home node comes first, and the others are fallbacks. After losing a fallback, a device retries its home
+    /// first, so that devices do not accumulate on one node.
     routes: Vec<Route>,
     /// The route that is used now.
-    turn: usize,
+    node_index: usize,
     topic: String,
     window: usize,
-    /// Makes a message of its number and its connection's.
+    /// Builds a payload from the message number and connection index.
     payload: fn(u64, usize) -> String,
     journal: Journal,
     progress: Arc<Progress>,
@@ -78,7 +78,7 @@ impl Publisher {
         };
         Self {
             routes: nodes.into_iter().map(route).collect(),
-            turn: 0,
+            node_index: 0,
             topic: device.topic(&[]),
             window,
             payload,
@@ -93,7 +93,7 @@ impl Publisher {
         self
     }
 
-    /// With another topic and other messages than a [`Reading`](super::Reading) understands.
+    /// Overrides the topic and payload. A [`Reading`](super::Reading) cannot parse such messages.
     pub(crate) fn sending(self, topic: String, payload: fn(u64, usize) -> String) -> Self {
         Self {
             topic,
@@ -116,57 +116,61 @@ impl Publisher {
     }
 
     /// Connects, publishes, and connects again whenever the connection breaks.
-    pub(super) async fn run(mut self, mut turns: Turns, stopped: watch::Receiver<bool>) -> Journal {
+    pub(super) async fn run(
+        mut self,
+        mut ticker: Ticker,
+        stopped: watch::Receiver<bool>,
+    ) -> Journal {
         while let Some((node, client)) = self.connect(stopped.clone()).await {
             self.journal.connected(node);
             self.progress.node.store(node, Ordering::Release);
-            match self.publish(&client, &mut turns, stopped.clone()).await {
+            match self.publish(&client, &mut ticker, stopped.clone()).await {
                 Ok(()) => {
                     client.disconnect().await;
                     break;
                 }
                 Err(error) => {
                     // Unacknowledged messages are sent again as soon as there is a connection.
-                    if self.journal.is_owed() {
-                        turns.hurry();
+                    if self.journal.awaits_ack() {
+                        ticker.reset();
                     }
-                    self.journal.broke(error.to_string(), turns.due());
-                    let was_home = self.turn.is_multiple_of(self.routes.len());
-                    self.turn = usize::from(was_home);
+                    self.journal
+                        .record_disconnect(error.to_string(), ticker.due());
+                    let was_home = self.node_index.is_multiple_of(self.routes.len());
+                    self.node_index = usize::from(was_home);
                 }
             }
         }
         self.journal
     }
 
-    /// None when it is time to stop and everything that was sent has been acknowledged, or when no
-    /// node can be reached any more.
+    /// Retries until a node accepts the connection. Returns `None` if none does within the drain timeout after a stop.
     async fn connect(&mut self, mut stopped: watch::Receiver<bool>) -> Option<(u64, Client)> {
-        let given_up = async {
+        let timed_out = async {
             let _ = stopped.wait_for(|stopped| *stopped).await;
-            sleep(FAREWELL).await;
+            sleep(DRAIN_TIMEOUT).await;
         };
         let connected = async {
             loop {
-                let route = &self.routes[self.turn % self.routes.len()];
+                let route = &self.routes[self.node_index % self.routes.len()];
                 match Client::connect(route.options.clone()).await {
                     Ok(client) => break (route.node, client),
-                    Err(_) => self.turn += 1,
+                    Err(_) => self.node_index += 1,
                 }
-                sleep(RECONNECT).await;
+                sleep(RECONNECT_BACKOFF).await;
             }
         };
         tokio::select! {
             connected = connected => Some(connected),
-            () = given_up => None,
+            () = timed_out => None,
         }
     }
 
-    /// Publishes until it is told to stop, then waits for what is not yet acknowledged.
+    /// Publishes until stopped, then waits for the pending acknowledgements.
     async fn publish(
         &mut self,
         client: &Client,
-        turns: &mut Turns,
+        ticker: &mut Ticker,
         mut stopped: watch::Receiver<bool>,
     ) -> Result<(), ClientError> {
         let mut waiting: VecDeque<Ack> = VecDeque::new();
@@ -179,7 +183,7 @@ impl Publisher {
                     waiting.pop_front();
                     self.acknowledged();
                 }
-                () = turns.next(), if waiting.len() < turns.window(self.window) => {
+                () = ticker.next(), if waiting.len() < ticker.window(self.window) => {
                     if let Some((number, connection)) = self.journal.sends() {
                         let payload = (self.payload)(number, connection);
                         let ack = client.publish(&self.topic, payload.as_bytes(), QoS::AtLeastOnce);
@@ -196,8 +200,8 @@ impl Publisher {
             }
             Ok(())
         };
-        // One that never comes is missing in the journal.
-        timeout(FAREWELL, last).await.unwrap_or(Ok(()))
+        // A message that times out stays unacknowledged in the journal.
+        timeout(DRAIN_TIMEOUT, last).await.unwrap_or(Ok(()))
     }
 
     fn acknowledged(&mut self) {

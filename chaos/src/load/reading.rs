@@ -10,14 +10,14 @@ use tokio::time::{sleep, timeout};
 use super::stored::Stored;
 use crate::harness::{Event, ServiceClient};
 
-/// Between two pages when the last one was not full.
+/// The delay before the next page if the last one was not full.
 const PAUSE: Duration = Duration::from_millis(250);
 /// A page of this size indicates a backlog.
-const MANY: usize = 500;
+const BACKLOG_PAGE_SIZE: usize = 500;
 /// Timeout per page, after which another node is tried: a paused node never responds.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum consecutive failures once all nodes should be up.
-const TRIES: u32 = 20;
+const MAX_ATTEMPTS: u32 = 20;
 
 /// Reads every event of a hub while more are stored, so that nothing needs to be kept until the end, neither
 /// here nor by the hub.
@@ -31,16 +31,16 @@ pub(crate) struct Reading {
 pub(crate) struct Read {
     pub(crate) telemetry: Stored,
     /// The hub-generated events of each device.
-    pub(crate) told: BTreeMap<String, Vec<Vec<u8>>>,
+    pub(crate) hub_events: BTreeMap<String, Vec<Vec<u8>>>,
 }
 
 impl Reading {
-    /// Begins to read all partitions. Each of `nodes` can be asked, as long as it is there.
+    /// Begins to read all partitions. Requests fail over between `nodes`.
     pub(crate) fn start(nodes: &Arc<[ServiceClient]>, partitions: u16) -> Self {
         Self::start_at(nodes, (0..partitions).map(|_| None))
     }
 
-    /// The same from a sequence number of each partition on, or from its beginning.
+    /// Starts reading each partition at the given sequence number, or at its beginning for `None`.
     pub(crate) fn start_at(
         nodes: &Arc<[ServiceClient]>,
         firsts: impl Iterator<Item = Option<u64>>,
@@ -64,7 +64,7 @@ impl Reading {
         reading.finish().await
     }
 
-    /// Reads what there is by now, to its end.
+    /// Reads the remaining events and returns the result.
     ///
     /// # Errors
     /// It cannot be read, or events are missing that were stored before others.
@@ -75,7 +75,7 @@ impl Reading {
             let read = read??;
             all.telemetry.join(read.telemetry);
             // A device lives in one partition.
-            all.told.extend(read.told);
+            all.hub_events.extend(read.hub_events);
         }
         Ok(all)
     }
@@ -88,7 +88,7 @@ impl Read {
             return Ok(());
         }
         if let Some(device) = event.property("deviceId") {
-            let of_device = self.told.entry(device.to_owned()).or_default();
+            let of_device = self.hub_events.entry(device.to_owned()).or_default();
             of_device.push(event.body()?);
         }
         Ok(())
@@ -102,22 +102,22 @@ async fn read(
     mut over: watch::Receiver<bool>,
 ) -> anyhow::Result<Read> {
     let mut all = Read::default();
-    let mut turn = usize::from(partition);
+    let mut node_index = usize::from(partition);
     let mut failures = 0;
     loop {
         // A response has every event that was acknowledged before the request.
         let is_over = *over.borrow_and_update();
-        let node = &nodes[turn % nodes.len()];
+        let node = &nodes[node_index % nodes.len()];
         let from = next.map_or("from=earliest".to_owned(), |next: u64| {
             format!("from=sequence&value={next}")
         });
-        let page = timeout(PATIENCE, node.page(partition, &from)).await;
-        let page = match page.context("no answer").and_then(|page| page) {
+        let page = timeout(WAIT_TIMEOUT, node.page(partition, &from)).await;
+        let page = match page.context("no response").and_then(|page| page) {
             Ok(page) => page,
             Err(error) => {
-                turn += 1;
+                node_index += 1;
                 failures += u32::from(is_over);
-                ensure!(failures < TRIES, "partition {partition}: {error:#}");
+                ensure!(failures < MAX_ATTEMPTS, "partition {partition}: {error:#}");
                 sleep(PAUSE).await;
                 continue;
             }
@@ -138,7 +138,7 @@ async fn read(
             return Ok(all);
         }
         next = Some(page.next_sequence_number);
-        if page.events.len() < MANY && !is_over {
+        if page.events.len() < BACKLOG_PAGE_SIZE && !is_over {
             let _ = timeout(PAUSE, over.changed()).await;
         }
     }

@@ -3,17 +3,17 @@ use std::collections::BTreeMap;
 use crate::harness::Event;
 
 /// The telemetry in the event stream: for each device which connection stored which numbers, in the
-/// order of storage. That is a few words per connection when all is well.
+/// order of storage. A correct run needs one range per connection.
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
     devices: BTreeMap<String, Vec<Run>>,
-    /// How many events that are.
+    /// The total number of events.
     pub(crate) events: u64,
     /// Events that none of these devices can have sent, as text.
-    pub(crate) odd: Vec<String>,
+    pub(crate) unexpected: Vec<String>,
 }
 
-/// Consecutive numbers that stand one after the other and were sent on the same connection.
+/// A range of messages that were stored consecutively and were sent on the same connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) connection: usize,
@@ -27,7 +27,7 @@ impl Stored {
     pub(crate) fn add_event(&mut self, event: &Event) {
         self.events += 1;
         let Some((number, connection)) = parse(event) else {
-            self.odd
+            self.unexpected
                 .push(format!("an event that nobody sent: {event:?}"));
             return;
         };
@@ -39,11 +39,11 @@ impl Stored {
         }
     }
 
-    /// Adds what other partitions hold, and so other devices.
+    /// Merges the telemetry of other partitions, whose devices are disjoint from these.
     pub(crate) fn join(&mut self, other: Self) {
         self.devices.extend(other.devices);
         self.events += other.events;
-        self.odd.extend(other.odd);
+        self.unexpected.extend(other.unexpected);
     }
 
     /// Removes and returns the stored telemetry of a device.
@@ -51,7 +51,7 @@ impl Stored {
         self.devices.remove(device).unwrap_or_default()
     }
 
-    /// Devices whose events nobody has asked for.
+    /// Returns the devices that have not been removed.
     pub(super) fn rest(&self) -> impl Iterator<Item = &str> {
         self.devices.keys().map(String::as_str)
     }
@@ -71,7 +71,7 @@ impl Run {
     }
 }
 
-/// A message says its number and its connection's.
+/// Parses the message number and connection index from the payload.
 fn parse(event: &Event) -> Option<(u64, usize)> {
     let body = String::from_utf8(event.body().ok()?).ok()?;
     let (number, connection) = body.trim_end().split_once(' ')?;

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use crate::load::{Journal, Stalls};
 
-/// When something was done to which node.
+/// The time span and the affected node of a phase.
 #[derive(Debug, Clone)]
 pub(super) struct Span {
     pub(super) name: &'static str,
@@ -20,7 +20,7 @@ pub(super) struct Span {
 #[derive(Debug, Clone)]
 pub struct Phase {
     pub name: &'static str,
-    /// Until the cluster was settled and every device was served.
+    /// The time until the cluster was settled and every device was served.
     pub duration: Duration,
     /// Pauses of devices at other nodes than the one that was hit.
     pub stalls: Stalls,

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 pub struct Plan {
     /// Devices, spread evenly over the founders.
     pub devices: usize,
-    /// Unacknowledged messages that a device may have.
+    /// Maximum unacknowledged messages per device.
     pub window: usize,
-    /// Messages per second that each device wants to send.
+    /// Target messages per second per device.
     pub rate: u32,
     /// Partitions of the hub, at least one per node.
     pub partitions: u16,

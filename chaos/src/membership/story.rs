@@ -10,84 +10,83 @@ use crate::load::{Journal, Load, Publisher, Reading, Stored};
 
 use super::overview::Overview;
 use super::phase::Span;
-use super::{FOUNDERS, MOST, Plan};
+use super::{FOUNDERS, MAX_NODE_ID, Plan};
 
 /// A timeout generous enough for a machine that is also compiling.
-const PATIENCE: Patience = Patience::seconds(180);
+const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// The readiness texts of a founder that is alone, and of a further node before it is admitted.
 const UNFORMED: &str = "waiting for the cluster to be formed";
 const NOT_JOINED: &str = "waiting for `roost cluster join";
 /// Exit status of a node that the cluster refuses.
 const REFUSED: Option<i32> = Some(1);
-/// Counts the snapshots that a node's replicas took in.
+/// Counts the snapshots that a node's replicas installed.
 const SNAPSHOTS: &str = "roost_raft_snapshots_installed_total";
 
-/// A cluster under load, and what was done to it so far.
+/// A cluster under load, and the steps completed so far.
 #[derive(Debug)]
-pub(super) struct Story {
+pub(super) struct Scenario {
     fleet: Fleet,
     load: Load,
     members: BTreeSet<u64>,
     spans: Vec<Span>,
 }
 
-impl Story {
-    /// The third node waits for the others, the first two make the cluster serve, and the last one
-    /// finds its place; then devices begin.
+impl Scenario {
+    /// Starts nodes 3, 1 and 2 in that order, then the load. The cluster must be ready once two nodes run.
     pub(super) async fn start_in_any_order(mut fleet: Fleet, plan: &Plan) -> anyhow::Result<Self> {
         let begin = Instant::now();
         fleet.start(3, 1..=FOUNDERS)?;
-        says(&fleet, 3, UNFORMED).await?;
+        wait_for_unready_reason(&fleet, 3, UNFORMED).await?;
         fleet.start(1, 1..=FOUNDERS)?;
-        serves(&fleet, 1).await?;
-        serves(&fleet, 3).await?;
+        wait_until_ready(&fleet, 1).await?;
+        wait_until_ready(&fleet, 3).await?;
         fleet.start(2, 1..=FOUNDERS)?;
         let members: BTreeSet<u64> = (1..=FOUNDERS).collect();
         settled(&fleet, &members).await?;
         let load = Load::start(publishers(&fleet, plan).await?, plan.rate);
-        load.goes_on(PATIENCE, |_| true).await?;
-        let mut story = Self {
+        load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
+        let mut scenario = Self {
             fleet,
             load,
             members,
             spans: Vec::new(),
         };
         let note = "node 3 first, served from the second one on".to_owned();
-        story.note("three nodes start in any order", None, begin, note);
-        Ok(story)
+        scenario.note("three nodes start in any order", None, begin, note);
+        Ok(scenario)
     }
 
-    /// Node 4 waits until it is let in. The beginning of every log is gone by then, so its replicas
-    /// come as snapshots.
+    /// Adds node 4 after the start of every log is purged, so that its replicas need snapshots.
     pub(super) async fn a_fourth_node_joins(&mut self) -> anyhow::Result<()> {
         let beginnings = self.overview().await?.ends_at(1);
         let beginnings = beginnings
             .into_keys()
             .map(|partition| (partition, 1))
             .collect();
-        self.until_out_of_reach(&beginnings, 4).await?;
+        self.wait_until_purged(&beginnings, 4).await?;
         let begin = Instant::now();
-        self.joins(4).await?;
+        self.join_node(4).await?;
         self.settled().await?;
         let note = self.snapshots_at(4).await?;
-        self.ends("a fourth node joins", None, begin, note).await
+        self.finish_phase("a fourth node joins", None, begin, note)
+            .await
     }
 
     /// Removes node 3, which must exit and log the reason.
     pub(super) async fn a_living_node_is_removed(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
-        self.removes(3).await?;
-        self.is_told(3).await?;
+        self.remove_node(3).await?;
+        self.expect_removal_exit(3).await?;
         self.settled().await?;
-        let note = "ended by itself with status 1".to_owned();
-        self.ends("a living node is removed", Some(3), begin, note)
+        let note = "exited with status 1".to_owned();
+        self.finish_phase("a living node is removed", Some(3), begin, note)
             .await
     }
 
     /// The removed node is refused again, whatever its data, without disturbing the others.
     pub(super) async fn the_removed_node_starts_again(&mut self) -> anyhow::Result<()> {
         // Leaderships are still handed back when everything else has settled.
-        until("leaders as planned", PATIENCE, async || {
+        until("leaders as planned", WAIT_TIMEOUT, async || {
             let overview = self.overview().await;
             overview.map_err(|error| format!("{error:#}"))?.as_planned()
         })
@@ -95,10 +94,10 @@ impl Story {
         let before = self.overview().await?.terms();
         let begin = Instant::now();
         self.fleet.start(3, 1..=FOUNDERS)?;
-        self.is_told(3).await?;
+        self.expect_removal_exit(3).await?;
         self.fleet.erase(3)?;
         self.fleet.start(3, 1..=FOUNDERS)?;
-        self.is_told(3).await?;
+        self.expect_removal_exit(3).await?;
         self.settled().await?;
         let after = self.overview().await?.terms();
         ensure!(
@@ -106,7 +105,7 @@ impl Story {
             "elections were held: {before:?}, then {after:?}"
         );
         let note = "with old data and with none: status 1".to_owned();
-        self.ends("the removed node starts again", Some(3), begin, note)
+        self.finish_phase("the removed node starts again", Some(3), begin, note)
             .await
     }
 
@@ -116,11 +115,11 @@ impl Story {
         self.fleet.kill(2)?;
         self.fleet.erase(2)?;
         self.members.remove(&2);
-        self.joins(5).await?;
-        self.removes(2).await?;
+        self.join_node(5).await?;
+        self.remove_node(2).await?;
         self.settled().await?;
         let note = self.snapshots_at(5).await?;
-        self.ends("a dead node is replaced", Some(2), begin, note)
+        self.finish_phase("a dead node is replaced", Some(2), begin, note)
             .await
     }
 
@@ -130,15 +129,15 @@ impl Story {
         let begin = Instant::now();
         self.fleet.kill(4)?;
         self.members.remove(&4);
-        self.until_out_of_reach(&ends, 4).await?;
+        self.wait_until_purged(&ends, 4).await?;
         let back = Instant::now();
         self.fleet.start(4, self.members.clone())?;
         self.members.insert(4);
         self.settled().await?;
         let caught_up = back.elapsed().as_secs_f64();
         let snapshots = self.snapshots_at(4).await?;
-        let note = format!("{snapshots}; all was as before {caught_up:.1} s after its restart");
-        self.ends("a replica lags too far", Some(4), begin, note)
+        let note = format!("{snapshots}; the cluster recovered {caught_up:.1} s after its restart");
+        self.finish_phase("a replica lags too far", Some(4), begin, note)
             .await
     }
 
@@ -158,33 +157,33 @@ impl Story {
         Ok((self.spans, journals, read.telemetry))
     }
 
-    async fn joins(&mut self, id: u64) -> anyhow::Result<()> {
-        // A node that joins is told the members; a founder that left is not among them.
+    async fn join_node(&mut self, id: u64) -> anyhow::Result<()> {
+        // A joining node's peers are the current members; a founder that left is not among them.
         self.fleet.start(id, self.members.clone())?;
-        says(&self.fleet, id, NOT_JOINED).await?;
+        wait_for_unready_reason(&self.fleet, id, NOT_JOINED).await?;
         let address = self.fleet.peer_address(id);
         self.fleet.operator(1).join(id, address).await?;
         self.members.insert(id);
         Ok(())
     }
 
-    async fn removes(&mut self, id: u64) -> anyhow::Result<()> {
+    async fn remove_node(&mut self, id: u64) -> anyhow::Result<()> {
         self.fleet.operator(1).remove(id).await?;
         self.members.remove(&id);
         Ok(())
     }
 
-    /// Waits until a removed node has ended, as it should.
-    async fn is_told(&mut self, id: u64) -> anyhow::Result<()> {
+    /// Waits for a removed node to exit, and checks its status and log.
+    async fn expect_removal_exit(&mut self, id: u64) -> anyhow::Result<()> {
         let fleet = &mut self.fleet;
-        let look = || {
+        let poll = || {
             ready(match fleet.ended(id) {
                 Ok(Some(status)) => Ok(Ok(status)),
-                Ok(None) => Err("it runs on"),
+                Ok(None) => Err("still running"),
                 Err(error) => Ok(Err(error)),
             })
         };
-        let status = until("the end of the removed node", PATIENCE, look).await??;
+        let status = until("the end of the removed node", WAIT_TIMEOUT, poll).await??;
         let log = self.fleet.log(id);
         ensure!(
             status.code() == REFUSED,
@@ -193,7 +192,7 @@ impl Story {
         let reason = format!("node {id} was removed from the cluster");
         ensure!(
             log.contains(&reason),
-            "node {id} does not say why it ended:\n{log}"
+            "node {id} logged no exit reason:\n{log}"
         );
         Ok(())
     }
@@ -207,18 +206,18 @@ impl Story {
     }
 
     /// Waits until the members have purged their logs past `ends`.
-    async fn until_out_of_reach(
+    async fn wait_until_purged(
         &self,
         ends: &BTreeMap<u16, u64>,
         without: u64,
     ) -> anyhow::Result<()> {
         ensure!(!ends.is_empty(), "node {without} holds nothing");
-        until("logs without what is missing", PATIENCE, async || {
+        until("the logs to be purged", WAIT_TIMEOUT, async || {
             let overview = self
                 .overview()
                 .await
                 .map_err(|error| format!("{error:#}"))?;
-            match overview.out_of_reach(ends, without) {
+            match overview.count_purged(ends, without) {
                 gone if gone == ends.len() => Ok(()),
                 gone => Err(format!("{gone} of {} are purged", ends.len())),
             }
@@ -229,19 +228,22 @@ impl Story {
     /// Describes how many snapshots a node installed. Fails if there were none.
     async fn snapshots_at(&self, id: u64) -> anyhow::Result<String> {
         let count = self.fleet.probes(id)?.metric(SNAPSHOTS).await?;
-        ensure!(count >= 1.0, "no snapshot came to node {id}");
+        ensure!(count >= 1.0, "node {id} got no snapshot");
         Ok(format!("{count} snapshots came to node {id}"))
     }
 
     /// Waits until every device is served, and notes the phase.
-    async fn ends(
+    async fn finish_phase(
         &mut self,
         name: &'static str,
         victim: Option<u64>,
         begin: Instant,
         note: String,
     ) -> anyhow::Result<()> {
-        self.load.goes_on(PATIENCE, |_| true).await.context(name)?;
+        self.load
+            .wait_for_progress(WAIT_TIMEOUT, |_| true)
+            .await
+            .context(name)?;
         self.note(name, victim, begin, note);
         Ok(())
     }
@@ -259,7 +261,7 @@ impl Story {
     }
 }
 
-/// Devices at home at the founders in turn. One that loses its node goes on at the next one.
+/// Creates publishers on the initial nodes round-robin. Each fails over to the next node.
 async fn publishers(fleet: &Fleet, plan: &Plan) -> anyhow::Result<Vec<Publisher>> {
     let owner = fleet.service(1)?;
     let trust = fleet.trust()?;
@@ -267,7 +269,7 @@ async fn publishers(fleet: &Fleet, plan: &Plan) -> anyhow::Result<Vec<Publisher>
     for (number, home) in (0..plan.devices).zip((1..=FOUNDERS).cycle()) {
         let device: DeviceId = format!("member-{number:03}").parse()?;
         let credential = owner.create_device(&device).await?;
-        let nodes = (home..=MOST).chain(1..home);
+        let nodes = (home..=MAX_NODE_ID).chain(1..home);
         let nodes = nodes.map(|id| (id, fleet.mqtt_address(id)));
         publishers.push(Publisher::new(&credential, &trust, nodes, plan.window));
     }
@@ -285,7 +287,7 @@ async fn overview(fleet: &Fleet, members: &BTreeSet<u64>) -> anyhow::Result<Over
 async fn settled(fleet: &Fleet, members: &BTreeSet<u64>) -> anyhow::Result<()> {
     until(
         "three replicas and even leaders",
-        PATIENCE,
+        WAIT_TIMEOUT,
         async || match overview(fleet, members).await {
             Ok(overview) => overview.settled(),
             Err(error) => Err(format!("{error:#}")),
@@ -295,19 +297,22 @@ async fn settled(fleet: &Fleet, members: &BTreeSet<u64>) -> anyhow::Result<()> {
 }
 
 /// Waits until a node reports `why` as a reason for not being ready.
-async fn says(fleet: &Fleet, id: u64, why: &str) -> anyhow::Result<()> {
-    until("a node that waits for others", PATIENCE, async || {
-        let told = fleet.probes(id).map_err(|error| error.to_string())?;
-        let told = told.readiness().await.map_err(|error| error.to_string())?;
-        if told.reasons.iter().any(|reason| reason.contains(why)) {
+async fn wait_for_unready_reason(fleet: &Fleet, id: u64, why: &str) -> anyhow::Result<()> {
+    until("a node that waits for others", WAIT_TIMEOUT, async || {
+        let probes = fleet.probes(id).map_err(|error| error.to_string())?;
+        let readiness = probes
+            .readiness()
+            .await
+            .map_err(|error| error.to_string())?;
+        if readiness.reasons.iter().any(|reason| reason.contains(why)) {
             Ok(())
         } else {
-            Err(format!("{told:?}"))
+            Err(format!("{readiness:?}"))
         }
     })
     .await
 }
 
-async fn serves(fleet: &Fleet, id: u64) -> anyhow::Result<()> {
-    fleet.probes(id)?.until_ready(PATIENCE).await
+async fn wait_until_ready(fleet: &Fleet, id: u64) -> anyhow::Result<()> {
+    fleet.probes(id)?.until_ready(WAIT_TIMEOUT).await
 }

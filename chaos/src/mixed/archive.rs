@@ -45,7 +45,7 @@ impl Archive {
         if output.status.success() {
             print!("{message}");
         } else {
-            report.add_broken([format!("the archive does not restore the hub: {message}")]);
+            report.add_violations([format!("the archive does not restore the hub: {message}")]);
         }
         Ok(())
     }

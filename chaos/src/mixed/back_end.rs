@@ -1,4 +1,4 @@
-//! A back end that asks all nodes in turn.
+//! A back end that sends requests to the nodes round-robin.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use roost_model::DeviceId;
 use serde_json::Value;
 
 use super::journal::{NOT_SENT, Outcome};
-use super::ledger::Seen;
+use super::ledger::TwinVersions;
 use crate::harness::ServiceClient;
 
 #[derive(Debug, Clone)]
@@ -16,18 +16,18 @@ pub(super) struct BackEnd {
     turn: usize,
 }
 
-/// An answer of success.
+/// A successful response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Reply {
     pub(super) status: u16,
-    /// Without its quotes.
+    /// The ETag, without quotes.
     pub(super) etag: String,
     /// Null when there is none.
     pub(super) body: Value,
 }
 
 impl BackEnd {
-    /// The first request goes to the node behind `turn`.
+    /// The first request goes to the node after index `turn`.
     pub(super) fn new(nodes: Arc<[ServiceClient]>, turn: usize) -> Self {
         Self { nodes, turn }
     }
@@ -36,21 +36,21 @@ impl BackEnd {
     pub(super) async fn send_request(
         &mut self,
         request: impl FnOnce(&ServiceClient) -> RequestBuilder,
-    ) -> Outcome<Answer> {
+    ) -> Outcome<Reply> {
         self.turn += 1;
         let node = &self.nodes[self.turn % self.nodes.len()];
         match request(node).send().await {
-            Ok(answer) => outcome(answer).await,
+            Ok(response) => outcome(response).await,
             Err(error) if error.is_connect() => Outcome::Refused(NOT_SENT.to_owned()),
             Err(error) => Outcome::Unknown(format!("{error:?}")),
         }
     }
 }
 
-async fn outcome(answer: Response) -> Outcome<Answer> {
-    let status = answer.status();
+async fn outcome(response: Response) -> Outcome<Reply> {
+    let status = response.status();
     let header = |name: &str| {
-        let value = answer
+        let value = response
             .headers()
             .get(name)
             .and_then(|value| value.to_str().ok());
@@ -58,15 +58,15 @@ async fn outcome(answer: Response) -> Outcome<Answer> {
     };
     let etag = header("ETag");
     let error = header("iothub-errorcode");
-    let body = match answer.bytes().await {
+    let body = match response.bytes().await {
         Ok(body) => body,
-        // The status has come: it was done, or was not.
+        // An incomplete response counts as an unknown outcome.
         Err(error) => return Outcome::Unknown(format!("{error:?}")),
     };
     if status.is_success() {
         let body = serde_json::from_slice(&body).unwrap_or_default();
         let status = status.as_u16();
-        return Outcome::Acked(Answer { status, etag, body });
+        return Outcome::Acked(Reply { status, etag, body });
     }
     let text = format!("{} {error}", status.as_u16());
     let text = text.trim_end().to_owned();
@@ -81,19 +81,19 @@ impl<A> Outcome<A> {
     /// Maps the value of a successful outcome.
     pub(super) fn map<B>(self, read: impl FnOnce(A) -> B) -> Outcome<B> {
         match self {
-            Outcome::Acked(answer) => Outcome::Acked(read(answer)),
+            Outcome::Acked(response) => Outcome::Acked(read(response)),
             Outcome::Refused(why) => Outcome::Refused(why),
             Outcome::Unknown(why) => Outcome::Unknown(why),
         }
     }
 }
 
-impl Answer {
+impl Reply {
     /// The versions in a twin's document.
-    pub(super) fn seen(&self) -> Seen {
+    pub(super) fn seen(&self) -> TwinVersions {
         let number = |value: &Value| value.as_u64().unwrap_or_default();
         let properties = &self.body["properties"];
-        Seen {
+        TwinVersions {
             version: self.body["version"].as_u64(),
             desired: number(&properties["desired"]["$version"]),
             reported: number(&properties["reported"]["$version"]),
@@ -101,7 +101,7 @@ impl Answer {
     }
 }
 
-/// A request that is for the entry with this tag only.
+/// Builds a request that is conditional on `etag`.
 pub(super) fn if_match(
     node: &ServiceClient,
     method: Method,

@@ -22,7 +22,7 @@ pub(crate) async fn settled(
         let ready = fleet.probes(*id)?.until_ready(patience).await;
         ready.with_context(|| format!("node {id}"))?;
     }
-    let first_look: OnceCell<BTreeMap<u16, u64>> = OnceCell::new();
+    let baseline: OnceCell<BTreeMap<u16, u64>> = OnceCell::new();
     until(
         "three replicas that keep up and even leaders",
         patience,
@@ -30,11 +30,11 @@ pub(crate) async fn settled(
             let overview = overview(fleet, nodes).await;
             let overview = overview.map_err(|error| format!("{error:#}"))?;
             overview.settled()?;
-            overview.keeps_up(first_look.get_or_init(|| overview.applied()))
+            overview.check_caught_up(baseline.get_or_init(|| overview.applied()))
         },
     )
     .await?;
-    work.goes_on(patience).await
+    work.wait_for_progress(patience).await
 }
 
 async fn overview(fleet: &Fleet, nodes: &[u64]) -> anyhow::Result<Overview> {

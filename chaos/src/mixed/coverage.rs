@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 
-use super::crew::Crew;
+use super::crew::Clients;
 use super::evidence::Evidence;
 use super::journal::Journal;
 use super::ledger::{Access, EntryCall, Ledger};
@@ -73,7 +73,7 @@ impl Work {
 }
 
 /// A lower bound of the evidence that the final audit will find.
-fn progress(crew: &Crew) -> Evidence {
+fn progress(crew: &Clients) -> Evidence {
     let shared = Evidence {
         jobs: crew.jobs.acked(),
         uploads: crew.uploads.acknowledgements(),
@@ -94,7 +94,7 @@ fn device_progress(ledger: &Ledger) -> Evidence {
         .iter()
         .map(|connection| connection.notices.len() as u64)
         .sum();
-    let takeovers = ledger.rivals.all().len().saturating_sub(1) as u64;
+    let takeovers = ledger.takeover_sessions.all().len().saturating_sub(1) as u64;
     let entry_writes = |journal| count_acked(journal, |call| *call != EntryCall::Read);
     Evidence {
         changes: writes,
@@ -116,5 +116,5 @@ fn device_progress(ledger: &Ledger) -> Evidence {
 fn count_acked<Q, A>(journal: &Journal<Q, A>, matches: impl Fn(&Q) -> bool) -> u64 {
     let attempts = journal.attempts();
     let acked = attempts.iter().filter(|attempt| attempt.acked().is_some());
-    acked.filter(|attempt| matches(&attempt.asked)).count() as u64
+    acked.filter(|attempt| matches(&attempt.request)).count() as u64
 }

@@ -13,7 +13,7 @@ use super::device::{Device, Route};
 use super::journal::Journal;
 use super::ledger::Ledger;
 use super::sdk::SdkDevices;
-use super::stage::{Stage, Turns};
+use super::stage::{Stage, Ticker};
 use super::workload::feedback::{self, Feedback};
 use super::workload::{access, desired, entry, job, message, method, read, swap, takeover, upload};
 use crate::harness::{Fleet, Patience, ServiceClient, Trust, until};
@@ -35,31 +35,31 @@ const UPLOAD: Duration = Duration::from_secs(1);
 const JOB: Duration = Duration::from_secs(2);
 const VISIT: Duration = Duration::from_millis(200);
 /// Connect timeout, after which the next node is tried: a paused node never responds.
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for draining. Lost feedback is redelivered only after its lock expires.
-const QUIET: Patience = Patience::seconds(180);
+const DRAIN_TIMEOUT: Patience = Patience::seconds(180);
 
 /// All devices and back ends.
 #[derive(Debug)]
-pub(super) struct Crew {
+pub(super) struct Clients {
     pub(super) ledgers: Vec<Arc<Ledger>>,
-    /// The same for devices whose device side is the Python SDK.
+    /// The ledgers of the devices that use the Python SDK.
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
     pub(super) jobs: Arc<Journal<String, ()>>,
     pub(super) uploads: Arc<Uploads>,
     pub(super) nodes: Arc<[ServiceClient]>,
     stage: watch::Sender<Stage>,
-    /// Tasks that stop at `Stage::Rest`.
+    /// Tasks that stop at `Stage::Drain`.
     workers: JoinSet<()>,
     /// Tasks that stop at `Stage::Over`.
     devices: JoinSet<()>,
 }
 
-/// Ways to connect an identity to each node, and the topic of its telemetry.
-type Ways = (Vec<Route>, String);
+/// An identity's connection options for each node, and the topic of its telemetry.
+type Connections = (Vec<Route>, String);
 
-impl Crew {
+impl Clients {
     /// Creates the devices and starts all clients against `nodes`.
     pub(super) async fn start(
         fleet: &Fleet,
@@ -88,24 +88,24 @@ impl Crew {
                 create(&ledger.rival()).await?,
                 create(&ledger.guest()).await?,
             ];
-            crew.employ(Arc::new(ledger), own, others, turn);
+            crew.start_device(Arc::new(ledger), own, others, turn);
         }
         let owner = &crew.nodes[0];
         if let Some(sdk) = SdkDevices::start(fleet, owner, nodes, sdk_devices).await? {
             crew.sdk_ledgers = sdk.ledgers();
             crew.devices.spawn(sdk.run(crew.stage.subscribe()));
             for (turn, ledger) in crew.sdk_ledgers.clone().iter().enumerate() {
-                crew.address(ledger, turn);
+                crew.start_senders(ledger, turn);
             }
         }
         let reader = feedback::read(
             Arc::clone(&crew.feedback),
             crew.back_end(0),
-            crew.turns(FEEDBACK),
+            crew.ticker(FEEDBACK),
         );
         crew.devices.spawn(reader);
         job::create_targets(&crew.nodes[0]).await?;
-        let jobs = job::schedule(Arc::clone(&crew.jobs), crew.back_end(0), crew.turns(JOB));
+        let jobs = job::schedule(Arc::clone(&crew.jobs), crew.back_end(0), crew.ticker(JOB));
         crew.workers.spawn(jobs);
         Ok(crew)
     }
@@ -116,72 +116,86 @@ impl Crew {
         trust: &Trust,
         nodes: u64,
         device: &str,
-    ) -> anyhow::Result<Ways> {
+    ) -> anyhow::Result<Connections> {
         let device: DeviceId = device.parse()?;
         let credential = self.nodes[0].create_device(&device).await?;
         let route = |node| {
             let mut options = trust.options(fleet.mqtt_address(node), &credential);
-            options.timeout = CONNECT;
+            options.timeout = CONNECT_TIMEOUT;
             Route { node, options }
         };
         Ok(((1..=nodes).map(route).collect(), credential.topic(&[])))
     }
 
     /// Starts a device, its back ends, and two more identities that test session takeover and revocation.
-    fn employ(&mut self, ledger: Arc<Ledger>, (own, _): Ways, others: [Ways; 2], turn: usize) {
+    fn start_device(
+        &mut self,
+        ledger: Arc<Ledger>,
+        (own, _): Connections,
+        others: [Connections; 2],
+        turn: usize,
+    ) {
         let [(rival, rivals_topic), (guest, guests_topic)] = others;
         let device = Device::new(Arc::clone(&ledger), own, turn);
-        let turns = self.turns(REPORT);
+        let ticker = self.ticker(REPORT);
         self.devices
-            .spawn(device.run(turns, self.stage.subscribe()));
+            .spawn(device.run(ticker, self.stage.subscribe()));
         for writer in 0..WRITERS {
             let write = |pace| {
                 (
                     Arc::clone(&ledger),
                     self.back_end(turn + writer),
-                    self.turns(pace),
+                    self.ticker(pace),
                 )
             };
-            let blind = write(WRITE);
-            let careful = write(SWAP);
+            let unconditional = write(WRITE);
+            let conditional = write(SWAP);
             let of_entry = write(ENTRY);
-            self.workers
-                .spawn(desired::write(blind.0, writer, blind.1, blind.2));
-            self.workers
-                .spawn(swap::write(careful.0, writer, careful.1, careful.2));
+            self.workers.spawn(desired::write(
+                unconditional.0,
+                writer,
+                unconditional.1,
+                unconditional.2,
+            ));
+            self.workers.spawn(swap::write(
+                conditional.0,
+                writer,
+                conditional.1,
+                conditional.2,
+            ));
             self.workers
                 .spawn(entry::write(of_entry.0, writer, of_entry.1, of_entry.2));
         }
-        let reads = read::read(Arc::clone(&ledger), self.back_end(turn), self.turns(READ));
+        let reads = read::read(Arc::clone(&ledger), self.back_end(turn), self.ticker(READ));
         self.workers.spawn(reads);
-        self.address(&ledger, turn);
+        self.start_senders(&ledger, turn);
         let uploads = Arc::clone(&self.uploads);
         let device = ledger.device.clone();
         let back_end = self.back_end(turn);
-        let turns = self.turns(UPLOAD);
+        let ticker = self.ticker(UPLOAD);
         self.workers
-            .spawn(upload::write(uploads, device, back_end, turns));
+            .spawn(upload::write(uploads, device, back_end, ticker));
 
         let stage = self.stage.subscribe();
-        let turns = self.turns(TAKEOVER);
-        let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, turns, stage);
+        let ticker = self.ticker(TAKEOVER);
+        let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, ticker, stage);
         self.devices.spawn(contend);
         let stage = self.stage.subscribe();
-        let turns = self.turns(VISIT);
-        let visit = access::visit(Arc::clone(&ledger), guest, guests_topic, turns, stage);
+        let ticker = self.ticker(VISIT);
+        let visit = access::visit(Arc::clone(&ledger), guest, guests_topic, ticker, stage);
         self.devices.spawn(visit);
         let back_end = self.back_end(turn);
-        let turns = self.turns(ACCESS);
+        let ticker = self.ticker(ACCESS);
         self.workers
-            .spawn(access::admit(Arc::clone(&ledger), back_end, turns));
+            .spawn(access::admit(Arc::clone(&ledger), back_end, ticker));
         self.ledgers.push(ledger);
     }
 
-    /// Back ends that send a device messages and call its methods.
-    fn address(&mut self, ledger: &Arc<Ledger>, turn: usize) {
-        let with = |pace| (Arc::clone(ledger), self.back_end(turn), self.turns(pace));
-        let sends = with(SEND);
-        let calls = with(CALL);
+    /// Starts the back ends that send a device messages and call its methods.
+    fn start_senders(&mut self, ledger: &Arc<Ledger>, turn: usize) {
+        let arguments = |pace| (Arc::clone(ledger), self.back_end(turn), self.ticker(pace));
+        let sends = arguments(SEND);
+        let calls = arguments(CALL);
         self.workers.spawn(message::send(sends.0, sends.1, sends.2));
         self.workers.spawn(method::call(calls.0, calls.1, calls.2));
     }
@@ -190,15 +204,15 @@ impl Crew {
         BackEnd::new(Arc::clone(&self.nodes), turn)
     }
 
-    fn turns(&self, pace: Duration) -> Turns {
-        Turns::every(pace, self.stage.subscribe())
+    fn ticker(&self, pace: Duration) -> Ticker {
+        Ticker::every(pace, self.stage.subscribe())
     }
 
-    /// Waits until every device has reported or sent twice more, and there is as much of every other kind.
+    /// Waits until every device has two more acknowledgements, and every other workload has two more per device.
     ///
     /// # Errors
     /// The wait times out.
-    pub(super) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
         let each = || {
             let reported = (self.ledgers.iter()).map(|one| (&one.device, one.reports.acked()));
             let sent = (self.sdk_ledgers.iter()).map(|one| (&one.device, one.telemetry.acked()));
@@ -207,7 +221,7 @@ impl Crew {
         let wanted: Vec<u64> = each().map(|(_, acked)| acked + 2).collect();
         let devices = self.ledgers.len() as u64;
         let all = self.acked().map(|acked| acked + 2 * devices);
-        until("work of every kind that goes on", patience, async || {
+        until("progress of every workload", patience, async || {
             let stuck = each()
                 .zip(&wanted)
                 .filter(|((_, now), wanted)| now < wanted);
@@ -234,19 +248,19 @@ impl Crew {
 
     /// Drains pending operations and disconnects the devices. Adds unfinished operations to `broken`.
     pub(super) async fn finish(&mut self, broken: &mut Vec<String>) {
-        self.stage.send_replace(Stage::Rest);
+        self.stage.send_replace(Stage::Drain);
         join(&mut self.workers, broken).await;
-        let quiet = until("rest", QUIET, async || {
+        let quiet = until("the workload to drain", DRAIN_TIMEOUT, async || {
             for ledger in &self.ledgers {
-                self.has_its_messages(ledger).await?;
-                self.knows_its_twin(ledger).await?;
-                let open = ledger.rivals.open();
+                self.check_messages_drained(ledger).await?;
+                self.check_twin_current(ledger).await?;
+                let open = ledger.takeover_sessions.open();
                 if open > 1 {
                     return Err(format!("{} has {open} sessions", ledger.rival()));
                 }
             }
             for ledger in &self.sdk_ledgers {
-                self.has_its_messages(ledger).await?;
+                self.check_messages_drained(ledger).await?;
             }
             Ok::<_, String>(())
         });
@@ -258,25 +272,25 @@ impl Crew {
     }
 
     /// Checks that no message is pending for a device.
-    async fn has_its_messages(&self, ledger: &Ledger) -> Result<(), String> {
+    async fn check_messages_drained(&self, ledger: &Ledger) -> Result<(), String> {
         let device = &ledger.device;
         let waiting = self.nodes[0].waiting_messages(device).await;
         let waiting = waiting.map_err(|error| format!("{error:#}"))?;
         if waiting > 0 {
             return Err(format!("{waiting} messages wait for {device}"));
         }
-        let untold = untold(&ledger.messages, &self.feedback);
-        match untold.first() {
+        let missing_feedback = missing_feedback(&ledger.messages, &self.feedback);
+        match missing_feedback.first() {
             None => Ok(()),
             Some(first) => Err(format!(
                 "no feedback of {} messages, {first} first",
-                untold.len()
+                missing_feedback.len()
             )),
         }
     }
 
     /// Checks that a device has its latest desired properties.
-    async fn knows_its_twin(&self, ledger: &Ledger) -> Result<(), String> {
+    async fn check_twin_current(&self, ledger: &Ledger) -> Result<(), String> {
         let device = &ledger.device;
         let twin: anyhow::Result<Value> = self.nodes[0]
             .call(reqwest::Method::GET, &twin_path(device), None)
@@ -284,23 +298,26 @@ impl Crew {
         let twin = twin.map_err(|error| format!("{error:#}"))?;
         let newest = twin["properties"]["desired"]["$version"].as_u64();
         let sent = ledger.sent.lock();
-        let knows = sent.connections.last().and_then(|last| last.knows());
-        if knows == newest {
+        let latest_version = sent
+            .connections
+            .last()
+            .and_then(|last| last.latest_version());
+        if latest_version == newest {
             Ok(())
         } else {
             Err(format!(
-                "{device} knows desired version {knows:?} of {newest:?}"
+                "{device} knows desired version {latest_version:?} of {newest:?}"
             ))
         }
     }
 
     /// Each node's response to the same request.
-    pub(super) async fn ask_all(&self, path: &str) -> anyhow::Result<Vec<Value>> {
-        let mut answers = Vec::new();
+    pub(super) async fn get_from_all(&self, path: &str) -> anyhow::Result<Vec<Value>> {
+        let mut responses = Vec::new();
         for node in self.nodes.iter() {
-            answers.push(node.call(reqwest::Method::GET, path, None).await?);
+            responses.push(node.call(reqwest::Method::GET, path, None).await?);
         }
-        Ok(answers)
+        Ok(responses)
     }
 }
 
@@ -312,9 +329,11 @@ async fn join(tasks: &mut JoinSet<()>, broken: &mut Vec<String>) {
 }
 
 /// Returns the acknowledged messages that have no feedback yet.
-fn untold(messages: &Journal<String, u64>, feedback: &Feedback) -> Vec<String> {
+fn missing_feedback(messages: &Journal<String, u64>, feedback: &Feedback) -> Vec<String> {
     let attempts = messages.attempts();
     let acked = attempts.iter().filter(|attempt| attempt.acked().is_some());
-    let untold = acked.filter(|attempt| !feedback.tells_of(&attempt.asked));
-    untold.map(|attempt| attempt.asked.clone()).collect()
+    let missing_feedback = acked.filter(|attempt| !feedback.has_record(&attempt.request));
+    missing_feedback
+        .map(|attempt| attempt.request.clone())
+        .collect()
 }

@@ -11,17 +11,17 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::journal::Outcome;
-use super::ledger::{Delivery, Ledger, Seen};
-use super::stage::{Stage, Turns, past};
+use super::ledger::{Delivery, Ledger, TwinVersions};
+use super::stage::{Stage, Ticker, past};
 use super::topic::Topic;
 
 const RESPONSES: &str = "$iothub/twin/res/#";
 const DESIRED: &str = "$iothub/twin/PATCH/properties/desired/#";
 const METHODS: &str = "$iothub/methods/POST/#";
 /// Pause between attempts to reach a node that is down.
-const RECONNECT: Duration = Duration::from_millis(50);
-/// How long a device waits for the answer to a report before it makes the next one.
-const SILENCE: Duration = Duration::from_secs(15);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
+/// How long a device waits for the response to a report before it makes the next one.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A node and how the device connects to it.
 #[derive(Debug, Clone)]
@@ -37,39 +37,39 @@ pub(super) struct Device {
     routes: Vec<Route>,
     turn: usize,
     reports: u64,
-    /// The report that waits for its answer.
-    waiting: Option<(u64, Instant)>,
-    /// When the twin was asked for, until it is there.
+    /// The number and start time of the unacknowledged report.
+    pending_report: Option<(u64, Instant)>,
+    /// The start time of the pending twin read.
     reading: Option<Instant>,
 }
 
 impl Device {
-    /// The first of `routes` that the device takes is the one behind `turn`.
+    /// Creates a device that first connects through the route at index `turn`.
     pub(super) fn new(ledger: Arc<Ledger>, routes: Vec<Route>, turn: usize) -> Self {
         Self {
             ledger,
             routes,
             turn,
             reports: 0,
-            waiting: None,
+            pending_report: None,
             reading: None,
         }
     }
 
     /// Works until it is time to disconnect.
-    pub(super) async fn run(mut self, mut turns: Turns, mut stage: watch::Receiver<Stage>) {
+    pub(super) async fn run(mut self, mut ticker: Ticker, mut stage: watch::Receiver<Stage>) {
         loop {
             let connected = tokio::select! {
                 biased;
-                () = past(&mut stage, Stage::Rest) => return,
+                () = past(&mut stage, Stage::Drain) => return,
                 connected = self.connect() => connected,
             };
             let (node, client) = connected;
             let connection = self.ledger.sent.lock().connected(node);
             let ended = self
-                .serve(&client, connection, &mut turns, &mut stage)
+                .serve(&client, connection, &mut ticker, &mut stage)
                 .await;
-            self.forget();
+            self.abandon_pending();
             let Err(why) = ended else {
                 client.disconnect().await;
                 return;
@@ -78,12 +78,12 @@ impl Device {
             client.abort();
             while let Some(message) = client.next_message().await {
                 if let Some(Topic::Message) = Topic::parse(&message.topic) {
-                    self.has_come(connection, &message);
+                    self.record_message(connection, &message);
                 }
             }
             let broken = Some((Instant::now(), why));
             self.ledger.sent.lock().connections[connection].broken = broken;
-            // Not always the same neighbour, or all devices end up at one node.
+            // Vary the next node, or all devices end up at one node.
             self.turn += 1 + connection % (self.routes.len() - 1).max(1);
         }
     }
@@ -95,16 +95,16 @@ impl Device {
                 Ok(client) => return (route.node, client),
                 Err(_) => self.turn += 1,
             }
-            sleep(RECONNECT).await;
+            sleep(RECONNECT_BACKOFF).await;
         }
     }
 
-    /// Until the connection ends, with the reason, or it is time to disconnect.
+    /// Runs until the final disconnect. Returns the reason as an error if the connection breaks earlier.
     async fn serve(
         &mut self,
         client: &Client,
         connection: usize,
-        turns: &mut Turns,
+        ticker: &mut Ticker,
         stage: &mut watch::Receiver<Stage>,
     ) -> Result<(), String> {
         let devicebound = azure::devicebound_filter(&Identity::device(self.ledger.device.clone()));
@@ -121,12 +121,12 @@ impl Device {
             let working = *stage.borrow() == Stage::Work;
             tokio::select! {
                 biased;
-                () = past(stage, Stage::Rest) => return Ok(()),
+                () = past(stage, Stage::Drain) => return Ok(()),
                 message = client.next_message() => match message {
                     Some(message) => self.handle_message(client, connection, &message).await.map_err(text)?,
                     None => return Err(client.closed().await.to_string()),
                 },
-                true = turns.next(), if working => self.report(client).await.map_err(text)?,
+                true = ticker.next(), if working => self.report(client).await.map_err(text)?,
             }
         }
     }
@@ -139,18 +139,18 @@ impl Device {
     }
 
     async fn report(&mut self, client: &Client) -> Result<(), ClientError> {
-        if let Some((number, begun)) = self.waiting {
-            if begun.elapsed() < SILENCE {
+        if let Some((number, started_at)) = self.pending_report {
+            if started_at.elapsed() < RESPONSE_TIMEOUT {
                 return Ok(());
             }
-            let why = format!("no answer within {SILENCE:?}");
+            let why = format!("no response within {RESPONSE_TIMEOUT:?}");
             self.ledger
                 .reports
-                .note(number, begun, Outcome::Unknown(why));
+                .note(number, started_at, Outcome::Unknown(why));
         }
         self.reports += 1;
         let number = self.reports;
-        self.waiting = Some((number, Instant::now()));
+        self.pending_report = Some((number, Instant::now()));
         let topic = format!("$iothub/twin/PATCH/properties/reported/?$rid={number}");
         let even = format!("even{}", number % 2);
         let body = json!({ "count": number, even: number }).to_string();
@@ -171,13 +171,13 @@ impl Device {
                 if status != 200 {
                     return self.read_twin(client, connection).await;
                 }
-                self.has_read(connection, &json_of(message));
+                self.record_twin(connection, &json_of(message));
             }
             Some(Topic::Twin {
                 status,
                 rid,
                 version,
-            }) => self.answered(rid, status, version),
+            }) => self.record_response(rid, status, version),
             Some(Topic::Desired { version }) => {
                 let notice = (version, json_of(message));
                 self.ledger.sent.lock().connections[connection]
@@ -194,38 +194,36 @@ impl Device {
                     .publish(&topic, body.as_bytes(), QoS::AtMostOnce)
                     .await?;
             }
-            Some(Topic::Message) => self.has_come(connection, message),
+            Some(Topic::Message) => self.record_message(connection, message),
             None => {}
         }
         Ok(())
     }
 
-    /// A back end's message has come.
-    fn has_come(&mut self, connection: usize, message: &Message) {
+    fn record_message(&mut self, connection: usize, message: &Message) {
         let id = String::from_utf8_lossy(&message.payload).into_owned();
         let delivery = Delivery { id, connection };
         self.ledger.sent.lock().messages.push(delivery);
     }
 
-    /// The device knows its twin.
-    fn has_read(&mut self, connection: usize, twin: &Value) {
+    fn record_twin(&mut self, connection: usize, twin: &Value) {
         let version = |section: &str| twin[section]["$version"].as_u64().unwrap_or_default();
-        let seen = Seen {
+        let seen = TwinVersions {
             desired: version("desired"),
             reported: version("reported"),
-            ..Seen::default()
+            ..TwinVersions::default()
         };
         let read = Some((seen.desired, twin["desired"].clone()));
         self.ledger.sent.lock().connections[connection].read = read;
-        if let Some(begun) = self.reading.take() {
-            self.ledger.reads.note((), begun, Outcome::Acked(seen));
+        if let Some(started_at) = self.reading.take() {
+            self.ledger.reads.note((), started_at, Outcome::Acked(seen));
         }
     }
 
-    /// A report has its answer, unless it was given up.
-    fn answered(&mut self, rid: &str, status: u16, version: Option<u64>) {
-        let Some((number, begun)) = self
-            .waiting
+    /// Records the response to a report, unless the report has timed out.
+    fn record_response(&mut self, rid: &str, status: u16, version: Option<u64>) {
+        let Some((number, started_at)) = self
+            .pending_report
             .take_if(|(number, _)| number.to_string() == rid)
         else {
             return;
@@ -235,17 +233,17 @@ impl Device {
             (400..500, _) => Outcome::Refused(status.to_string()),
             _ => Outcome::Unknown(status.to_string()),
         };
-        self.ledger.reports.note(number, begun, outcome);
+        self.ledger.reports.note(number, started_at, outcome);
     }
 
-    /// A request that was not answered on its connection never will be.
-    fn forget(&mut self) {
+    /// Abandons pending requests, whose responses cannot arrive on another connection.
+    fn abandon_pending(&mut self) {
         self.reading = None;
-        if let Some((number, begun)) = self.waiting.take() {
+        if let Some((number, started_at)) = self.pending_report.take() {
             let why = "the connection broke".to_owned();
             self.ledger
                 .reports
-                .note(number, begun, Outcome::Unknown(why));
+                .note(number, started_at, Outcome::Unknown(why));
         }
     }
 }

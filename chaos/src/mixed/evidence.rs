@@ -9,9 +9,9 @@ pub struct Evidence {
     pub writes: u64,
     /// Writes without an acknowledgement that were found there.
     pub unknown_done: u64,
-    /// Versions that somebody was told.
+    /// Versions that a client observed.
     pub versions: u64,
-    /// Acknowledged writes with a tag.
+    /// Acknowledged conditional writes.
     pub swaps: u64,
     /// Notifications of desired properties.
     pub notices: u64,
@@ -19,7 +19,7 @@ pub struct Evidence {
     pub broken_connections: u64,
     /// Messages whose senders received feedback.
     pub feedback: u64,
-    /// Deliveries of a message behind its first one.
+    /// Redeliveries of messages.
     pub redelivered: u64,
     /// Messages that came twice on one connection.
     pub repeated: u64,
@@ -39,7 +39,7 @@ pub struct Evidence {
     pub uploads: u64,
     /// Replicas of partitions that were compared in the end.
     pub replicas: u64,
-    /// Connections that came to their end through a tunnel.
+    /// Connections that completed through a tunnel.
     pub tunnelled: u64,
 }
 

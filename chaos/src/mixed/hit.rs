@@ -15,10 +15,10 @@ pub struct Hit {
     /// Partitions that the victim led.
     pub led: usize,
     pub(super) killed: Instant,
-    /// Every partition had a leader among the survivors.
+    /// When every partition had a leader among the survivors.
     pub(super) elected: Instant,
     pub(super) restarted: Instant,
-    /// Everything went on with all nodes.
+    /// When all nodes and clients had recovered.
     pub(super) end: Instant,
 }
 
@@ -36,8 +36,8 @@ impl Hit {
         journals.iter().flat_map(dropped).collect()
     }
 
-    pub(super) fn excuse(&self) -> Excuse {
-        Excuse {
+    pub(super) fn exemption(&self) -> Exemption {
+        Exemption {
             node: self.victim,
             from: self.killed,
             to: self.restarted + GRACE,
@@ -54,19 +54,19 @@ impl fmt::Display for Hit {
             f,
             "killed node {victim}, which led {led} partitions; others led after {elected} ms, "
         )?;
-        write!(f, "all was as before {recovery:.1} s after its restart")
+        write!(f, "the cluster recovered {recovery:.1} s after its restart")
     }
 }
 
-/// When connections to a node may break.
+/// A period in which connections to a node are allowed to break.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Excuse {
+pub(crate) struct Exemption {
     pub(crate) node: u64,
     pub(crate) from: Instant,
     pub(crate) to: Instant,
 }
 
-impl Excuse {
+impl Exemption {
     pub(crate) fn covers(&self, node: u64, at: Instant) -> bool {
         self.node == node && (self.from..=self.to).contains(&at)
     }

@@ -22,32 +22,32 @@ use tokio::time::Instant;
 
 use super::evidence::Evidence;
 use super::history::History;
-use super::hit::Excuse;
+use super::hit::Exemption;
 use super::ledger::Ledger;
 use super::session::Session;
 use super::workload::feedback::Batch;
 use crate::load::Run;
 
 /// How long an invalidated session may stay open on a busy machine.
-const CUT: Duration = Duration::from_secs(10);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All that is known of one device.
+/// The inputs of the invariants for one device.
 #[derive(Debug)]
 pub(super) struct Facts<'a> {
     pub(super) ledger: &'a Ledger,
     pub(super) history: &'a History,
-    /// Its twin in the end, as each node tells it.
+    /// Its twin at the end of the run, as read from each node.
     pub(super) twins: &'a [Value],
     /// Feedback about messages to all devices.
     pub(super) batches: &'a [Batch],
-    /// Its registry entry in the end, as each node tells it.
+    /// Its registry entry at the end of the run, as read from each node.
     pub(super) entries: &'a [Value],
-    /// The stored events of the identity that is always connected again, of the guest, and of the device itself.
-    pub(super) rivals: &'a [Run],
-    pub(super) visits: &'a [Run],
+    /// The stored events of the takeover identity, of the revocation identity (the guest), and of the device itself.
+    pub(super) takeover_sessions: &'a [Run],
+    pub(super) guest_sessions: &'a [Run],
     pub(super) telemetry: &'a [Run],
-    /// When nodes were hit.
-    pub(super) excuses: Vec<Excuse>,
+    /// The periods in which nodes were under a fault.
+    pub(super) exemptions: Vec<Exemption>,
 }
 
 type Invariant = fn(&Facts<'_>, &mut Findings);
@@ -60,12 +60,12 @@ pub(super) struct Findings {
 }
 
 impl<'a> Facts<'a> {
-    /// Without what nodes and the event stream say of the device.
+    /// Creates the inputs with empty twins, registry entries and events.
     pub(super) fn new(
         ledger: &'a Ledger,
         history: &'a History,
         batches: &'a [Batch],
-        excuses: &[Excuse],
+        exemptions: &[Exemption],
     ) -> Self {
         Self {
             ledger,
@@ -73,21 +73,21 @@ impl<'a> Facts<'a> {
             twins: &[],
             batches,
             entries: &[],
-            rivals: &[],
-            visits: &[],
+            takeover_sessions: &[],
+            guest_sessions: &[],
             telemetry: &[],
-            excuses: excuses.to_vec(),
+            exemptions: exemptions.to_vec(),
         }
     }
 
     /// Returns whether a session invalidated at `moment` stayed open too long. A node under a fault may learn of it
     /// late.
     fn outlives(&self, session: &Session, moment: Instant) -> bool {
-        let bound = moment + CUT;
-        let excused = self.excuses.iter().any(|excuse| {
-            excuse.node == session.node && excuse.from <= bound && excuse.to >= moment
+        let bound = moment + DISCONNECT_TIMEOUT;
+        let exempt = self.exemptions.iter().any(|exemption| {
+            exemption.node == session.node && exemption.from <= bound && exemption.to >= moment
         });
-        !excused && session.over.is_none_or(|over| over > bound)
+        !exempt && session.ended_at.is_none_or(|ended_at| ended_at > bound)
     }
 }
 
@@ -107,10 +107,10 @@ pub(super) fn check(facts: &Facts<'_>) -> Findings {
         takeover::check,
         revocation::check,
     ];
-    hold(&all, facts)
+    check_all(&all, facts)
 }
 
-/// The same for a device of an SDK, which has a twin that nobody changes. The SDK hands messages to several
+/// Checks the invariants for an SDK device, whose twin never changes. The SDK hands messages to several
 /// threads at once, so their order cannot be seen.
 pub(super) fn check_sdk(facts: &Facts<'_>) -> Findings {
     let all: [Invariant; 4] = [
@@ -119,10 +119,10 @@ pub(super) fn check_sdk(facts: &Facts<'_>) -> Findings {
         method::check,
         refusal::check,
     ];
-    hold(&all, facts)
+    check_all(&all, facts)
 }
 
-fn hold(invariants: &[Invariant], facts: &Facts<'_>) -> Findings {
+fn check_all(invariants: &[Invariant], facts: &Facts<'_>) -> Findings {
     let mut findings = Findings::default();
     for invariant in invariants {
         invariant(facts, &mut findings);

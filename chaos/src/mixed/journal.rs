@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-/// Why a request was refused that no node took: the one that was asked is down.
+/// The refusal reason for a request that could not be sent because its node is down.
 pub(super) const NOT_SENT: &str = "NotSent";
 
 /// The outcome of an attempt as seen by its client.
@@ -22,8 +22,8 @@ pub(super) enum Outcome<A> {
 
 #[derive(Debug)]
 pub(super) struct Attempt<Q, A> {
-    pub(super) asked: Q,
-    pub(super) begun: Instant,
+    pub(super) request: Q,
+    pub(super) started_at: Instant,
     pub(super) ended: Instant,
     pub(super) outcome: Outcome<A>,
 }
@@ -35,14 +35,14 @@ pub(super) struct Journal<Q, A> {
     acked: AtomicU64,
 }
 
-/// Attempts counted.
+/// Counts of attempts by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
     pub attempts: u64,
     pub acked: u64,
-    /// Answered that nothing was done.
+    /// Attempts that had no effect.
     pub refused: u64,
-    /// May have been done or not.
+    /// Attempts of unknown outcome.
     pub unknown: u64,
     /// The longest time that a sequential client went without a response.
     pub stall: Duration,
@@ -58,12 +58,12 @@ impl<Q, A> Default for Journal<Q, A> {
 }
 
 impl<Q, A> Journal<Q, A> {
-    /// Notes an attempt that ends now.
-    pub(super) fn note(&self, asked: Q, begun: Instant, outcome: Outcome<A>) {
+    /// Records an attempt that ends now.
+    pub(super) fn note(&self, request: Q, started_at: Instant, outcome: Outcome<A>) {
         let acked = matches!(outcome, Outcome::Acked(_));
         let attempt = Attempt {
-            asked,
-            begun,
+            request,
+            started_at,
             ended: Instant::now(),
             outcome,
         };
@@ -83,7 +83,7 @@ impl<Q, A> Journal<Q, A> {
     pub(super) fn tally(&self) -> Tally {
         let attempts = self.attempts.lock();
         let mut tally = Tally::default();
-        let mut last = attempts.first().map(|attempt| attempt.begun);
+        let mut last = attempts.first().map(|attempt| attempt.started_at);
         for attempt in attempts.iter() {
             tally.attempts += 1;
             let answered = match &attempt.outcome {
@@ -111,10 +111,10 @@ impl<Q, A> Journal<Q, A> {
 }
 
 impl<Q, A> Attempt<Q, A> {
-    /// The hub's answer, if the attempt was acknowledged.
+    /// Returns the response, if the attempt was acknowledged.
     pub(super) fn acked(&self) -> Option<&A> {
         match &self.outcome {
-            Outcome::Acked(answer) => Some(answer),
+            Outcome::Acked(response) => Some(response),
             _ => None,
         }
     }

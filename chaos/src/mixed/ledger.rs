@@ -1,4 +1,4 @@
-//! All that is noted about one device.
+//! The records of one device.
 
 use parking_lot::Mutex;
 use roost_model::DeviceId;
@@ -8,31 +8,31 @@ use tokio::time::Instant;
 use super::journal::{Journal, Tally};
 use super::session::Sessions;
 
-/// One device's attempts and those of its back ends, and what it was sent.
+/// One device's attempts and those of its back ends, and the hub's deliveries to it.
 #[derive(Debug)]
 pub(super) struct Ledger {
     pub(super) device: DeviceId,
-    /// The device's own, of reported properties.
+    /// The device's writes of reported properties.
     pub(super) reports: Journal<u64, u64>,
     /// Unconditional writes of desired properties; one journal per writer.
-    pub(super) desired: Vec<Journal<Mark, Seen>>,
+    pub(super) desired: Vec<Journal<Mark, TwinVersions>>,
     /// Writes of desired properties with `If-Match`; one journal per writer.
-    pub(super) swaps: Vec<Journal<Swap, Seen>>,
+    pub(super) swaps: Vec<Journal<Swap, TwinVersions>>,
     /// Reads of the whole twin, by a back end and by the device.
-    pub(super) reads: Journal<(), Seen>,
+    pub(super) reads: Journal<(), TwinVersions>,
     /// Messages to the device, by their ids.
     pub(super) messages: Journal<String, u64>,
     /// Calls of direct methods, by the ids in their payloads.
     pub(super) methods: Journal<String, Value>,
     pub(super) sent: Mutex<Sent>,
-    /// Operations on the device's registry entry; one journal per writer, with the count that each was told.
+    /// Operations on the device's registry entry; one journal per writer, with the count that each operation returned.
     pub(super) entries: Vec<Journal<EntryCall, u64>>,
     /// Sessions of the identity that tests session takeover.
-    pub(super) rivals: Sessions,
+    pub(super) takeover_sessions: Sessions,
     /// Changes of a guest's status, and the guest's sessions.
     pub(super) access: Journal<Access, ()>,
-    pub(super) visits: Sessions,
-    /// Telemetry of a device that is an SDK's, by its number.
+    pub(super) guest_sessions: Sessions,
+    /// Telemetry of an SDK device, by message number.
     pub(super) telemetry: Journal<u64, ()>,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Ledger {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum EntryCall {
     Read,
-    /// Counted it up by one if it still had this tag.
+    /// An increment that is conditional on the ETag.
     Write {
         etag: String,
     },
@@ -62,18 +62,18 @@ pub(super) struct Mark {
     pub(super) number: u64,
 }
 
-/// One write that counts a shared property up by one.
+/// One write that increments a shared property.
 #[derive(Debug, Clone)]
 pub(super) struct Swap {
     pub(super) mark: Mark,
-    /// The tag that it was made for.
+    /// The ETag of its precondition.
     pub(super) etag: String,
 }
 
-/// Versions of a twin that somebody was told.
+/// Versions of a twin that a client observed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Seen {
-    /// The version of the whole twin; a device is not told.
+pub(super) struct TwinVersions {
+    /// The version of the whole twin, which devices cannot see.
     pub(super) version: Option<u64>,
     pub(super) desired: u64,
     pub(super) reported: u64,
@@ -88,7 +88,7 @@ pub(super) struct Sent {
     pub(super) runs: Vec<String>,
 }
 
-/// A cloud-to-device message that has come.
+/// A received cloud-to-device message.
 #[derive(Debug, Clone)]
 pub(super) struct Delivery {
     pub(super) id: String,
@@ -124,9 +124,9 @@ impl Ledger {
             methods: Journal::default(),
             sent: Mutex::default(),
             entries: (0..writers).map(|_| Journal::default()).collect(),
-            rivals: Sessions::default(),
+            takeover_sessions: Sessions::default(),
             access: Journal::default(),
-            visits: Sessions::default(),
+            guest_sessions: Sessions::default(),
             telemetry: Journal::default(),
         }
     }
@@ -177,7 +177,7 @@ impl Ledger {
             self.messages.acked(),
             self.methods.acked(),
             self.entries.iter().map(Journal::acked).sum(),
-            self.rivals.acked(),
+            self.takeover_sessions.acked(),
         ]
     }
 }
@@ -197,7 +197,7 @@ impl Sent {
 
 impl Connection {
     /// The newest version of the desired properties that the device knows.
-    pub(super) fn knows(&self) -> Option<u64> {
+    pub(super) fn latest_version(&self) -> Option<u64> {
         let read = self.read.as_ref().map(|(version, _)| *version);
         read.max(self.notices.last().map(|(version, _)| *version))
     }

@@ -7,15 +7,15 @@ use super::work::Work;
 use crate::harness::{ClusterStatus, Fleet, Patience};
 
 /// How long the survivors may take to have a leader for every partition.
-const ELECTIONS: Patience = Patience::seconds(90);
+const ELECTION_TIMEOUT: Patience = Patience::seconds(90);
 /// Timeout for a restarted node to become ready, catch up and regain its share of leaders.
-const RETURN: Patience = Patience::seconds(180);
+const RECOVERY_TIMEOUT: Patience = Patience::seconds(180);
 
 /// Kills nodes and starts them again.
 #[derive(Debug)]
 pub(super) struct Nemesis {
     pub(super) fleet: Fleet,
-    /// The next one is killed before leaders are even again.
+    /// Whether to kill the next node before leaders are rebalanced.
     hasty: bool,
     /// Victims so far, the last one at the end.
     victims: Vec<u64>,
@@ -35,32 +35,40 @@ impl Nemesis {
     pub(super) async fn round(&mut self, work: &Work) -> anyhow::Result<Hit> {
         let status = self.fleet.service(1)?;
         let status = status
-            .until_led("even leaders", RETURN, |status| self.settled(status))
+            .until_led("balanced leaders", RECOVERY_TIMEOUT, |status| {
+                self.settled(status)
+            })
             .await?;
         let (victim, led) = self.choose(&status).context("the cluster has no nodes")?;
         let survivor = if victim == 1 { 2 } else { 1 };
-        let witness = self.fleet.service(survivor)?;
+        let observer = self.fleet.service(survivor)?;
 
         let killed = Instant::now();
         self.fleet.kill(victim)?;
         self.victims.push(victim);
         let led_by_others = |status: &ClusterStatus| status.is_led_without(victim);
         let what = "leaders among the survivors";
-        witness.until_led(what, ELECTIONS, led_by_others).await?;
+        observer
+            .until_led(what, ELECTION_TIMEOUT, led_by_others)
+            .await?;
         let elected = Instant::now();
         tokio::try_join!(
-            work.crew.goes_on(RETURN),
-            work.load.goes_on(RETURN, |home| home != victim)
+            work.crew.wait_for_progress(RECOVERY_TIMEOUT),
+            work.load
+                .wait_for_progress(RECOVERY_TIMEOUT, |home| home != victim)
         )?;
 
         self.fleet.start(victim, 1..=NODES)?;
         let restarted = Instant::now();
-        let what = "even leaders after the restart";
-        witness
-            .until_led(what, RETURN, |status| self.settled(status))
+        let what = "balanced leaders after the restart";
+        observer
+            .until_led(what, RECOVERY_TIMEOUT, |status| self.settled(status))
             .await?;
-        self.fleet.probes(victim)?.until_ready(RETURN).await?;
-        work.goes_on(RETURN).await?;
+        self.fleet
+            .probes(victim)?
+            .until_ready(RECOVERY_TIMEOUT)
+            .await?;
+        work.wait_for_progress(RECOVERY_TIMEOUT).await?;
         let end = Instant::now();
         Ok(Hit {
             victim,

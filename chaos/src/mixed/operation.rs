@@ -10,7 +10,7 @@ use super::ledger::{Connection, Ledger};
 pub(crate) struct Operation {
     pub(crate) device: String,
     pub(crate) kind: &'static str,
-    pub(crate) begun: Instant,
+    pub(crate) started_at: Instant,
     pub(crate) ended: Instant,
     pub(crate) outcome: &'static str,
     /// Why it was not acknowledged; empty if it was.
@@ -58,7 +58,7 @@ fn add<Q, A>(device: &str, kind: &'static str, journal: &Journal<Q, A>, all: &mu
         all.push(Operation {
             device: device.to_owned(),
             kind,
-            begun: attempt.begun,
+            started_at: attempt.started_at,
             ended: attempt.ended,
             outcome,
             why: attempt.why().unwrap_or_default().to_owned(),
@@ -71,7 +71,7 @@ fn broke(device: &str, connection: &Connection) -> Option<Operation> {
     Some(Operation {
         device: device.to_owned(),
         kind: "connection",
-        begun: *at,
+        started_at: *at,
         ended: *at,
         outcome: "broken",
         why: format!("to node {}: {why}", connection.node),

@@ -2,7 +2,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::evidence::Evidence;
-use super::hit::{Excuse, Hit};
+use super::hit::{Exemption, Hit};
 use super::invariant::{self, Facts};
 use super::journal::Tally;
 use crate::load::Findings;
@@ -13,7 +13,7 @@ const HEADER: &str =
 /// The result of a run.
 #[derive(Debug)]
 pub struct Report {
-    /// How long everybody worked.
+    /// The duration of the workload.
     pub duration: Duration,
     pub hits: Vec<Hit>,
     /// Attempts by kind of work.
@@ -24,7 +24,7 @@ pub struct Report {
     pub telemetry: Findings,
     /// Peak throughput in acknowledged messages per second, if measured.
     pub peak: Option<f64>,
-    pub(super) excuses: Vec<Excuse>,
+    pub(super) exemptions: Vec<Exemption>,
     broken: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ impl Report {
     pub(super) fn new(
         duration: Duration,
         hits: Vec<Hit>,
-        excuses: Vec<Excuse>,
+        exemptions: Vec<Exemption>,
         broken: Vec<String>,
     ) -> Self {
         Self {
@@ -42,18 +42,18 @@ impl Report {
             evidence: Evidence::default(),
             telemetry: Findings::default(),
             peak: None,
-            excuses,
+            exemptions,
             broken,
         }
     }
 
-    /// Adds what was found of telemetry.
+    /// Adds the result of the telemetry audit.
     pub(super) fn audit(&mut self, telemetry: Findings) {
         self.broken.extend(telemetry.broken.iter().cloned());
         self.telemetry = telemetry;
     }
 
-    /// Adds what is known of one device, and what was found.
+    /// Adds one device's counts and violations.
     pub(super) fn add(&mut self, facts: &Facts<'_>, findings: invariant::Findings) {
         self.broken.extend(findings.broken);
         self.evidence = self.evidence.and(findings.evidence);
@@ -67,7 +67,7 @@ impl Report {
         self.dropped(facts);
     }
 
-    /// A device's connection lives as long as the node at its other end.
+    /// Reports connections that broke while their node was healthy.
     fn dropped(&mut self, facts: &Facts<'_>) {
         let sent = facts.ledger.sent.lock();
         let breaks = sent.connections.iter().filter_map(|one| {
@@ -75,7 +75,11 @@ impl Report {
             Some((one.node, *at, why))
         });
         for (node, at, why) in breaks {
-            if !self.excuses.iter().any(|excuse| excuse.covers(node, at)) {
+            if !self
+                .exemptions
+                .iter()
+                .any(|exemption| exemption.covers(node, at))
+            {
                 let device = &facts.ledger.device;
                 let what = format!("{device}: its connection to node {node} broke: {why}");
                 self.broken.push(what);
@@ -84,7 +88,7 @@ impl Report {
     }
 
     /// Adds broken promises that were found elsewhere.
-    pub(crate) fn add_broken(&mut self, broken: impl IntoIterator<Item = String>) {
+    pub(crate) fn add_violations(&mut self, broken: impl IntoIterator<Item = String>) {
         self.broken.extend(broken);
     }
 
@@ -137,7 +141,7 @@ impl fmt::Display for Report {
             "telemetry: {acked} acknowledged, {stored} stored, {sent_again} of them again"
         )?;
         if let Some(peak) = self.peak {
-            #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+            #[expect(clippy::cast_precision_loss, reason = "only displayed")]
             let rate = *acked as f64 / seconds;
             writeln!(
                 f,

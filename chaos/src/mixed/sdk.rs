@@ -21,20 +21,20 @@ use super::stage::{Stage, past};
 use crate::harness::{Fleet, ServiceClient, python};
 
 const PROGRAM: &str = include_str!("sdk.py");
-/// Between two messages of a device.
+/// The interval between messages of a device.
 const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct SdkDevices {
     process: Child,
-    orders: ChildStdin,
-    said: Lines<BufReader<ChildStdout>>,
+    stdin: ChildStdin,
+    stdout: Lines<BufReader<ChildStdout>>,
     ledgers: BTreeMap<String, Arc<Ledger>>,
-    /// When each device sent the message that has no answer yet.
-    under_way: BTreeMap<String, (u64, Instant)>,
+    /// When each device sent its unacknowledged message.
+    in_flight: BTreeMap<String, (u64, Instant)>,
 }
 
-/// A line of the process. Each has one of these members.
+/// A line of the process's output. Exactly one optional field is set.
 #[derive(Debug, Deserialize)]
 struct Line {
     #[serde(default)]
@@ -49,8 +49,7 @@ struct Line {
 }
 
 impl SdkDevices {
-    /// Creates `count` devices, at home at nodes 1 to `nodes` in turn, and connects them. Nothing is started
-    /// for none.
+    /// Creates `count` devices and connects them to the nodes round-robin. Returns `None` if `count` is zero.
     ///
     /// # Errors
     /// There is no Python with the SDK, or the registry cannot be used.
@@ -69,7 +68,7 @@ impl SdkDevices {
         for (number, node) in (0..count).zip((1..=nodes).cycle()) {
             let device: DeviceId = format!("sdk-{number}").parse()?;
             let credential = owner.create_device(&device).await?;
-            // The gateway changes where the SDK connects to, and nothing that it says.
+            // The gateway changes where the SDK connects to, but not its packets.
             let gateway = fleet.mqtt_address(node).ip();
             let text = credential.connection_string();
             strings.push(format!("{text};GatewayHostName={gateway}"));
@@ -87,14 +86,14 @@ impl SdkDevices {
             .kill_on_drop(true)
             .spawn()
             .context("cannot start Python")?;
-        let orders = process.stdin.take().context("no input")?;
-        let said = process.stdout.take().context("no output")?;
+        let stdin = process.stdin.take().context("no input")?;
+        let stdout = process.stdout.take().context("no output")?;
         Ok(Some(Self {
             process,
-            orders,
-            said: BufReader::new(said).lines(),
+            stdin,
+            stdout: BufReader::new(stdout).lines(),
             ledgers,
-            under_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }))
     }
 
@@ -102,30 +101,30 @@ impl SdkDevices {
         self.ledgers.values().cloned().collect()
     }
 
-    /// Notes what they say until it is time to disconnect.
+    /// Records the process's output until it is time to disconnect.
     pub(super) async fn run(mut self, mut stage: watch::Receiver<Stage>) {
         let mut working = stage.clone();
-        let mut over = false;
+        let mut is_draining = false;
         loop {
             tokio::select! {
-                line = self.said.next_line() => match line {
+                line = self.stdout.next_line() => match line {
                     Ok(Some(line)) => self.note(&line),
                     _ => break,
                 },
-                () = past(&mut working, Stage::Work), if !over => {
-                    // A process that has ended says nothing any more either.
-                    let _ = self.orders.write_all(b"rest\n").await;
-                    over = true;
+                () = past(&mut working, Stage::Work), if !is_draining => {
+                    // If the process has exited, EOF on its output ends the loop.
+                    let _ = self.stdin.write_all(b"rest\n").await;
+                    is_draining = true;
                 }
-                () = past(&mut stage, Stage::Rest) => break,
+                () = past(&mut stage, Stage::Drain) => break,
             }
         }
-        drop(self.orders);
+        drop(self.stdin);
         let _ = self.process.wait().await;
-        for (device, (number, begun)) in self.under_way {
-            let outcome = Outcome::Unknown("no answer until the end".to_owned());
+        for (device, (number, started_at)) in self.in_flight {
+            let outcome = Outcome::Unknown("no response until the end".to_owned());
             if let Some(ledger) = self.ledgers.get(&device) {
-                ledger.telemetry.note(number, begun, outcome);
+                ledger.telemetry.note(number, started_at, outcome);
             }
         }
     }
@@ -137,16 +136,16 @@ impl SdkDevices {
             return;
         };
         if let Some(number) = line.sends {
-            self.under_way.insert(line.device, (number, Instant::now()));
+            self.in_flight.insert(line.device, (number, Instant::now()));
         } else if let Some(number) = line.sent {
-            let begun = self.under_way.remove(&line.device);
-            let begun = begun.map_or_else(Instant::now, |(_, begun)| begun);
+            let started_at = self.in_flight.remove(&line.device);
+            let started_at = started_at.map_or_else(Instant::now, |(_, started_at)| started_at);
             let outcome = if line.why.is_empty() {
                 Outcome::Acked(())
             } else {
                 Outcome::Unknown(line.why)
             };
-            ledger.telemetry.note(number, begun, outcome);
+            ledger.telemetry.note(number, started_at, outcome);
         } else if let Some(id) = line.message {
             // The SDK does not tell one connection from the next.
             let delivery = Delivery { id, connection: 0 };

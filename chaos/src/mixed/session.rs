@@ -7,7 +7,7 @@ use roost_mqtt::client::{Client, ClientError, QoS};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::stage::{Stage, Turns, past};
+use super::stage::{Stage, Ticker, past};
 
 /// The sessions of one identity, in the order in which the hub granted them.
 #[derive(Debug, Default)]
@@ -16,45 +16,45 @@ pub(super) struct Sessions {
     acked: AtomicU64,
 }
 
-/// One session, as the device knows it.
+/// One session, as seen by the device.
 #[derive(Debug)]
 pub(super) struct Session {
     /// The node at the other end.
     pub(super) node: u64,
     /// When the device asked for it, and when it was granted.
-    pub(super) asked: Instant,
+    pub(super) requested_at: Instant,
     pub(super) since: Instant,
     /// One message after the other: when it was sent, and when it was acknowledged, if it was.
     pub(super) messages: Vec<(Instant, Option<Instant>)>,
-    /// None while it is there.
-    pub(super) over: Option<Instant>,
+    /// `None` while the session is open.
+    pub(super) ended_at: Option<Instant>,
 }
 
 impl Sessions {
-    /// Notes a session that the hub has just granted; returns its index.
-    pub(super) fn begin(&self, node: u64, asked: Instant) -> usize {
+    /// Records a session that the hub has just granted; returns its index.
+    pub(super) fn begin(&self, node: u64, requested_at: Instant) -> usize {
         let mut all = self.all.lock();
         all.push(Session {
             node,
-            asked,
+            requested_at,
             since: Instant::now(),
             messages: Vec::new(),
-            over: None,
+            ended_at: None,
         });
         all.len() - 1
     }
 
-    /// Sends `{number} {index}`, one message after the other, until the hub ends the session or all is over.
+    /// Sends `{number} {index}`, one message after the other, until the hub ends the session or the run ends.
     pub(super) async fn send(
         &self,
         index: usize,
         client: Client,
         topic: &str,
-        mut turns: Turns,
+        mut ticker: Ticker,
         mut stage: watch::Receiver<Stage>,
     ) {
         let mut number = 0;
-        while turns.next().await {
+        while ticker.next().await {
             let sent = Instant::now();
             self.all.lock()[index].messages.push((sent, None));
             let payload = format!("{number} {index}");
@@ -73,9 +73,9 @@ impl Sessions {
         tokio::select! {
             biased;
             _ = client.closed() => {}
-            () = past(&mut stage, Stage::Rest) => client.disconnect().await,
+            () = past(&mut stage, Stage::Drain) => client.disconnect().await,
         }
-        self.all.lock()[index].over = Some(Instant::now());
+        self.all.lock()[index].ended_at = Some(Instant::now());
     }
 
     /// Messages that were acknowledged so far.
@@ -83,10 +83,12 @@ impl Sessions {
         self.acked.load(Ordering::Acquire)
     }
 
-    /// How many sessions are there, as far as the device can tell.
+    /// Returns the number of sessions that are open on the device's side.
     pub(super) fn open(&self) -> usize {
         let all = self.all.lock();
-        all.iter().filter(|session| session.over.is_none()).count()
+        all.iter()
+            .filter(|session| session.ended_at.is_none())
+            .count()
     }
 
     pub(super) fn all(&self) -> MutexGuard<'_, Vec<Session>> {

@@ -9,24 +9,24 @@ pub(super) enum Stage {
     /// All clients are active.
     Work,
     /// Pending operations finish, and no new ones start.
-    Rest,
+    Drain,
     /// Devices disconnect.
     Over,
 }
 
-/// Waits until `stage` is over.
+/// Waits until the run has passed the stage `last`.
 pub(super) async fn past(stage: &mut watch::Receiver<Stage>, last: Stage) {
     let _ = stage.wait_for(|stage| *stage > last).await;
 }
 
 /// Paces a client's attempts.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct Ticker {
     stage: watch::Receiver<Stage>,
     ticks: Interval,
 }
 
-impl Turns {
+impl Ticker {
     /// Ticks every `pace`, skipping missed ticks.
     pub(super) fn every(pace: Duration, stage: watch::Receiver<Stage>) -> Self {
         let mut ticks = interval(pace);
@@ -34,7 +34,7 @@ impl Turns {
         Self { stage, ticks }
     }
 
-    /// Waits for the next turn. False when the time for work, or for `last`, is over.
+    /// Waits for the next tick. Returns `false` once the run has passed the stage `last`.
     pub(super) async fn next_until(&mut self, last: Stage) -> bool {
         tokio::select! {
             biased;
@@ -43,7 +43,7 @@ impl Turns {
         }
     }
 
-    /// Waits for the next turn while everybody works.
+    /// Waits for the next tick. Returns `false` after [`Stage::Work`].
     pub(super) async fn next(&mut self) -> bool {
         self.next_until(Stage::Work).await
     }

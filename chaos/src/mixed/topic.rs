@@ -1,7 +1,7 @@
 /// Parses the topic of a message to a device.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Topic<'a> {
-    /// The answer to a request about the twin; `version` is that of the reported properties.
+    /// The response to a request about the twin; `version` is that of the reported properties.
     Twin {
         status: u16,
         rid: &'a str,
@@ -16,7 +16,7 @@ pub(super) enum Topic<'a> {
 }
 
 impl<'a> Topic<'a> {
-    /// None for what these devices have not asked for.
+    /// Returns `None` for topics that these devices do not subscribe to.
     pub(super) fn parse(topic: &'a str) -> Option<Self> {
         if let Some(rest) = topic.strip_prefix("$iothub/twin/res/") {
             let (status, query) = rest.split_once("/?")?;
@@ -49,14 +49,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_hub_sends_is_told_apart() {
-        let answer = Topic::Twin {
+    fn each_kind_of_topic_is_parsed() {
+        let response = Topic::Twin {
             status: 204,
             rid: "7",
             version: Some(12),
         };
         let text = "$iothub/twin/res/204/?$rid=7&$version=12";
-        assert_eq!(Topic::parse(text), Some(answer));
+        assert_eq!(Topic::parse(text), Some(response));
         let notice = "$iothub/twin/PATCH/properties/desired/?$version=3";
         assert_eq!(Topic::parse(notice), Some(Topic::Desired { version: 3 }));
         let method = Topic::parse("$iothub/methods/POST/run/?$rid=a");

@@ -1,5 +1,5 @@
 //! Connections through `roost tunnel` and `roost agent`. A killed node may cut one, but never shortens one unnoticed or
-//! changes its bytes, and both commands carry on by themselves.
+//! changes its bytes, and both commands recover automatically.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -69,7 +69,7 @@ impl Tunnels {
                 .nth(1)
                 .context("roost tunnel names no port")?;
             tallies.push(Arc::default());
-            tasks.spawn(connect_again_and_again(
+            tasks.spawn(connect_repeatedly(
                 port.parse()?,
                 Arc::clone(&tallies[id as usize - 1]),
             ));
@@ -82,8 +82,8 @@ impl Tunnels {
         })
     }
 
-    /// Waits until another connection has come to its end through each node.
-    pub(super) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
+    /// Waits until another connection has completed through each node.
+    pub(super) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
         for tally in &self.tallies {
             let before = tally.lock().complete;
             until("a connection through a tunnel", patience, async || {
@@ -100,7 +100,7 @@ impl Tunnels {
         for tally in &self.tallies {
             let mut tally = tally.lock();
             report.evidence.tunnelled += tally.complete;
-            report.add_broken(std::mem::take(&mut tally.broken));
+            report.add_violations(std::mem::take(&mut tally.broken));
         }
     }
 }
@@ -114,7 +114,7 @@ async fn echo(server: TcpListener) {
     }
 }
 
-async fn connect_again_and_again(port: SocketAddr, tally: Arc<Mutex<Tally>>) {
+async fn connect_repeatedly(port: SocketAddr, tally: Arc<Mutex<Tally>>) {
     for first in (u64::from(port.port()) << 32..).step_by(NUMBERS as usize) {
         let sent = Vec::from_iter((first..first + NUMBERS).flat_map(u64::to_be_bytes));
         let mut echoed = Vec::new();

@@ -6,9 +6,9 @@ use roost_model::{DeviceId, partition_of};
 use tokio::time::Instant;
 
 use super::back_end::twin_path;
-use super::crew::Crew;
+use super::crew::Clients;
 use super::history::History;
-use super::hit::{Excuse, Hit};
+use super::hit::{Exemption, Hit};
 use super::invariant::{self, Facts};
 use super::operation::Operation;
 use super::report::Report;
@@ -17,31 +17,31 @@ use crate::harness::{Fleet, Patience};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
 /// How long work may take to begin.
-const PATIENCE: Patience = Patience::seconds(180);
+const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// Maximum unacknowledged messages per telemetry-only device.
 const WINDOW: usize = 16;
-/// Messages per second of one of them until the peak is measured.
+/// Messages per second per such device until the peak is measured.
 const FIRST_RATE: u32 = 1;
 
 /// The number of clients and their rate.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Hands {
-    /// Nodes 1 to this are asked.
+pub(crate) struct WorkloadSize {
+    /// The number of nodes that clients use.
     pub(crate) nodes: u64,
     /// Devices with back ends of their own.
     pub(crate) devices: usize,
-    /// The same of the Python SDK.
+    /// Python SDK devices with back ends of their own.
     pub(crate) sdk_devices: usize,
     /// Additional devices that only send telemetry.
     pub(crate) publishers: usize,
-    /// How much these send.
+    /// The publishers' send rate.
     pub(crate) pace: Pace,
 }
 
 /// A running workload.
 #[derive(Debug)]
 pub(crate) struct Work {
-    pub(super) crew: Crew,
+    pub(super) crew: Clients,
     pub(super) load: Load,
     reading: Reading,
     /// Peak throughput in acknowledged messages per second, if measured.
@@ -64,29 +64,35 @@ impl Work {
     ///
     /// # Errors
     /// The registry cannot be used, or work does not begin in time.
-    pub(crate) async fn start(fleet: &Fleet, hands: Hands) -> anyhow::Result<Self> {
-        Self::start_pinned(fleet, hands, 0).await
+    pub(crate) async fn start(fleet: &Fleet, workload_size: WorkloadSize) -> anyhow::Result<Self> {
+        Self::start_pinned(fleet, workload_size, 0).await
     }
 
     /// Like [`Work::start`], but the first `pinned` publishers wait for their home node instead of failing over.
     pub(super) async fn start_pinned(
         fleet: &Fleet,
-        hands: Hands,
+        workload_size: WorkloadSize,
         pinned: usize,
     ) -> anyhow::Result<Self> {
-        let rate = match hands.pace {
+        let rate = match workload_size.pace {
             Pace::Rate(rate) => rate,
             Pace::HalfOfPeak => FIRST_RATE,
         };
-        let load = Load::start(publishers(fleet, hands, pinned).await?, rate);
-        let crew = Crew::start(fleet, hands.nodes, hands.devices, hands.sdk_devices).await?;
+        let load = Load::start(publishers(fleet, workload_size, pinned).await?, rate);
+        let crew = Clients::start(
+            fleet,
+            workload_size.nodes,
+            workload_size.devices,
+            workload_size.sdk_devices,
+        )
+        .await?;
         let reading = Reading::start(&crew.nodes, crew.nodes[0].partition_count().await?);
         let begin = Instant::now();
-        crew.goes_on(PATIENCE).await?;
-        load.goes_on(PATIENCE, |_| true).await?;
-        let peak = match hands.pace {
+        crew.wait_for_progress(WAIT_TIMEOUT).await?;
+        load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
+        let peak = match workload_size.pace {
             Pace::Rate(_) => None,
-            Pace::HalfOfPeak => Some(load.halve_the_peak().await),
+            Pace::HalfOfPeak => Some(load.run_at_half_peak().await),
         };
         if let Some(peak) = peak {
             println!("{peak:.0} messages per second at the peak; from now on half of them");
@@ -104,10 +110,10 @@ impl Work {
     ///
     /// # Errors
     /// The wait times out.
-    pub(crate) async fn goes_on(&self, patience: Patience) -> anyhow::Result<()> {
+    pub(crate) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
         tokio::try_join!(
-            self.crew.goes_on(patience),
-            self.load.goes_on(patience, |_| true)
+            self.crew.wait_for_progress(patience),
+            self.load.wait_for_progress(patience, |_| true)
         )?;
         Ok(())
     }
@@ -116,24 +122,25 @@ impl Work {
     ///
     /// # Errors
     /// The wait times out.
-    pub(crate) async fn goes_on_without(
+    pub(crate) async fn wait_for_progress_without(
         &self,
         patience: Patience,
         nodes: &[u64],
     ) -> anyhow::Result<()> {
-        self.load.goes_on_without(patience, nodes).await
+        self.load.wait_for_progress_without(patience, nodes).await
     }
 
-    /// Drains the workload and checks all invariants. All nodes must be up. `excuses` lists the permitted disconnects.
+    /// Drains the workload and checks all invariants. All nodes must be up. `exemptions` lists the permitted
+    /// disconnects.
     ///
     /// # Errors
     /// The stored data cannot be read.
     pub(crate) async fn finish(
         mut self,
         fleet: &Fleet,
-        teller: u64,
+        reporter: u64,
         hits: Vec<Hit>,
-        excuses: Vec<Excuse>,
+        exemptions: Vec<Exemption>,
     ) -> anyhow::Result<Done> {
         let duration = self.begin.elapsed();
         let mut broken = Vec::new();
@@ -141,19 +148,19 @@ impl Work {
         let jobs = job::audit(&self.crew.jobs, &self.crew.nodes[0], &mut broken).await?;
         let journals = self.load.finish().await;
         let read = self.reading.finish().await?;
-        let replicas = fleet.service(teller)?.compare_replicas().await?;
+        let replicas = fleet.service(reporter)?.compare_replicas().await?;
         broken.extend(replicas.broken.iter().cloned());
 
-        let mut report = Report::new(duration, hits, excuses, broken);
+        let mut report = Report::new(duration, hits, exemptions, broken);
         report.peak = self.peak;
         report.evidence.jobs = jobs;
         report.evidence.replicas = replicas.compared;
-        let read = self.crew.hold(read, &mut report).await?;
+        let read = self.crew.check_invariants(read, &mut report).await?;
         report.audit(audit(&journals, read.telemetry));
         let ledgers = self.crew.ledgers.iter().chain(&self.crew.sdk_ledgers);
         let mut operations: Vec<Operation> =
             ledgers.flat_map(|ledger| ledger.operations()).collect();
-        operations.sort_by_key(|operation| operation.begun);
+        operations.sort_by_key(|operation| operation.started_at);
         Ok(Done {
             report,
             journals,
@@ -162,34 +169,36 @@ impl Work {
     }
 }
 
-impl Crew {
+impl Clients {
     /// Checks the invariants of its own devices. Returns the events of other devices.
-    async fn hold(&self, mut read: Read, report: &mut Report) -> anyhow::Result<Read> {
+    async fn check_invariants(&self, mut read: Read, report: &mut Report) -> anyhow::Result<Read> {
         let batches = self.feedback.batches();
         for ledger in &self.ledgers {
-            let twins = self.ask_all(&twin_path(&ledger.device)).await?;
-            let entries = self.ask_all(&format!("/devices/{}", ledger.device)).await?;
-            let told = read.told.remove(ledger.device.as_str());
-            let history = History::of(&told.unwrap_or_default());
-            let rivals = read.telemetry.remove(&ledger.rival());
-            let visits = read.telemetry.remove(&ledger.guest());
+            let twins = self.get_from_all(&twin_path(&ledger.device)).await?;
+            let entries = self
+                .get_from_all(&format!("/devices/{}", ledger.device))
+                .await?;
+            let hub_events = read.hub_events.remove(ledger.device.as_str());
+            let history = History::of(&hub_events.unwrap_or_default());
+            let takeover_sessions = read.telemetry.remove(&ledger.rival());
+            let guest_sessions = read.telemetry.remove(&ledger.guest());
             let facts = Facts {
                 twins: &twins,
                 entries: &entries,
-                rivals: &rivals,
-                visits: &visits,
-                ..Facts::new(ledger, &history, &batches, &report.excuses)
+                takeover_sessions: &takeover_sessions,
+                guest_sessions: &guest_sessions,
+                ..Facts::new(ledger, &history, &batches, &report.exemptions)
             };
             report.add(&facts, invariant::check(&facts));
         }
-        report.add_broken(upload::audit(&self.uploads, &self.nodes).await?);
+        report.add_violations(upload::audit(&self.uploads, &self.nodes).await?);
         report.evidence.uploads = self.uploads.acknowledgements();
         let nothing = History::of(&[]);
         for ledger in &self.sdk_ledgers {
             let telemetry = read.telemetry.remove(ledger.device.as_str());
             let facts = Facts {
                 telemetry: &telemetry,
-                ..Facts::new(ledger, &nothing, &batches, &report.excuses)
+                ..Facts::new(ledger, &nothing, &batches, &report.exemptions)
             };
             report.add(&facts, invariant::check_sdk(&facts));
         }
@@ -197,17 +206,21 @@ impl Crew {
     }
 }
 
-/// Devices that only send telemetry, at home at the nodes in turn.
-async fn publishers(fleet: &Fleet, hands: Hands, pinned: usize) -> anyhow::Result<Vec<Publisher>> {
+/// Devices that only send telemetry, assigned to the nodes round-robin.
+async fn publishers(
+    fleet: &Fleet,
+    workload_size: WorkloadSize,
+    pinned: usize,
+) -> anyhow::Result<Vec<Publisher>> {
     let owner = fleet.service(1)?;
     let trust = fleet.trust()?;
     let partitions = owner.partition_count().await?;
     let flows: Vec<Arc<Flow>> = (0..partitions).map(|_| Arc::default()).collect();
-    let mut publishers = Vec::with_capacity(hands.publishers);
-    for (number, home) in (0..hands.publishers).zip((1..=hands.nodes).cycle()) {
+    let mut publishers = Vec::with_capacity(workload_size.publishers);
+    for (number, home) in (0..workload_size.publishers).zip((1..=workload_size.nodes).cycle()) {
         let device: DeviceId = format!("telemetry-{number:02}").parse()?;
         let credential = owner.create_device(&device).await?;
-        let nodes = (home..=hands.nodes).chain(1..home);
+        let nodes = (home..=workload_size.nodes).chain(1..home);
         let nodes = nodes.filter(|id| number >= pinned || *id == home);
         let nodes = nodes.map(|id| (id, fleet.mqtt_address(id)));
         let flow = &flows[usize::from(partition_of(&device, partitions).0)];

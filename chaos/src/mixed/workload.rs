@@ -1,5 +1,4 @@
-//! The clients: one kind of work per file. Each attempts one thing after the other and notes
-//! what came of it.
+//! The clients: one kind of work per file. Each makes sequential attempts and records their outcomes.
 
 pub(super) mod access;
 pub(super) mod desired;

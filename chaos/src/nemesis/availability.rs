@@ -16,9 +16,9 @@ pub struct Glimpse {
     /// How long devices at nodes that were not hit waited for acknowledgements; all devices when every node
     /// was hit.
     pub others: Stalls,
-    /// The same of devices at nodes that were hit.
+    /// The waits of devices at nodes that were hit.
     pub hit: Stalls,
-    /// How long a partition took no writes, at most, as far as these devices can tell.
+    /// The longest write outage of a partition that these devices observed.
     pub gap: Duration,
     /// Connections to other nodes that broke, with their reasons.
     pub dropped: Vec<String>,
@@ -32,15 +32,17 @@ pub struct Availability {
 
 impl Availability {
     pub(super) fn new(strikes: &[Strike], journals: &[Journal]) -> Self {
-        let took_hold = strikes
+        let took_effect = strikes
             .iter()
             .filter(|strike| !matches!(strike.hold, Hold::Skipped(_)));
         Self {
-            glimpses: took_hold.map(|strike| glimpse(strike, journals)).collect(),
+            glimpses: took_effect
+                .map(|strike| glimpse(strike, journals))
+                .collect(),
         }
     }
 
-    /// The missed goal, in words; nothing when goals are only reported.
+    /// Describes the missed goals; empty when goals are only reported.
     pub(super) fn missed(&self, goals: Goals) -> Vec<String> {
         let Goals::Times(times) = goals else {
             return Vec::new();
@@ -86,28 +88,28 @@ impl Availability {
 
 fn glimpse(strike: &Strike, journals: &[Journal]) -> Glimpse {
     let was_hit = |journal: &&Journal| {
-        let at = journal.node_at(strike.begun);
+        let at = journal.node_at(strike.started_at);
         at.is_some_and(|node| strike.places.contains(&node))
     };
     let (hit, mut others): (Vec<&Journal>, Vec<&Journal>) = journals.iter().partition(was_hit);
     if matches!(strike.fault, Fault::RollingRestart) {
         others.clone_from(&hit);
     }
-    let between = |some: &[&Journal]| Stalls::between(strike.begun, strike.healed, some);
+    let between = |some: &[&Journal]| Stalls::between(strike.started_at, strike.healed, some);
     let breaks = journals.iter().flat_map(|journal| {
         let breaks = journal.connections.iter().filter_map(|connection| {
             let (at, why) = connection.broken.as_ref()?;
             Some((connection.node, *at, why))
         });
         let elsewhere = breaks.filter(|(node, at, _)| {
-            !strike.places.contains(node) && (strike.begun..=strike.healed).contains(at)
+            !strike.places.contains(node) && (strike.started_at..=strike.healed).contains(at)
         });
         elsewhere.map(|(node, _, why)| format!("{} at node {node}: {why}", journal.device))
     });
     // All of a partition's active devices may be connected to a paused node.
     let gaps = others.iter().map(|journal| {
-        let own = journal.longest_wait(strike.begun, strike.healed);
-        let shared = journal.flow.longest_gap(strike.begun, strike.healed);
+        let own = journal.longest_wait(strike.started_at, strike.healed);
+        let shared = journal.flow.longest_gap(strike.started_at, strike.healed);
         own.min(shared)
     });
     Glimpse {

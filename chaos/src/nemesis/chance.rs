@@ -1,8 +1,8 @@
 /// A seeded random number generator (splitmix64).
 #[derive(Debug)]
-pub(super) struct Chance(u64);
+pub(super) struct SplitMix(u64);
 
-impl Chance {
+impl SplitMix {
     pub(super) fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -24,11 +24,11 @@ mod tests {
     #[test]
     fn the_same_seed_gives_the_same_numbers() {
         let draw = |seed| {
-            let mut chance = Chance::new(seed);
+            let mut chance = SplitMix::new(seed);
             [chance.below(1000), chance.below(1000), chance.below(1000)]
         };
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
-        assert_eq!(Chance::new(1).below(0), 0);
+        assert_eq!(SplitMix::new(1).below(0), 0);
     }
 }

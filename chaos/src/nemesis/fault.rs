@@ -32,7 +32,7 @@ use std::str::FromStr;
 use anyhow::Context;
 
 use super::hit::Hit;
-use super::scene::Scene;
+use super::scene::Testbed;
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,31 +117,31 @@ impl Fault {
     /// Injects the fault and then reverts it.
     ///
     /// # Errors
-    /// The cluster does not get on as it must. Nothing that was brought about stays.
-    pub(super) async fn strike(self, scene: &mut Scene) -> anyhow::Result<Hit> {
-        let struck = match self {
-            Self::Kill => kill::strike(scene).await,
-            Self::Pause => pause::strike(scene).await,
-            Self::Partition => partition::strike(scene).await,
-            Self::OneWay => one_way::strike(scene).await,
-            Self::IsolatedLeader => isolated_leader::strike(scene).await,
-            Self::Minority => minority::strike(scene).await,
-            Self::Delay => delay::strike(scene).await,
-            Self::Loss => loss::strike(scene).await,
-            Self::Bandwidth => bandwidth::strike(scene).await,
-            Self::DiskFull => disk_full::strike(scene).await,
-            Self::SlowDisk => slow_disk::strike(scene).await,
-            Self::FailingDisk => failing_disk::strike(scene).await,
-            Self::BitFlip => bit_flip::strike(scene).await,
-            Self::Truncation => truncation::strike(scene).await,
-            Self::TornPage => torn_page::strike(scene).await,
-            Self::Rollback => rollback::strike(scene).await,
-            Self::RollingRestart => rolling_restart::strike(scene).await,
-            Self::Replacement => replacement::strike(scene).await,
-            Self::ClockShift => clock_shift::strike(scene).await,
-            Self::WakeUp => wake_up::strike(scene).await,
+    /// The cluster fails to make progress. The fault is reverted regardless.
+    pub(super) async fn inject(self, scene: &mut Testbed) -> anyhow::Result<Hit> {
+        let result = match self {
+            Self::Kill => kill::inject(scene).await,
+            Self::Pause => pause::inject(scene).await,
+            Self::Partition => partition::inject(scene).await,
+            Self::OneWay => one_way::inject(scene).await,
+            Self::IsolatedLeader => isolated_leader::inject(scene).await,
+            Self::Minority => minority::inject(scene).await,
+            Self::Delay => delay::inject(scene).await,
+            Self::Loss => loss::inject(scene).await,
+            Self::Bandwidth => bandwidth::inject(scene).await,
+            Self::DiskFull => disk_full::inject(scene).await,
+            Self::SlowDisk => slow_disk::inject(scene).await,
+            Self::FailingDisk => failing_disk::inject(scene).await,
+            Self::BitFlip => bit_flip::inject(scene).await,
+            Self::Truncation => truncation::inject(scene).await,
+            Self::TornPage => torn_page::inject(scene).await,
+            Self::Rollback => rollback::inject(scene).await,
+            Self::RollingRestart => rolling_restart::inject(scene).await,
+            Self::Replacement => replacement::inject(scene).await,
+            Self::ClockShift => clock_shift::inject(scene).await,
+            Self::WakeUp => wake_up::inject(scene).await,
         };
-        struck.with_context(|| self.name())
+        result.with_context(|| self.name())
     }
 }
 

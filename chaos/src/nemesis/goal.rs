@@ -22,7 +22,7 @@ pub enum Goals {
     Told,
 }
 
-/// One goal, and how it went.
+/// A goal and the measured wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Goal {
     pub(super) fault: Fault,
@@ -31,7 +31,7 @@ pub(super) struct Goal {
 }
 
 impl Goal {
-    /// All goals of which something is known; `longest` gives the longest wait under a fault.
+    /// Returns the goals that have a measurement; `longest` returns the longest wait under a fault.
     pub(super) fn all(longest: impl Fn(Fault) -> Option<Duration>) -> Vec<Self> {
         let known = GOALS.into_iter().filter_map(|(fault, goal)| {
             let longest = longest(fault)?;

@@ -7,7 +7,7 @@ mod torn;
 mod trial;
 mod wire;
 
-pub(super) use burden::Burden;
+pub(super) use burden::Impairment;
 pub(super) use disks::Disks;
 pub(super) use network::Network;
 
@@ -21,10 +21,9 @@ use crate::harness::{Clocks, Place, sweep_clocks};
 
 /// The nodes' networks, disks and clocks, or the reasons why they are unavailable.
 ///
-/// Whatever happens to a run, they are taken away with their owner; what a run that was killed itself
-/// has left behind, the next one takes away.
+/// They are removed on drop. If a run is killed, the next one removes its leftovers.
 #[derive(Debug)]
-pub(super) struct Ground {
+pub(super) struct Environment {
     pub(super) network: Result<Network, String>,
     pub(super) disks: Result<Disks, String>,
     pub(super) clocks: Result<Clocks, String>,
@@ -34,14 +33,14 @@ pub(super) struct Ground {
     _claim: File,
 }
 
-impl Ground {
-    /// Claims `tag` and clears away what an earlier run has left. Blocks the thread.
+impl Environment {
+    /// Claims `tag` and removes an earlier run's leftovers. Blocks the thread.
     ///
     /// # Errors
-    /// The claim cannot be made.
+    /// The lock file cannot be locked.
     pub(super) fn clear(folder: &Path, tag: u8) -> anyhow::Result<Self> {
         let path = std::env::temp_dir().join(format!("roost-nemesis-{tag}.lock"));
-        // Another user may have made it, and a lock needs no right to write.
+        // Another user may own the file, and locking needs no write permission.
         let claim = File::open(&path).or_else(|_| File::create(&path));
         let claim = claim.with_context(|| format!("cannot open {}", path.display()))?;
         claim
@@ -64,10 +63,10 @@ impl Ground {
     /// Makes a network for each of `places` places, if this machine permits it.
     ///
     /// # Errors
-    /// It permits it, and they cannot be made.
-    pub(super) fn lay_network(&mut self, places: u64) -> anyhow::Result<()> {
+    /// Creation fails although the machine supports it.
+    pub(super) fn create_network(&mut self, places: u64) -> anyhow::Result<()> {
         self.network = match trial::networks(self.tag) {
-            Ok(()) => Ok(Network::lay(self.tag, places).context("networks")?),
+            Ok(()) => Ok(Network::create(self.tag, places).context("networks")?),
             Err(why) => Err(format!("{why:#}")),
         };
         Ok(())
@@ -77,10 +76,10 @@ impl Ground {
     /// there.
     ///
     /// # Errors
-    /// It permits it, and they cannot be made.
-    pub(super) fn lay_disks(&mut self, places: u64, size: u64) -> anyhow::Result<()> {
+    /// Creation fails although the machine supports it.
+    pub(super) fn create_disks(&mut self, places: u64, size: u64) -> anyhow::Result<()> {
         self.disks = match trial::disks() {
-            Ok(()) => Ok(Disks::lay(&self.folder, places, size).context("disks")?),
+            Ok(()) => Ok(Disks::create(&self.folder, places, size).context("disks")?),
             Err(why) => Err(format!("{why:#}")),
         };
         Ok(())
@@ -89,8 +88,8 @@ impl Ground {
     /// Makes a clock for each of `places` places, if there is a library for it. The folder must be there.
     ///
     /// # Errors
-    /// There is one, and they cannot be made.
-    pub(super) fn lay_clocks(&mut self, places: u64) -> anyhow::Result<()> {
+    /// Creation fails although the library is installed.
+    pub(super) fn create_clocks(&mut self, places: u64) -> anyhow::Result<()> {
         self.clocks = if Clocks::are_permitted() {
             Ok(Clocks::create(&self.folder, places).context("clocks")?)
         } else {
@@ -107,7 +106,7 @@ impl Ground {
         }
     }
 
-    /// Where node `id` runs when it stands in `place`.
+    /// Returns the address, data folder and launcher of node `id` at `place`.
     pub(super) fn place(&self, place: u64, id: u64) -> Place {
         let first = u32::from(self.first_address());
         let offset = u32::try_from(place.saturating_sub(1)).unwrap_or(u32::MAX);

@@ -13,7 +13,7 @@ use super::strike::Strike;
 use crate::load::Journal;
 use crate::mixed::Operation;
 
-/// The file of one run. Faults are written as they happen, what clients did in the end.
+/// The file of one run. Faults are written as they happen, and client operations at the end.
 #[derive(Debug)]
 pub(super) struct History {
     file: BufWriter<File>,
@@ -21,7 +21,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// An empty file.
+    /// Creates an empty history file.
     ///
     /// # Errors
     /// It cannot be made.
@@ -31,7 +31,7 @@ impl History {
         Ok(Self { file, begin })
     }
 
-    /// A fault that came and went.
+    /// Records a completed fault.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -45,7 +45,7 @@ impl History {
             "kind": "fault",
             "fault": strike.fault.name(),
             "places": strike.places,
-            "begun": self.at(strike.begun),
+            "begun": self.at(strike.started_at),
             "ended": self.at(strike.ended),
             "healed": self.at(strike.healed),
             "outcome": outcome,
@@ -64,7 +64,7 @@ impl History {
         let line = json!({
             "kind": operation.kind,
             "device": operation.device,
-            "begun": self.at(operation.begun),
+            "begun": self.at(operation.started_at),
             "ended": self.at(operation.ended),
             "outcome": operation.outcome,
             "why": operation.why,

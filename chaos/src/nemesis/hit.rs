@@ -18,7 +18,7 @@ pub enum Hold {
 pub(super) struct Hit {
     /// The affected nodes. Disruption at any other node counts as a violation.
     pub(super) places: Vec<u64>,
-    pub(super) begun: Instant,
+    pub(super) started_at: Instant,
     /// When the fault was removed.
     pub(super) ended: Instant,
     pub(super) hold: Hold,
@@ -32,7 +32,7 @@ impl Hit {
         let now = Instant::now();
         Self {
             places: Vec::new(),
-            begun: now,
+            started_at: now,
             ended: now,
             hold: Hold::Skipped(why.into()),
             note: String::new(),

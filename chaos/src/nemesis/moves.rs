@@ -1,8 +1,8 @@
 //! A hub with an IP address of its own, on three of six nodes: the address fails over, and the hub moves.
 //!
 //! ```text
-//!  devices, a prober and an ARP sniffer ── bridge ─┬─ [namespace: node and keeper] × 6
-//!                                                  └─ [namespace: a stranger]
+//!  devices, a prober and an ARP sniffer ── bridge ─┬─ [namespace: node and address daemon] × 6
+//!                                                  └─ [namespace: a conflicting host]
 //! ```
 //!
 //! All devices dial the hub's address. Each [`Step`] is measured from the outside, and in the end every acknowledged
@@ -25,7 +25,7 @@ use self::clients::Clients;
 pub use self::report::Report;
 use self::site::Site;
 
-/// What is done, and to how large a hub.
+/// The steps of a run and the size of the hub.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub steps: Vec<Step>,
@@ -88,7 +88,7 @@ pub enum Step {
 /// Runs the steps in their order. None where the machine permits no network namespaces.
 ///
 /// # Errors
-/// The cluster cannot be set up, or does not get over a step.
+/// The cluster cannot be set up, or does not recover from a step.
 pub async fn run(plan: &Plan) -> anyhow::Result<Option<Report>> {
     let Some(mut site) = block_in_place(|| Site::prepare(plan))? else {
         return Ok(None);
@@ -100,20 +100,20 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Option<Report>> {
         println!("{step:?}");
         match step {
             Step::Refusals => refusals::run(&mut site).await?,
-            Step::Stranger => refusals::stranger_comes(&site).await?,
+            Step::Stranger => refusals::address_conflict(&site).await?,
             Step::Abort => relocation::abort(&site).await?,
             Step::Move => report.add(relocation::undisturbed(&mut site, &clients, plan).await?),
             Step::MoveWithKills => relocation::with_kills(&mut site, plan).await?,
             Step::Pause => {
                 report.add(failover::run(&mut site, &clients, Step::Pause).await?);
-                site.until_well().await?;
+                site.wait_until_healthy().await?;
                 failover::hung_disk(&mut site).await?;
             }
             Step::Ipv6 => failover::ipv6(&mut site, &clients, &mut report).await?,
             step => report.add(failover::run(&mut site, &clients, *step).await?),
         }
-        site.until_well().await?;
-        clients.go_on().await?;
+        site.wait_until_healthy().await?;
+        clients.wait_for_acks().await?;
     }
     site.operator().verify().await?;
     let (journals, findings) = clients.finish(&site).await?;

@@ -10,13 +10,13 @@ use crate::load::Pace;
 pub struct Plan {
     /// Nodes of the cluster, three to nine.
     pub nodes: u64,
-    /// Devices with back ends of their own, which do everything that a hub is for.
+    /// Devices with back ends of their own, which run all workloads.
     pub devices: usize,
     /// Devices of the Python SDK, with back ends of their own.
     pub sdk_devices: usize,
     /// Additional devices that only send telemetry.
     pub publishers: usize,
-    /// How much these send.
+    /// The publishers' send rate.
     pub pace: Pace,
     /// Faults to inject, each at least once, repeated in order while time remains.
     pub faults: Vec<Fault>,
@@ -31,13 +31,13 @@ pub struct Plan {
     pub logs: Logs,
     /// Bytes of each node's disk.
     pub disk: u64,
-    /// Decides what is damaged where.
+    /// Seed for the choice of fault targets.
     pub seed: u64,
     /// Folder for keys, configurations and data; its contents are deleted.
     pub folder: PathBuf,
-    /// Folder for the history, the report and its picture.
+    /// Folder for the history, the report and its timeline chart.
     pub report: PathBuf,
-    /// A number of the run's own, 1 to 254: runs with different ones can go on side by side. It is the
+    /// Identifies the run, from 1 to 254. Runs with different tags can run concurrently. It is the
     /// third byte of all addresses.
     pub tag: u8,
 }

@@ -20,7 +20,7 @@ use timeline::Timeline;
 pub struct Report {
     pub strikes: Vec<Strike>,
     pub availability: Availability,
-    /// The report of the mixed workload; none if it could not be brought to its end.
+    /// The report of the mixed workload; `None` if it failed to drain.
     pub work: Option<mixed::Report>,
     /// The capabilities that this machine lacks.
     pub limits: Vec<String>,
@@ -65,11 +65,11 @@ impl Report {
         faults.extend(permitted.map(|strike| strike.fault));
         faults.sort_unstable();
         faults.dedup();
-        faults.retain(|fault| !self.took_hold(|strike| strike.fault == *fault));
+        faults.retain(|fault| !self.took_effect(|strike| strike.fault == *fault));
         faults
     }
 
-    fn took_hold(&self, which: impl Fn(&Strike) -> bool) -> bool {
+    fn took_effect(&self, which: impl Fn(&Strike) -> bool) -> bool {
         let mut strikes = self.strikes.iter();
         strikes.any(|strike| which(strike) && strike.hold == Hold::Installed)
     }
@@ -91,10 +91,10 @@ impl Report {
         broken.extend(
             missing
                 .iter()
-                .map(|fault| format!("{fault} never took hold")),
+                .map(|fault| format!("{fault} never took effect")),
         );
-        if !self.took_hold(|_| true) {
-            broken.push("nothing was done to the cluster".to_owned());
+        if !self.took_effect(|_| true) {
+            broken.push("no fault took effect".to_owned());
         }
         broken
     }
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(missing(Hold::Installed, &[Fault::Pause]), [Fault::Pause]);
         assert!(report(Hold::Installed, &[]).broken_promises().is_empty());
         let nothing = report(skipped(), &[]).broken_promises();
-        assert_eq!(nothing, ["nothing was done to the cluster"]);
+        assert_eq!(nothing, ["no fault took effect"]);
     }
 
     #[test]
@@ -177,8 +177,8 @@ mod tests {
             gap: Duration::ZERO,
             dropped: Vec::new(),
         }];
-        let told = "a device waited for 700 ms after kill, 500 ms at most";
-        assert_eq!(report.broken_promises(), [told]);
+        let expected = "a device waited for 700 ms after kill, 500 ms at most";
+        assert_eq!(report.broken_promises(), [expected]);
         for lenient in [Goals::Times(2), Goals::Told] {
             report.goals = lenient;
             assert!(report.broken_promises().is_empty());
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_did_not_come_to_its_end_has_reached_no_goal() {
+    fn an_aborted_run_reports_no_measurements() {
         let report = report(Hold::Installed, &[]);
         assert_eq!(report.to_string(), "no waits were measured");
     }

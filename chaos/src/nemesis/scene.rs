@@ -8,36 +8,36 @@ use anyhow::Context;
 use rustix::process::Signal;
 use tokio::time::Instant;
 
-use super::chance::Chance;
-use super::ground::Ground;
+use super::chance::SplitMix;
+use super::ground::Environment;
 use crate::harness::{ClusterStatus, Fleet, Patience, Probes, ServiceClient, until};
 use crate::mixed::{Work, settled};
 
 /// Timeout for the surviving nodes to take over and make progress.
-const TAKEOVER: Patience = Patience::seconds(90);
+const TAKEOVER_TIMEOUT: Patience = Patience::seconds(90);
 /// Timeout for full recovery.
-const RECOVERY: Patience = Patience::seconds(180);
+const RECOVERY_TIMEOUT: Patience = Patience::seconds(180);
 
-/// Everything that a fault works with. A *place* is a network, an address and a disk; nodes come and go
-/// there, each with an id of its own.
+/// The cluster, environment and workload that faults act on. A *place* stands for a machine: a network namespace, an
+/// address and a disk. A replacement node reuses the place under a new id.
 #[derive(Debug)]
-pub(super) struct Scene {
+pub(super) struct Testbed {
     // Dropped first, so that nodes exit before their environment is removed.
     pub(super) fleet: Fleet,
-    pub(super) ground: Ground,
-    pub(super) chance: Chance,
+    pub(super) ground: Environment,
+    pub(super) chance: SplitMix,
     pub(super) work: Work,
-    /// Which node stands in a place.
+    /// The node id at each place.
     nodes: BTreeMap<u64, u64>,
     next_id: u64,
     hold: Duration,
 }
 
-impl Scene {
+impl Testbed {
     /// Nodes 1 to `nodes` run in the places of these numbers.
     pub(super) fn new(
         fleet: Fleet,
-        ground: Ground,
+        ground: Environment,
         work: Work,
         nodes: u64,
         hold: Duration,
@@ -46,7 +46,7 @@ impl Scene {
         Self {
             fleet,
             ground,
-            chance: Chance::new(seed),
+            chance: SplitMix::new(seed),
             work,
             nodes: (1..=nodes).map(|place| (place, place)).collect(),
             next_id: nodes + 1,
@@ -66,15 +66,15 @@ impl Scene {
     /// The node in a place.
     pub(super) fn id(&self, place: u64) -> anyhow::Result<u64> {
         let id = self.nodes.get(&place).copied();
-        id.with_context(|| format!("nobody is in place {place}"))
+        id.with_context(|| format!("no node at place {place}"))
     }
 
     /// Places by how many partitions their nodes lead, the most first.
     pub(super) async fn by_leaders(&mut self) -> anyhow::Result<Vec<(u64, usize)>> {
-        let status = self.witness(&[])?.cluster().await?;
+        let status = self.observer(&[])?.cluster().await?;
         let led: BTreeMap<u64, usize> = status.leaders().into_iter().collect();
-        let with = |(place, id): (&u64, &u64)| (*place, led.get(id).copied().unwrap_or(0));
-        let mut places: Vec<(u64, usize)> = self.nodes.iter().map(with).collect();
+        let with_count = |(place, id): (&u64, &u64)| (*place, led.get(id).copied().unwrap_or(0));
+        let mut places: Vec<(u64, usize)> = self.nodes.iter().map(with_count).collect();
         let turn = self.chance.below(places.len() as u64);
         let count = places.len() as u64;
         // Break ties randomly.
@@ -89,10 +89,10 @@ impl Scene {
     }
 
     /// A client of a node that is in none of these places.
-    pub(super) fn witness(&self, without: &[u64]) -> anyhow::Result<ServiceClient> {
+    pub(super) fn observer(&self, without: &[u64]) -> anyhow::Result<ServiceClient> {
         let mut others = self.nodes.iter();
         let found = others.find(|(place, _)| !without.contains(place));
-        let (_, id) = found.context("nobody is left to ask")?;
+        let (_, id) = found.context("no other node")?;
         self.fleet.service(*id)
     }
 
@@ -102,7 +102,7 @@ impl Scene {
         others.map(|(_, id)| *id).collect()
     }
 
-    /// Lets the wall clock in a place be this many seconds ahead; negative for behind.
+    /// Sets the wall clock offset of `place` in seconds.
     ///
     /// # Errors
     /// There are no clocks that can be set.
@@ -112,27 +112,29 @@ impl Scene {
     }
 
     /// Waits until other nodes have taken over a node's partitions and their devices make progress.
-    pub(super) async fn goes_on_without(&self, place: u64) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_progress_without(&self, place: u64) -> anyhow::Result<()> {
         let id = self.id(place)?;
         let led_by_others = |status: &ClusterStatus| status.is_led_without(id);
-        self.witness(&[place])?
-            .until_led("leaders among the others", TAKEOVER, led_by_others)
+        self.observer(&[place])?
+            .until_led("leaders among the others", TAKEOVER_TIMEOUT, led_by_others)
             .await?;
-        self.gets_on(&[place]).await
+        self.wait_for_clients(&[place]).await
     }
 
     /// Waits for progress of the devices that are not connected to `without`.
-    pub(super) async fn gets_on(&self, without: &[u64]) -> anyhow::Result<()> {
-        self.work.goes_on_without(TAKEOVER, without).await
+    pub(super) async fn wait_for_clients(&self, without: &[u64]) -> anyhow::Result<()> {
+        self.work
+            .wait_for_progress_without(TAKEOVER_TIMEOUT, without)
+            .await
     }
 
-    /// Leaves things as they are for a while.
+    /// Sleeps for the hold duration.
     pub(super) async fn hold(&self) {
         tokio::time::sleep_until(Instant::now() + self.hold).await;
     }
 
-    /// How long things are left as they are.
-    pub(super) fn holds_for(&self) -> Duration {
+    /// Returns how long a fault stays active after the other nodes have recovered.
+    pub(super) fn hold_duration(&self) -> Duration {
         self.hold
     }
 
@@ -141,12 +143,12 @@ impl Scene {
         let id = self.id(place)?;
         self.fleet.signal(id, Signal::TERM)?;
         let fleet = &mut self.fleet;
-        let look = || std::future::ready(ended(fleet, id));
-        let end = until("the end of a node that was told to stop", TAKEOVER, look).await??;
-        let words = self.last_words(id);
+        let poll = || std::future::ready(ended(fleet, id));
+        let end = until("the node's exit after SIGTERM", TAKEOVER_TIMEOUT, poll).await??;
+        let reason = self.exit_reason(id);
         anyhow::ensure!(
             end.success(),
-            "a node that was told to stop ended with {end}: {words}"
+            "after SIGTERM the node exited with {end}: {reason}"
         );
         Ok(())
     }
@@ -154,18 +156,23 @@ impl Scene {
     /// Waits for a node that cannot write to exit, and describes the exit.
     ///
     /// # Errors
-    /// It runs on: it would serve what it cannot keep. It is killed then.
-    pub(super) async fn gives_up(&mut self, place: u64) -> anyhow::Result<String> {
+    /// The node keeps running although it cannot persist data. It is then killed.
+    pub(super) async fn wait_for_exit(&mut self, place: u64) -> anyhow::Result<String> {
         let id = self.id(place)?;
         let fleet = &mut self.fleet;
-        let look = || std::future::ready(ended(fleet, id));
-        let gave_up = until("the end of a node that cannot write", TAKEOVER, look).await;
-        if gave_up.is_err() {
+        let poll = || std::future::ready(ended(fleet, id));
+        let exit = until(
+            "the end of a node that cannot write",
+            TAKEOVER_TIMEOUT,
+            poll,
+        )
+        .await;
+        if exit.is_err() {
             self.fleet.kill(id)?;
         }
-        let status = gave_up??;
-        let words = self.last_words(id);
-        Ok(format!("it ended by itself with {status}: {words}"))
+        let status = exit??;
+        let reason = self.exit_reason(id);
+        Ok(format!("it exited with {status}: {reason}"))
     }
 
     /// Starts the node in a place on the data that it has.
@@ -185,15 +192,15 @@ impl Scene {
         self.start(place)?;
         let probes = self.fleet.probes(id)?;
         let fleet = &mut self.fleet;
-        let look = || {
+        let poll = || {
             let ended = ended(fleet, id);
             let probes = probes.clone();
             async move { serves(ended, &probes).await }
         };
-        let serves = until("a node that serves or ends", RECOVERY, look);
+        let serves = until("a node that serves or ends", RECOVERY_TIMEOUT, poll);
         let what = match serves.await {
             Ok(Ok(true)) => return Ok("it serves again".to_owned()),
-            Ok(Ok(false)) => format!("it refused: {}", self.last_words(id)),
+            Ok(Ok(false)) => format!("it refused: {}", self.exit_reason(id)),
             Ok(Err(error)) => return Err(error),
             Err(error) => {
                 self.fleet.kill(id)?;
@@ -207,17 +214,17 @@ impl Scene {
 
     /// Has the node in a place work for a while, and replaces it then. Returns what happened, as text.
     pub(super) async fn retire(&mut self, place: u64) -> anyhow::Result<String> {
-        self.gets_on(&[place]).await?;
+        self.wait_for_clients(&[place]).await?;
         self.hold().await;
         let id = self.id(place)?;
         let what = match self.fleet.ended(id)? {
-            Some(status) => format!("it ended with {status}: {}", self.last_words(id)),
+            Some(status) => format!("it ended with {status}: {}", self.exit_reason(id)),
             None => {
                 self.fleet.kill(id)?;
                 "it worked on".to_owned()
             }
         };
-        self.goes_on_without(place).await?;
+        self.wait_for_progress_without(place).await?;
         let new = self.replace(place).await?;
         Ok(format!("{what}; node {new} replaced it"))
     }
@@ -235,17 +242,17 @@ impl Scene {
             .copied()
             .filter(|id| *id != old)
             .collect();
-        let via = *others.first().context("nobody is left")?;
+        let via = *others.first().context("no other node")?;
         self.fleet.start(new, others)?;
         let operator = self.fleet.operator(via);
         let address = self.fleet.peer_address(new);
         let join = async || operator.join(new, address).await;
-        until("a node that joins", RECOVERY, async || {
+        until("a node that joins", RECOVERY_TIMEOUT, async || {
             join().await.map_err(|error| format!("{error:#}"))
         })
         .await?;
         let remove = async || operator.remove(old).await;
-        until("a node that may go", RECOVERY, async || {
+        until("the node's removal", RECOVERY_TIMEOUT, async || {
             remove().await.map_err(|error| format!("{error:#}"))
         })
         .await?;
@@ -257,16 +264,16 @@ impl Scene {
     /// all clients make progress.
     pub(super) async fn settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = self.nodes.values().copied().collect();
-        settled(&self.fleet, &nodes, &self.work, RECOVERY).await
+        settled(&self.fleet, &nodes, &self.work, RECOVERY_TIMEOUT).await
     }
 
     /// Returns a node's logged exit reason, or else its last log line. Aborted requests may be logged after the reason.
-    fn last_words(&self, id: u64) -> String {
+    fn exit_reason(&self, id: u64) -> String {
         let log = self.fleet.log(id);
         let mut lines = log.lines().rev().filter(|line| !line.trim().is_empty());
         let last = lines.clone().next();
         let reason = lines.find(|line| line.starts_with("error: "));
-        reason.or(last).unwrap_or("it says nothing").to_owned()
+        reason.or(last).unwrap_or("empty log").to_owned()
     }
 }
 
@@ -279,8 +286,8 @@ async fn serves(
         return Ok(ended.map(|_| false));
     }
     match probes.readiness().await {
-        Ok(told) if told.ready => Ok(Ok(true)),
-        Ok(told) => Err(format!("{:?}", told.reasons)),
+        Ok(readiness) if readiness.ready => Ok(Ok(true)),
+        Ok(readiness) => Err(format!("{:?}", readiness.reasons)),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -289,7 +296,7 @@ async fn serves(
 fn ended(fleet: &mut Fleet, id: u64) -> Result<anyhow::Result<ExitStatus>, &'static str> {
     match fleet.ended(id) {
         Ok(Some(status)) => Ok(Ok(status)),
-        Ok(None) => Err("it runs on"),
+        Ok(None) => Err("still running"),
         Err(error) => Ok(Err(error)),
     }
 }

@@ -5,18 +5,18 @@ use tokio::time::Instant;
 
 use super::Fault;
 use super::hit::{Hit, Hold};
-use crate::mixed::Excuse;
+use crate::mixed::Exemption;
 
 /// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// A fault, and how the cluster came through.
+/// A fault, and the cluster's recovery from it.
 #[derive(Debug, Clone)]
 pub struct Strike {
     pub fault: Fault,
     /// The places of the nodes that it hit.
     pub places: Vec<u64>,
-    pub(super) begun: Instant,
+    pub(super) started_at: Instant,
     pub(super) ended: Instant,
     /// When the cluster had recovered.
     pub(super) healed: Instant,
@@ -29,7 +29,7 @@ impl Strike {
         Self {
             fault,
             places: hit.places,
-            begun: hit.begun,
+            started_at: hit.started_at,
             ended: hit.ended,
             healed: Instant::now(),
             hold: hit.hold,
@@ -42,10 +42,10 @@ impl Strike {
         self.healed - self.ended
     }
 
-    pub(super) fn excuses(&self) -> impl Iterator<Item = Excuse> {
-        self.places.iter().map(|node| Excuse {
+    pub(super) fn exemptions(&self) -> impl Iterator<Item = Exemption> {
+        self.places.iter().map(|node| Exemption {
             node: *node,
-            from: self.begun,
+            from: self.started_at,
             to: self.healed + GRACE,
         })
     }
@@ -65,8 +65,8 @@ impl fmt::Display for Strike {
             Hold::Skipped(_) => Ok(()),
             _ => write!(
                 f,
-                "; lasted {:.1} s, all was as before {:.1} s later",
-                (self.ended - self.begun).as_secs_f64(),
+                "; lasted {:.1} s, the cluster recovered {:.1} s later",
+                (self.ended - self.started_at).as_secs_f64(),
                 self.recovery().as_secs_f64()
             ),
         }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::harness::{Arrival, Patience, Target};
 use crate::load::{Journal, Run, compare};
 
-/// For a broker to hand its last messages to its subscriber.
+/// Timeout for a broker to deliver its last messages to its subscriber.
 const LAST_MESSAGES: Patience = Patience::seconds(90);
 
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub struct Report {
     pub deliveries: Vec<Delivery>,
 }
 
-/// How one endpoint has fared.
+/// The audit result for one endpoint.
 #[derive(Debug)]
 pub struct Delivery {
     pub target: String,
@@ -40,7 +40,7 @@ pub(crate) fn body(number: u64, connection: usize) -> String {
 }
 
 impl Delivery {
-    /// Reads the target until nothing is broken, or the time for stragglers is over.
+    /// Reads the target until the audit passes or the timeout expires.
     pub(super) async fn settled(target: &mut Target, journals: &[Journal]) -> anyhow::Result<Self> {
         let deadline = Instant::now() + LAST_MESSAGES.limit;
         loop {
@@ -147,7 +147,7 @@ mod tests {
             journal.acknowledged();
         }
         let journals = [journal];
-        let is_sound = |once, numbers: &[u64]| {
+        let is_valid = |once, numbers: &[u64]| {
             let arrival = |number: &u64| Arrival {
                 device: "d".into(),
                 body: body(*number, 0),
@@ -159,11 +159,11 @@ mod tests {
                 .broken
                 .is_empty()
         };
-        assert!(is_sound(true, &[0, 1, 2]) && is_sound(false, &[0, 1, 0, 1, 2]));
+        assert!(is_valid(true, &[0, 1, 2]) && is_valid(false, &[0, 1, 0, 1, 2]));
         assert!(
-            !is_sound(false, &[0, 1])
-                && !is_sound(false, &[0, 2, 1])
-                && !is_sound(true, &[0, 1, 1, 2])
+            !is_valid(false, &[0, 1])
+                && !is_valid(false, &[0, 2, 1])
+                && !is_valid(true, &[0, 1, 1, 2])
         );
     }
 }

@@ -13,28 +13,28 @@ use roost_model::{
     DeviceId, ErrorCode, Identity, MessageSource, PartitionId, SequenceNumber, Timestamp, UnitId,
 };
 
-use super::event::{Place, StoredEvent};
+use super::event::{EventPosition, StoredEvent};
 use super::history::Operation;
 use super::node::SimNode;
-use super::timekeeping::Doubts;
+use super::timekeeping::UncertainPeriods;
 use super::workload::{DEVICES, GUESTS, number};
 pub(super) use routed::Routed;
 
 const PAGE: usize = 500;
 /// Longer than any simulated pause.
-const A_WHILE: Duration = Duration::from_secs(60);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// A hub's final client-visible state, plus the events that have expired.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Audit {
     /// Telemetry by position, including events removed by retention.
-    pub(super) events: BTreeMap<Place, StoredEvent>,
+    pub(super) events: BTreeMap<EventPosition, StoredEvent>,
     /// Numbers of the messages that wait for a device.
     pub(super) waiting: BTreeSet<u64>,
     /// Numbers of the dead-lettered messages.
     pub(super) dead_letters: BTreeSet<u64>,
-    /// When the time was in doubt.
-    pub(super) doubts: Doubts,
+    /// Periods in which some node's time was wrong.
+    pub(super) uncertain_periods: UncertainPeriods,
     /// For how long the hub keeps events.
     pub(super) retention: Duration,
     /// The hub was deleted: `events` has those that were seen before, and anything may be missing.
@@ -46,25 +46,28 @@ pub(super) struct Audit {
 impl Audit {
     /// Returns whether an event may have been past retention on arrival. A resumed virtual machine's clock is seconds
     /// behind, which matters when retention is that short.
-    pub(super) fn may_come_old(&self, sent: &Operation) -> bool {
-        self.retention < A_WHILE && self.doubts.touch(sent.asked_at, sent.answered_at)
+    pub(super) fn may_expire_on_arrival(&self, sent: &Operation) -> bool {
+        self.retention < MAX_PAUSE
+            && self
+                .uncertain_periods
+                .overlaps(sent.asked_at, sent.answered_at)
     }
 }
 
-/// Is filled when the answers are there.
+/// A slot that receives the audit when it completes.
 pub(super) type PendingAudit = Arc<Mutex<Option<Audit>>>;
 
 /// Reads everything of a hub through this node, and retries until that succeeds.
 pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
-    let answer = PendingAudit::default();
+    let result = PendingAudit::default();
     if let Some(services) = node.services_of(hub) {
         let hub = services.system.hub();
-        let filled = Arc::clone(&answer);
+        let result_slot = Arc::clone(&result);
         node.spawn(async move {
             loop {
                 match read_hub(&hub).await {
                     Ok(audit) => {
-                        *filled.lock() = Some(audit);
+                        *result_slot.lock() = Some(audit);
                         return;
                     }
                     Err(error) => tracing::info!(%error, "the audit begins again"),
@@ -73,7 +76,7 @@ pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
             }
         });
     }
-    answer
+    result
 }
 
 async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
@@ -103,7 +106,7 @@ async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
     for device in 0..DEVICES + GUESTS {
         let identity = Identity::device(DeviceId::parse(&format!("d{device}"))?);
         match read_queue(hub, &identity, &mut audit).await {
-            // A guest that is gone.
+            // Guest devices may have been deleted.
             Err(error) if error.code() == ErrorCode::DeviceNotFound => {}
             read => read?,
         }

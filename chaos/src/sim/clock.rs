@@ -10,7 +10,7 @@ use roost_model::Timestamp;
 
 use super::random::Random;
 
-/// When every world begins: some day, in milliseconds since the Unix epoch.
+/// The arbitrary start time of every simulation, in milliseconds since the Unix epoch.
 const BEGINNING: u64 = 1_750_000_000_000;
 /// Maximum drift of the uptime clock, in parts per million.
 const LARGEST_DRIFT: u64 = 50;
@@ -33,13 +33,13 @@ pub(super) struct NodeClock {
 /// The errors of a machine's clocks.
 #[derive(Debug)]
 struct Machine {
-    /// By how many milliseconds somebody has set the wall clock wrong.
+    /// The injected wall clock offset in milliseconds.
     ahead: i64,
     /// Milliseconds by which a paused virtual machine's wall clock is behind, and until when.
     missed: (u64, u64),
-    /// How much faster than the world's time the uptime goes, in millionths.
+    /// The drift of the uptime clock in parts per million.
     drift: i64,
-    /// The uptime in milliseconds, but for the drift, and the world's time of that moment.
+    /// The uptime in milliseconds, excluding drift, and the world's time of that moment.
     up: (u64, u64),
 }
 
@@ -84,8 +84,7 @@ impl NodeClock {
         }
     }
 
-    /// Lets the wall clock be ahead of the world by this much, in milliseconds; negative for behind. It stays so when
-    /// the machine starts again.
+    /// Sets the wall clock offset in milliseconds. It persists across restarts.
     pub(super) fn set_ahead(&self, milliseconds: i64) {
         self.machine.lock().ahead = milliseconds;
     }
@@ -100,7 +99,7 @@ impl NodeClock {
         self.world.date()
     }
 
-    /// Whether the machine stood still for more than this many milliseconds, and NTP has not helped yet.
+    /// Whether the machine was paused for more than `milliseconds`, and NTP has not corrected its clock yet.
     pub(super) fn has_missed(&self, milliseconds: u64) -> bool {
         let (missed, until) = self.machine.lock().missed;
         missed > milliseconds && self.world.now() < until
@@ -112,7 +111,7 @@ impl NodeClock {
         self.machine.lock().drift = drift;
     }
 
-    /// The machine is switched on at this moment.
+    /// Resets the uptime, as a reboot does.
     pub(super) fn restart(&self) {
         self.machine.lock().up = (0, self.world.now());
     }
@@ -159,7 +158,7 @@ impl Machine {
 mod tests {
     use super::*;
 
-    fn pass(world: &WorldTime, milliseconds: u64) {
+    fn advance_time(world: &WorldTime, milliseconds: u64) {
         for _ in 0..milliseconds {
             world.step();
         }
@@ -171,7 +170,7 @@ mod tests {
         let clock = NodeClock::new(world.clone(), Random::new(1, "clock"));
         let before = clock.uptime();
         clock.set_ahead(-90_000);
-        pass(&world, 1_000);
+        advance_time(&world, 1_000);
         assert_eq!(world.date().since(clock.now()).as_secs(), 90);
         let passed = clock.uptime() - before;
         assert!(passed.abs_diff(Duration::from_secs(1)) <= Duration::from_micros(50));
@@ -181,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn a_virtual_machine_that_stood_still_wakes_up_in_the_past_and_is_corrected() {
+    fn a_resumed_virtual_machine_lags_until_its_clock_is_corrected() {
         let world = WorldTime::default();
         let clock = NodeClock::new(world.clone(), Random::new(1, "clock"));
         let before = clock.uptime();
-        pass(&world, 5_000);
+        advance_time(&world, 5_000);
         clock.miss(5_000);
         assert_eq!((clock.uptime(), clock.ahead()), (before, -5_000));
-        pass(&world, CORRECTION);
+        advance_time(&world, CORRECTION);
         assert_eq!(clock.ahead(), 0);
     }
 }

@@ -16,7 +16,7 @@ use super::random::Random;
 /// Bytes that a disk writes atomically.
 const PAGE: u64 = 4096;
 /// How long an fsync takes on a good disk at most, in milliseconds.
-const USUAL_SYNC: u64 = 2;
+const DEFAULT_SYNC_MILLIS: u64 = 2;
 const REFUSED: &str = "the simulated disk refused";
 
 /// The disk under a node's databases.
@@ -25,9 +25,8 @@ pub(super) struct Disk {
     random: Random,
     /// Longest fsync, in milliseconds.
     longest_sync: u64,
-    /// The next write to it fails.
+    /// The database whose next write fails.
     failing: Option<Database>,
-    /// Nothing more fits.
     full: bool,
     /// Writes are accepted but never complete.
     hangs: bool,
@@ -35,7 +34,7 @@ pub(super) struct Disk {
     is_frozen: bool,
     /// When the fsync in progress ends.
     busy_until: Option<u64>,
-    /// While a process runs.
+    /// The current log file, while a process runs.
     log: Option<LogFile>,
     /// Synced data has been corrupted.
     damaged: bool,
@@ -51,14 +50,14 @@ struct LogFile {
     synced: u64,
     /// How often it was synced by then.
     syncs: u64,
-    /// A write has failed: what was not synced is there in part.
+    /// A write has failed: unsynced data is partly present.
     refused: bool,
 }
 
 /// The data that a crash loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// Nothing is lost: the process was killed, the kernel went on.
+    /// Nothing is lost: the process was killed, but the kernel kept running.
     Nothing,
     /// All that was not synced is lost.
     Unsynced,
@@ -80,7 +79,7 @@ pub(super) enum Database {
 // === impl Loss ===
 
 impl Loss {
-    /// Whether the disk was at work when the process ended.
+    /// Whether a write was in progress when the process ended.
     pub(super) fn is_amid_write(self) -> bool {
         matches!(self, Loss::TornWrite | Loss::MissingPages)
     }
@@ -90,10 +89,10 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Loss::Nothing => "nothing written is lost",
-            Loss::Unsynced => "what was not synced is lost",
+            Loss::Unsynced => "unsynced data is lost",
             Loss::TornWrite => "a write is torn",
             Loss::MissingPages => "a write lacks pages",
-            Loss::FlippedBit => "a bit of its log is another one",
+            Loss::FlippedBit => "a bit of its log is flipped",
         })
     }
 }
@@ -113,7 +112,7 @@ impl Disk {
     pub(super) fn new(random: Random) -> Disk {
         Disk {
             random,
-            longest_sync: USUAL_SYNC,
+            longest_sync: DEFAULT_SYNC_MILLIS,
             failing: None,
             full: false,
             hangs: false,
@@ -124,9 +123,9 @@ impl Disk {
         }
     }
 
-    /// Lets fsyncs take up to `longest` milliseconds; as usual when none.
+    /// Lets fsyncs take up to `longest` milliseconds. `None` restores the default.
     pub(super) fn slow_down(&mut self, longest: Option<u64>) {
-        self.longest_sync = longest.unwrap_or(USUAL_SYNC);
+        self.longest_sync = longest.unwrap_or(DEFAULT_SYNC_MILLIS);
     }
 
     /// Lets the next write to a database fail.
@@ -134,7 +133,7 @@ impl Disk {
         self.failing = Some(database);
     }
 
-    /// Lets every write of the log fail, or none.
+    /// Sets whether the disk is full, which fails every log write.
     pub(super) fn fill(&mut self, full: bool) {
         self.full = full;
     }
@@ -159,20 +158,20 @@ impl Disk {
     }
 
     /// Marks the data as unusable, so that a node that rejects it is replaced.
-    pub(super) fn write_off(&mut self) {
+    pub(super) fn mark_damaged(&mut self) {
         self.damaged = true;
     }
 
-    /// Everything works again, at its usual speed. What is damaged stays so.
+    /// Removes all faults. Damaged data stays damaged.
     pub(super) fn heal(&mut self) {
-        self.longest_sync = USUAL_SYNC;
+        self.longest_sync = DEFAULT_SYNC_MILLIS;
         self.failing = None;
         self.full = false;
         self.is_frozen = false;
         self.hangs = false;
     }
 
-    /// A process has started on the disk. `log` is the folder of its log database.
+    /// Attaches a newly started process. `log` is the folder of its log database.
     pub(super) fn mount(&mut self, drive: &LogDrive, log: &Path) -> anyhow::Result<()> {
         let path = newest_log(log)?;
         let file = File::open(&path)?;
@@ -189,15 +188,15 @@ impl Disk {
         Ok(())
     }
 
-    /// How long work takes that waits for the disk, other than writes of the log.
+    /// Draws the latency of disk operations other than log writes.
     pub(super) fn pace(&mut self) -> Duration {
         match self.longest_sync {
-            USUAL_SYNC => Duration::ZERO,
+            DEFAULT_SYNC_MILLIS => Duration::ZERO,
             longest => Duration::from_millis(self.random.between(0, longest)),
         }
     }
 
-    /// Works for a millisecond.
+    /// Advances the disk by one millisecond.
     pub(super) fn work(&mut self, now: u64, drive: &LogDrive, state: &StateStore) {
         if self.failing == Some(Database::State) {
             self.failing = None;
@@ -246,7 +245,7 @@ impl Disk {
         let path = newest_log(copied_log)?;
         ensure!(
             path.file_name() == Some(&log.name),
-            "the log has gone on to another file, of which nobody knows what was synced"
+            "the log has rotated to a file whose synced length is unknown"
         );
         let file = OpenOptions::new().read(true).write(true).open(&path)?;
         let length = file.metadata()?.len();
@@ -271,7 +270,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Takes what was written from `synced` on out of some pages.
+    /// Zeroes random pages after offset `synced`.
     fn empty_pages(&mut self, file: &File, synced: u64, length: u64) -> io::Result<()> {
         let mut begin = synced;
         while begin < length {
@@ -288,7 +287,8 @@ impl Disk {
 // === impl LogFile ===
 
 impl LogFile {
-    /// Goes on to a new write-ahead file. A hub that is deleted or has left begins one: the old one is flushed to tables.
+    /// Switches to the newest write-ahead file. Deleting or moving a hub rotates the log: the old one is flushed to
+    /// tables.
     fn follow_rotation(&mut self) -> anyhow::Result<()> {
         let newest = newest_log(&self.folder)?;
         if let Some(name) = newest.file_name().filter(|name| *name != self.name) {

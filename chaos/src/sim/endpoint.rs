@@ -1,4 +1,4 @@
-//! The endpoint of a world's route. It fails, throttles and refuses as it is told to, and records what it has answered.
+//! The endpoint of a world's route. It fails, throttles and refuses on demand, and records its verdicts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedM
 use roost_model::{Precondition, Timestamp};
 use serde_json::json;
 
-use super::event::Place;
+use super::event::EventPosition;
 
 /// Its name in the routing.
 pub(super) const ENDPOINT: &str = "e";
@@ -20,16 +20,16 @@ const ROUND_TRIP: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Behaviour {
-    /// It takes all but [invalid](is_invalid) messages.
+    /// It accepts all but [invalid](is_invalid) messages.
     #[default]
     Works,
-    /// It takes invalid ones, too.
+    /// It accepts invalid ones, too.
     TakesAll,
     Down,
     Silent,
-    /// It works, but each connection breaks before its answer.
+    /// It works, but each connection breaks before the response.
     LosesAnswers,
-    /// It takes the first two messages of each batch.
+    /// It accepts the first two messages of each batch.
     Throttles,
     RefusesAll,
 }
@@ -45,7 +45,7 @@ pub(super) struct SimEndpoint {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Received {
     /// With the id of each, in the order of their arrival; repeats included.
-    pub(super) taken: Vec<(Place, u64)>,
+    pub(super) taken: Vec<(EventPosition, u64)>,
     /// Refused at least once.
     pub(super) refused: BTreeSet<u64>,
 }

@@ -3,20 +3,20 @@
 use roost_model::{ConnectionEpoch, PartitionId, Record, SequenceNumber, Timestamp};
 
 /// The position of an event.
-pub(super) type Place = (PartitionId, SequenceNumber);
+pub(super) type EventPosition = (PartitionId, SequenceNumber);
 
 /// An event of the workload.
 #[derive(Debug, Clone)]
 pub(super) struct StoredEvent {
-    pub(super) place: Place,
+    pub(super) place: EventPosition,
     pub(super) device: String,
     pub(super) epoch: ConnectionEpoch,
     pub(super) number: u64,
-    /// Its date, as the hub tells it.
+    /// The timestamp that the hub assigned.
     pub(super) enqueued_at: Timestamp,
     /// Whether that is the date of the event before it, of whatever kind.
     pub(super) shares_date: bool,
-    /// The world's time at which it was found to be kept no more, in milliseconds.
+    /// The world's time at which it was found deleted, in milliseconds.
     pub(super) gone_at: Option<u64>,
 }
 
@@ -24,7 +24,7 @@ impl StoredEvent {
     /// Only this workload stores telemetry.
     /// `before` is the date of the event before it.
     pub(super) fn read(
-        place: Place,
+        place: EventPosition,
         enqueued_at: Timestamp,
         before: Timestamp,
         record: &Record,

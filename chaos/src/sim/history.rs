@@ -31,19 +31,19 @@ struct Inner {
     operations: Vec<Operation>,
 }
 
-/// One thing that a client asked for.
+/// A client's call and its outcome.
 #[derive(Debug, Clone)]
 pub struct Operation {
     /// The node whose client it was.
     pub node: NodeId,
     pub call: Call,
-    /// When it asked.
+    /// The logical time of the request.
     pub invoked: u64,
-    /// When it was answered; none when it never was.
+    /// The logical time of the response, if any.
     pub returned: Option<u64>,
-    /// The world's time when it asked, in milliseconds.
+    /// The simulated time of the request, in milliseconds.
     pub asked_at: u64,
-    /// The world's time when it was answered, in milliseconds; the end of time when it never was.
+    /// The simulated time of the response in milliseconds, or `u64::MAX` if there was none.
     pub answered_at: u64,
     /// The outcome that the client saw.
     pub outcome: Outcome,
@@ -81,12 +81,12 @@ impl History {
         &self.time
     }
 
-    /// Writes down what was done to the world.
+    /// Records a note, such as an injected fault.
     pub fn note(&self, text: impl fmt::Display) {
         self.write(&mut self.inner.lock(), format_args!("{text}"));
     }
 
-    /// A client asks for something.
+    /// Records the start of a call.
     pub fn begin(&self, node: NodeId, call: Call) -> Open {
         let mut inner = self.inner.lock();
         let number = inner.operations.len();
@@ -107,7 +107,7 @@ impl History {
         }
     }
 
-    /// Everything that was asked for so far, in the order in which it was asked for.
+    /// Returns all operations, ordered by start time.
     pub fn operations(&self) -> Vec<Operation> {
         self.inner.lock().operations.clone()
     }
@@ -123,7 +123,7 @@ impl History {
 // === impl Operation ===
 
 impl Operation {
-    /// Its result, if it was done for sure.
+    /// Returns the result if the operation is known to have succeeded.
     pub fn value(&self) -> Option<&Value> {
         match &self.outcome {
             Outcome::Done(value) => Some(value),
@@ -131,7 +131,7 @@ impl Operation {
         }
     }
 
-    /// Whether it had been answered before another one was asked for.
+    /// Returns whether this operation ended before `other` began.
     pub fn precedes(&self, other: &Operation) -> bool {
         self.returned
             .is_some_and(|returned| returned < other.invoked)

@@ -1,7 +1,8 @@
-//! The hubs of a world, each with its clients: the first one, and in some worlds a second one that comes and goes.
+//! The hubs of a world, each with its clients: the first one, and in some worlds a second one that is created and
+//! deleted.
 //!
 //! Operators at all nodes work towards a common [`Goal`]. A command of unknown outcome may take effect at any later
-//! time, so hubs are discovered in the nodes' meta states and not taken from the answers.
+//! time, so hubs are discovered in the nodes' meta states and not taken from the responses.
 
 mod operator;
 
@@ -24,7 +25,7 @@ use super::{invariant, plan};
 
 /// Percentage of worlds that get a second hub.
 const WITH_SECOND_HUB: u64 = 20;
-/// Between two looks at the meta states, in milliseconds.
+/// The interval between scans of the meta states, in milliseconds.
 const DISCOVER_EVERY: u64 = 10;
 /// The longest life of a hub that is created after healing and is to be deleted, in milliseconds.
 const SHORT_LIFE: u64 = 500;
@@ -54,8 +55,8 @@ pub(super) struct SimHubs {
     goal: Arc<Mutex<Goal>>,
     /// The processes that have an operator.
     operated: BTreeMap<NodeId, Incarnation>,
-    /// Breaches that were found in meta states.
-    pub(super) breaches: BTreeSet<String>,
+    /// Violations that were found in meta states.
+    pub(super) violations: BTreeSet<String>,
 }
 
 /// One hub and its clients.
@@ -72,7 +73,7 @@ pub(super) struct SimHub {
 // === impl Schedule ===
 
 impl Schedule {
-    /// The schedule in the world of a seed that is broken for `duration`; none if it has one hub only.
+    /// Draws the schedule for a run of `duration`. Returns `None` if the run has only one hub.
     pub(super) fn draw(seed: u64, duration: Duration) -> Option<Schedule> {
         let mut random = Random::new(seed, "hubs");
         let duration = duration.as_millis() as u64;
@@ -124,7 +125,7 @@ impl SimHubs {
             delete_at: None,
             goal: Arc::default(),
             operated: BTreeMap::new(),
-            breaches: BTreeSet::new(),
+            violations: BTreeSet::new(),
         })
     }
 
@@ -167,7 +168,7 @@ impl SimHubs {
         }
     }
 
-    /// Whether the schedule has come to its end, and every living hub has its devices.
+    /// Whether the schedule is complete, and every living hub has its devices.
     pub(super) fn is_settled(&self) -> bool {
         let is_pending =
             self.create_at.is_some() || self.delete_at.is_some() || self.goal.lock().create;
@@ -241,7 +242,7 @@ impl SimHubs {
     fn discover(&mut self, world: &World, schedule: Schedule) {
         for services in world.nodes.values().filter_map(SimNode::services) {
             let meta = services.hubs.cluster().meta().borrow().clone();
-            self.breaches.extend(invariant::check_meta(&meta));
+            self.violations.extend(invariant::check_meta(&meta));
             for id in meta.units.keys() {
                 if !self.hubs.contains_key(id) {
                     self.add(world, *id, schedule);
@@ -297,9 +298,9 @@ impl SimHub {
     }
 
     /// Adds the hub to the texts of violations.
-    pub(super) fn label(&self, breaches: Vec<String>) -> impl Iterator<Item = String> {
-        breaches
+    pub(super) fn label(&self, violations: Vec<String>) -> impl Iterator<Item = String> {
+        violations
             .into_iter()
-            .map(|breach| format!("{breach} (hub {})", self.id))
+            .map(|violation| format!("{violation} (hub {})", self.id))
     }
 }

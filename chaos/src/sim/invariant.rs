@@ -1,5 +1,5 @@
-//! The invariants of a run, one promise per file. Each looks at a hub's whole history and at what the healed cluster
-//! says in the end, and names every violation that it finds.
+//! The invariants of a run, one promise per file. Each checks a hub's history against the healed cluster's final state,
+//! and returns the violations.
 
 mod credentials;
 mod dates;
@@ -29,13 +29,16 @@ use super::world::World;
 use messages::Facts;
 
 pub(super) use isolation::{check_meta, leftovers};
-pub(super) use replicas::{are_level as replicas_are_level, check as check_replicas};
+pub(super) use replicas::{are_in_sync as replicas_are_in_sync, check as check_replicas};
 
 /// An invariant check that returns its violations.
 type Check = fn(&[Operation], &Audit) -> Vec<String>;
 
 const CHECKS: &[(&str, Check)] = &[
-    ("what was acknowledged is stored, once", durable::check),
+    (
+        "acknowledged events are stored exactly once",
+        durable::check,
+    ),
     (
         "events are in the order in which they were sent",
         order::check,
@@ -46,36 +49,32 @@ const CHECKS: &[(&str, Check)] = &[
     ),
     ("registers are linearizable", registers::check),
     ("messages are delivered at least once", messages::check),
-    ("senders are told what became of messages", feedback::check),
-    (
-        "changes are told in the order of their versions",
-        notices::check,
-    ),
+    ("senders get feedback for every message", feedback::check),
+    ("twin notifications are in version order", notices::check),
     ("a method is performed once at most", methods::check),
     ("a disabled or deleted device stays out", revocation::check),
-    (
-        "what was decided in one term is not written in another",
-        fence::check,
-    ),
+    ("proposals for a stale term are rejected", fence::check),
     ("events stay until they are old", retention::check),
     ("routed events arrive or are dead-lettered", routes::check),
-    ("events are dated when they come", dates::check),
-    ("credentials count until they run out", credentials::check),
+    ("events carry their arrival time", dates::check),
+    ("credentials are valid until expiry", credentials::check),
     (
-        "an upgrade is finished when all nodes know it",
+        "an upgrade is finished only when all nodes support it",
         upgrade::check,
     ),
 ];
 
 const ISOLATION: &str = "no hub sees anything of another";
 /// Promises that the world checks while it runs.
-const TIME: &str = "nodes know the time while most clocks are right";
+const TIME: &str = "cluster time is correct while most clocks are";
 const ORDER_OF_DATES: &str = "dates of events never go back";
 
 /// Returns whether every finished message has produced feedback.
 pub(super) fn is_feedback_complete(operations: &[Operation], audit: &Audit) -> bool {
-    let facts = Facts::new(operations, &audit.doubts);
-    feedback::untold(&facts, operations, audit).next().is_none()
+    let facts = Facts::new(operations, &audit.uncertain_periods);
+    feedback::missing_feedback(&facts, operations, audit)
+        .next()
+        .is_none()
 }
 
 /// Every violation of a promise to the clients of one hub.
@@ -83,20 +82,20 @@ pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) ->
     let found = CHECKS
         .iter()
         .map(|(promise, check)| (*promise, check(operations, audit)));
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for (promise, found) in found.chain([(ISOLATION, isolation::check(hub, operations, audit))]) {
-        breaches.extend(found.iter().map(|what| format!("{promise}: {what}")));
+        violations.extend(found.iter().map(|what| format!("{promise}: {what}")));
     }
-    breaches
+    violations
 }
 
 /// Every violation of a promise about the cluster's time.
 pub(super) fn check_time(world: &World) -> Vec<String> {
-    let mut breaches = Vec::new();
-    let told = |promise, what: &String| format!("{promise}: {what}");
-    let time = world.timekeeping.breaches().iter();
-    breaches.extend(time.map(|what| told(TIME, what)));
-    let dates = world.streams.breaches();
-    breaches.extend(dates.map(|what| told(ORDER_OF_DATES, what)));
-    breaches
+    let mut violations = Vec::new();
+    let describe = |promise, what: &String| format!("{promise}: {what}");
+    let time = world.timekeeping.violations().iter();
+    violations.extend(time.map(|what| describe(TIME, what)));
+    let dates = world.streams.violations();
+    violations.extend(dates.map(|what| describe(ORDER_OF_DATES, what)));
+    violations
 }

@@ -25,8 +25,8 @@ pub(super) struct SimLan(Arc<Mutex<Link>>);
 
 #[derive(Debug, Default)]
 struct Link {
-    /// Probes find nobody, as when nodes do not hear each other although clients hear them all.
-    is_deaf: bool,
+    /// Whether probes get no response, as when nodes are partitioned from each other but not from clients.
+    drops_probes: bool,
     holdings: BTreeMap<NodeId, Holding>,
     /// How often the address was set.
     takeovers: u64,
@@ -53,9 +53,9 @@ struct SimKeeper {
 // === impl SimLan ===
 
 impl SimLan {
-    pub(super) fn new(is_deaf: bool) -> SimLan {
+    pub(super) fn new(drops_probes: bool) -> SimLan {
         let link = Link {
-            is_deaf,
+            drops_probes,
             ..Link::default()
         };
         SimLan(Arc::new(Mutex::new(link)))
@@ -81,7 +81,7 @@ impl SimLan {
             else {
                 return false;
             };
-            holding.answers = !node.is_machine_still();
+            holding.answers = !node.is_machine_paused();
             !holding.answers || node.clock().uptime() < holding.until
         });
         let answering = link.holdings.values().filter(|holding| holding.answers);
@@ -107,7 +107,7 @@ impl SimLan {
         self.0.lock().overlaps.values().copied().max().unwrap_or(0)
     }
 
-    pub(super) fn breach(&self) -> Option<String> {
+    pub(super) fn violation(&self) -> Option<String> {
         let longest = self.longest_overlap();
         (longest > LONGEST_OVERLAP)
             .then(|| format!("two machines answered for the address for {longest} ms"))
@@ -129,7 +129,7 @@ impl AddressKeeper for SimKeeper {
                 .into_iter()
                 .find(|owner| *owner != self.node);
             other
-                .filter(|_| !self.lan.0.lock().is_deaf)
+                .filter(|_| !self.lan.0.lock().drops_probes)
                 .map(|owner| format!("n{owner}"))
         };
         async move {

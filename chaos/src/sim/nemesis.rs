@@ -8,27 +8,27 @@ use roost_cluster::Role;
 use roost_model::{NodeId, PartitionId};
 
 use super::disk::{Database, Loss};
-use super::node::Standstill;
+use super::node::PauseKind;
 use super::plan::PARTITIONS;
 use super::random::Random;
 use super::world::World;
 pub(super) use fault::Fault;
 
-/// Between two faults, in milliseconds.
-const SHORTEST_PEACE: u64 = 200;
-const LONGEST_PEACE: u64 = 3_000;
+/// The interval between faults, in milliseconds.
+const MIN_INTERVAL: u64 = 200;
+const MAX_INTERVAL: u64 = 3_000;
 /// How long a fault lasts, in milliseconds.
 const SHORTEST: u64 = 50;
 const LONGEST: u64 = 5_000;
 /// Maximum duration of a clock fault; longer because it goes unnoticed.
-const LONGEST_WRONG: u64 = 20_000;
+const MAX_SKEW_DURATION: u64 = 20_000;
 /// The same for a hung disk, so that most hangs outlast the stall timeout.
 const LONGEST_HANG: u64 = 25_000;
 /// How far a clock is off, in milliseconds: from a second up to ten years, ...
-const SMALLEST: u64 = 1_000;
-const LARGEST: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
-/// ... and as far as the previous release can bear.
-const LARGEST_BEFORE: u64 = 30_000;
+const MIN_SKEW: u64 = 1_000;
+const MAX_SKEW: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
+/// ... and as far as the previous release tolerates.
+const MAX_SKEW_DURING_UPGRADE: u64 = 30_000;
 
 /// Draws faults, installs them, and takes them away when their time is over.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(super) struct Nemesis {
     random: Random,
     next_at: u64,
     /// The installed faults, by the time at which they end.
-    lasting: BTreeMap<u64, Vec<Fault>>,
+    active: BTreeMap<u64, Vec<Fault>>,
 }
 
 // === impl Nemesis ===
@@ -46,34 +46,34 @@ impl Nemesis {
         Nemesis {
             random,
             next_at: 0,
-            lasting: BTreeMap::new(),
+            active: BTreeMap::new(),
         }
     }
 
     /// Injects and removes the faults that are due.
     pub(super) fn act(&mut self, world: &mut World) -> anyhow::Result<()> {
         let now = world.time.now();
-        while let Some(due) = self.lasting.first_entry().filter(|due| *due.key() <= now) {
+        while let Some(due) = self.active.first_entry().filter(|due| *due.key() <= now) {
             for fault in due.remove() {
                 world.history.note(format_args!("end of {fault}"));
-                fault.remove(world, &self.lasting())?;
+                fault.remove(world, &self.active())?;
             }
         }
         if self.next_at == 0 {
-            self.next_at = now + self.random.between(SHORTEST_PEACE, LONGEST_PEACE);
+            self.next_at = now + self.random.between(MIN_INTERVAL, MAX_INTERVAL);
         }
         if now >= self.next_at {
-            self.next_at = now + self.random.between(SHORTEST_PEACE, LONGEST_PEACE);
+            self.next_at = now + self.random.between(MIN_INTERVAL, MAX_INTERVAL);
             if let Some(fault) = self.draw(world) {
                 let longest = match fault {
-                    Fault::WrongClock { .. } => LONGEST_WRONG,
+                    Fault::WrongClock { .. } => MAX_SKEW_DURATION,
                     Fault::HungDisk { .. } => LONGEST_HANG,
                     _ => LONGEST,
                 };
                 let until = now + self.random.between(SHORTEST, longest);
                 world.history.note(format_args!("begin of {fault}"));
                 fault.install(world)?;
-                self.lasting.entry(until).or_default().push(fault);
+                self.active.entry(until).or_default().push(fault);
             }
         }
         Ok(())
@@ -81,12 +81,12 @@ impl Nemesis {
 
     /// Takes every fault away.
     pub(super) fn heal(&mut self, world: &mut World) -> anyhow::Result<()> {
-        self.lasting.clear();
+        self.active.clear();
         world.heal()
     }
 
-    fn lasting(&self) -> Vec<Fault> {
-        self.lasting.values().flatten().copied().collect()
+    fn active(&self) -> Vec<Fault> {
+        self.active.values().flatten().copied().collect()
     }
 
     fn draw(&mut self, world: &World) -> Option<Fault> {
@@ -106,14 +106,14 @@ impl Nemesis {
             return self.draw_clock(world, node);
         }
         match self.random.between(0, 99) {
-            0..42 => self.draw_end(world, node),
+            0..42 => self.draw_termination(world, node),
             42..58 => self.draw_clock(world, node),
-            _ => Some(self.draw_strain(node, other)),
+            _ => Some(self.draw_degradation(node, other)),
         }
     }
 
     /// Draws a fault that terminates processes.
-    fn draw_end(&mut self, world: &World, node: NodeId) -> Option<Fault> {
+    fn draw_termination(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         let runs = world.nodes.get(&node).is_some_and(|node| node.is_running());
         // An upgrade needs restarts.
         let restarts = if world.upgrade.is_on() { 20 } else { 5 };
@@ -150,7 +150,7 @@ impl Nemesis {
     }
 
     /// Draws a fault that slows or blocks links or disks.
-    fn draw_strain(&mut self, node: NodeId, other: NodeId) -> Fault {
+    fn draw_degradation(&mut self, node: NodeId, other: NodeId) -> Fault {
         match self.random.between(0, 43) {
             0..9 => Fault::Isolate { node },
             9..12 => Fault::BreakLink {
@@ -180,23 +180,23 @@ impl Nemesis {
 
     /// Draws a clock fault.
     fn draw_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
-        let still = match self.random.between(0, 99) {
-            0..25 => Standstill::Process,
-            25..40 => Standstill::Machine,
-            40..50 => Standstill::VirtualMachine,
+        let pause = match self.random.between(0, 99) {
+            0..25 => PauseKind::Process,
+            25..40 => PauseKind::Machine,
+            40..50 => PauseKind::VirtualMachine,
             _ => return self.draw_wrong_clock(world, node),
         };
-        Some(Fault::Pause { node, still })
+        Some(Fault::Pause { node, pause })
     }
 
     fn draw_wrong_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
-        // While a node of the first release is there, every node goes by its own clock.
+        // While a node of the first release is there, every node uses its own clock.
         let largest = if world.upgrade.is_on() {
-            LARGEST_BEFORE
+            MAX_SKEW_DURING_UPGRADE
         } else {
-            LARGEST
+            MAX_SKEW
         };
-        let by = self.random.magnitude(SMALLEST, largest) as i64;
+        let by = self.random.magnitude(MIN_SKEW, largest) as i64;
         let ahead = if self.random.chance(50) { by } else { -by };
         if world.conditions.clocks_together && self.random.chance(50) {
             return Some(Fault::WrongClocks {
@@ -205,7 +205,7 @@ impl Nemesis {
             });
         }
         let may_be = world.conditions.clocks_together
-            || world.timekeeping.is_right_but(node, world.time.now());
+            || world.timekeeping.all_correct_except(node, world.time.now());
         may_be.then_some(Fault::WrongClock { node, ahead })
     }
 

@@ -1,8 +1,8 @@
 //! A simulated network whose paths can be delayed or blocked.
 //!
 //! The bytes of a connection arrive in order, as with TCP; connections overtake each other. On a
-//! blocked path bytes wait, as they do while TCP sends them again and again, and neither end is
-//! told. A node that is gone breaks its connections, or falls silent when its power was cut.
+//! blocked path bytes wait, as they do while TCP retransmits them, and neither end gets an error. A node that is gone
+//! breaks its connections, or falls silent when its power was cut.
 
 mod wire;
 
@@ -23,8 +23,8 @@ use super::random::Random;
 
 /// Connections that wait to be accepted; more are refused.
 const BACKLOG: usize = 256;
-/// How long bytes are on their way on a good path at most, in milliseconds.
-const USUAL_DELAY: u64 = 3;
+/// The maximum delay on a healthy path, in milliseconds.
+const DEFAULT_DELAY_MILLIS: u64 = 3;
 
 /// The network that all nodes of a world share. Cheap to clone.
 #[derive(Clone)]
@@ -32,7 +32,7 @@ pub(super) struct SimNetwork {
     state: Arc<Mutex<State>>,
 }
 
-/// One node's access to it.
+/// One node's transport on the simulated network.
 pub(super) struct SimTransport {
     network: SimNetwork,
     node: NodeId,
@@ -59,7 +59,7 @@ struct Paths {
 struct Dial {
     from: NodeId,
     to: NodeId,
-    answer: oneshot::Sender<io::Result<PeerStream>>,
+    reply: oneshot::Sender<io::Result<PeerStream>>,
 }
 
 // === impl SimNetwork ===
@@ -104,7 +104,7 @@ impl SimNetwork {
         }
     }
 
-    /// Lets bytes of one node to another take up to `longest` milliseconds; as usual when none.
+    /// Lets bytes of one node to another take up to `longest` milliseconds. `None` restores the default.
     pub(super) fn slow_down(&self, from: NodeId, to: NodeId, longest: Option<u64>) {
         let mut state = self.state.lock();
         match longest {
@@ -129,19 +129,19 @@ impl SimNetwork {
 
     /// Connections that one node has made to another break, at both ends; those of the other direction
     /// stay.
-    pub(super) fn break_off(&self, from: NodeId, to: NodeId) {
+    pub(super) fn reset_connection(&self, from: NodeId, to: NodeId) {
         let state = self.state.lock();
         let wires = state.wires.iter().filter(|wire| wire.leads(from, to));
-        wires.for_each(|wire| wire.break_off());
+        wires.for_each(|wire| wire.reset_connection());
     }
 
-    /// Removes a node that has exited. Its connections are reset if `told`, and go silent otherwise.
-    pub(super) fn leave(&self, node: NodeId, told: bool) {
+    /// Removes a node that has exited. Its connections are reset if `reset`, and go silent otherwise.
+    pub(super) fn leave(&self, node: NodeId, reset: bool) {
         let mut state = self.state.lock();
         state.listeners.remove(&node);
         for wire in state.wires.iter().filter(|wire| wire.joins(node)) {
-            if told {
-                wire.break_off();
+            if reset {
+                wire.reset_connection();
             } else {
                 wire.fall_silent();
             }
@@ -177,7 +177,8 @@ impl Paths {
 
     fn delay(&mut self, from: NodeId, to: NodeId) -> u64 {
         let longest = self.slow.get(&(from, to)).copied();
-        self.random.between(0, longest.unwrap_or(USUAL_DELAY))
+        self.random
+            .between(0, longest.unwrap_or(DEFAULT_DELAY_MILLIS))
     }
 }
 
@@ -189,7 +190,7 @@ impl State {
         let from = dial.from;
         let to = dial.to;
         let blocked = self.paths.are_blocked(from, to) || self.paths.are_blocked(to, from);
-        if dial.answer.is_closed() {
+        if dial.reply.is_closed() {
             return;
         }
         if blocked {
@@ -197,19 +198,19 @@ impl State {
             return;
         }
         // A stream whose dialer has given up is closed by being dropped.
-        let _ = dial.answer.send(self.connected(from, to));
+        let _ = dial.reply.send(self.connected(from, to));
     }
 
     fn connected(&mut self, from: NodeId, to: NodeId) -> io::Result<PeerStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let listener = self.listeners.get(&to).ok_or_else(refused)?;
-        let room = listener.try_reserve().map_err(|_| refused())?;
+        let permit = listener.try_reserve().map_err(|_| refused())?;
         let wire = Arc::new(Wire::new(from, to));
         let stream = |side, peer| {
             let end = Wire::end(&wire, side);
             PeerStream::new(end, Credential::Node(peer), format!("sim:{peer}"))
         };
-        room.send(stream(1, from));
+        permit.send(stream(1, from));
         let near = stream(0, to);
         self.wires.push(wire);
         Ok(near)
@@ -224,9 +225,9 @@ impl Transport for SimTransport {
         to: NodeId,
         _address: &'a str,
     ) -> BoxFuture<'a, Result<PeerStream, TransportError>> {
-        let (answer, connected) = oneshot::channel();
+        let (reply, connected) = oneshot::channel();
         let from = self.node;
-        let dial = Dial { from, to, answer };
+        let dial = Dial { from, to, reply };
         self.network.state.lock().dials.push_back(dial);
         async move { Ok(connected.await.map_err(|_| TransportError::Closed)??) }.boxed()
     }

@@ -1,7 +1,7 @@
 //! One node of a simulated world: all of the hub's layers on a runtime of their own.
 //!
-//! A node that crashes loses its runtime, and with it every task at whatever point it was; what it
-//! had on disk goes to a new folder, less what a crash loses, and the next start finds that.
+//! A node that crashes loses its runtime, and with it every task at whatever point it was; its files are copied to a
+//! new folder, minus the data that the crash loses, and the next process starts from that copy.
 
 use std::fmt;
 use std::fs;
@@ -27,7 +27,7 @@ use super::history::{Call, History, Open, Outcome, Value};
 use super::network::SimNetwork;
 use super::random::Random;
 
-/// Blocks kept in memory. Small, because worlds are.
+/// The block cache size. Simulations store little data.
 const CACHE_BYTES: usize = 4 << 20;
 /// The folder of the image that a rollback puts back.
 const IMAGE: &str = "image";
@@ -45,22 +45,22 @@ pub(super) struct SimNode {
     network: SimNetwork,
     plan: NodePlan,
     disk: Disk,
-    life: Option<Life>,
-    still: Option<Standstill>,
-    /// Milliseconds for which it has stood still so far.
-    still_for: u64,
+    running: Option<RunningProcess>,
+    pause: Option<PauseKind>,
+    /// Milliseconds for which the process has been paused.
+    paused_for: u64,
     /// Milliseconds that its timers have to make up for.
     missed: u64,
 }
 
 /// The kind of a pause of the node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standstill {
-    /// The process was stopped: its timers are due as soon as it goes on.
+pub(super) enum PauseKind {
+    /// The process was stopped: its timers are due as soon as it resumes.
     Process,
     /// The machine sleeps: timers do not count the time, uptime and wall clock do.
     Machine,
-    /// A virtual machine was paused: it wakes up with the past as its time.
+    /// A virtual machine was paused: it resumes with its clocks behind.
     VirtualMachine,
 }
 
@@ -86,29 +86,29 @@ pub(super) struct Services {
     pub edge: Edge,
 }
 
-/// From a start to its end.
-struct Life {
+/// The state of a node's process, from start to exit.
+struct RunningProcess {
     // Dropped first: tasks hold on to all the rest.
     runtime: Runtime,
     services: Arc<OnceLock<Services>>,
     /// Why the start failed.
-    refused: Arc<OnceLock<String>>,
+    start_error: Arc<OnceLock<String>>,
     drive: LogDrive,
     storage: Storage,
     /// Present once a graceful stop is requested, and set when it completes.
     ending: Option<Arc<OnceLock<()>>>,
-    /// In the history, from when it serves.
+    /// The open `Call::Serve` operation, once the node is ready.
     service: Option<Open>,
 }
 
 // === impl Standstill ===
 
-impl fmt::Display for Standstill {
+impl fmt::Display for PauseKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Standstill::Process => "its process stands still",
-            Standstill::Machine => "its machine sleeps",
-            Standstill::VirtualMachine => "its virtual machine stands still",
+            PauseKind::Process => "its process is paused",
+            PauseKind::Machine => "its machine sleeps",
+            PauseKind::VirtualMachine => "its virtual machine is paused",
         })
     }
 }
@@ -131,9 +131,9 @@ impl SimNode {
             network,
             plan,
             disk: Disk::new(random),
-            life: None,
-            still: None,
-            still_for: 0,
+            running: None,
+            pause: None,
+            paused_for: 0,
             missed: 0,
         }
     }
@@ -144,12 +144,12 @@ impl SimNode {
 
     /// Whether there is a process.
     pub(super) fn is_running(&self) -> bool {
-        self.life.is_some()
+        self.running.is_some()
     }
 
     /// Its services, once its layers have started.
     pub(super) fn services(&self) -> Option<&Services> {
-        self.life.as_ref()?.services.get()
+        self.running.as_ref()?.services.get()
     }
 
     /// The services of one hub, while the node knows that hub.
@@ -171,7 +171,7 @@ impl SimNode {
 
     /// Its databases, while it runs.
     pub(super) fn storage(&self) -> Option<&Storage> {
-        Some(&self.life.as_ref()?.storage)
+        Some(&self.running.as_ref()?.storage)
     }
 
     pub(super) fn clock(&self) -> &NodeClock {
@@ -211,7 +211,7 @@ impl SimNode {
             .start_paused(true)
             .build()?;
         let services = Arc::new(OnceLock::new());
-        let refused = Arc::new(OnceLock::new());
+        let start_error = Arc::new(OnceLock::new());
         let starting = start(
             self.plan.clone(),
             (storage.clone(), self.folder.join(FILES)),
@@ -219,19 +219,19 @@ impl SimNode {
             self.clock.clone(),
             Arc::clone(&services),
         );
-        let failed = Arc::clone(&refused);
+        let failed = Arc::clone(&start_error);
         runtime.spawn(async move {
             if let Err(error) = starting.await {
-                // Nobody else sets it.
+                // This is the only writer, so `set` cannot fail.
                 let _ = failed.set(format!("{error:#}"));
             }
         });
-        self.still = None;
+        self.pause = None;
         self.missed = 0;
-        self.life = Some(Life {
+        self.running = Some(RunningProcess {
             runtime,
             services,
-            refused,
+            start_error,
             drive,
             storage,
             ending: None,
@@ -242,59 +242,61 @@ impl SimNode {
 
     /// Asks the process to end gracefully, as a service manager does.
     pub(super) fn stop(&mut self) {
-        let Some(life) = &mut self.life else { return };
-        let (None, Some(services)) = (&life.ending, life.services.get()) else {
+        let Some(running) = &mut self.running else {
+            return;
+        };
+        let (None, Some(services)) = (&running.ending, running.services.get()) else {
             return;
         };
         let ended = Arc::new(OnceLock::new());
-        life.ending = Some(Arc::clone(&ended));
+        running.ending = Some(Arc::clone(&ended));
         let hubs = services.hubs.clone();
-        life.runtime.spawn(async move {
+        running.runtime.spawn(async move {
             hubs.close_sessions();
             hubs.cluster().shutdown().await;
-            // Nobody else sets it.
+            // This is the only writer, so `set` cannot fail.
             let _ = ended.set(());
         });
     }
 
     /// Runs the process, if any, for one millisecond.
     pub(super) fn step(&mut self, now: u64) -> anyhow::Result<()> {
-        let Some(life) = &mut self.life else {
+        let Some(running) = &mut self.running else {
             return Ok(());
         };
-        if self.still.is_some() {
-            self.still_for += 1;
+        if self.pause.is_some() {
+            self.paused_for += 1;
             return Ok(());
         }
         {
-            let _entered = life.runtime.enter();
-            self.disk.work(now, &life.drive, life.storage.state());
-            self.disk.note_syncs(&life.drive)?;
+            let _entered = running.runtime.enter();
+            self.disk.work(now, &running.drive, running.storage.state());
+            self.disk.note_syncs(&running.drive)?;
         }
         blocking::set_pace(self.disk.pace());
         let missed = Duration::from_millis(std::mem::take(&mut self.missed));
-        life.runtime.block_on(async {
+        running.runtime.block_on(async {
             if !missed.is_zero() {
                 tokio::time::advance(missed).await;
             }
             tokio::time::sleep(STEP).await;
         });
-        self.disk.note_syncs(&life.drive)?;
+        self.disk.note_syncs(&running.drive)?;
         Ok(())
     }
 
     /// Pauses or resumes the process.
-    pub(super) fn hold(&mut self, still: Option<Standstill>) {
-        let still = still.filter(|_| self.is_running());
-        let before = std::mem::replace(&mut self.still, still);
-        if before == still {
+    pub(super) fn hold(&mut self, pause: Option<PauseKind>) {
+        let pause = pause.filter(|_| self.is_running());
+        let before = std::mem::replace(&mut self.pause, pause);
+        if before == pause {
             return;
         }
-        let still_for = std::mem::take(&mut self.still_for);
+        let paused_for = std::mem::take(&mut self.paused_for);
         match before {
-            None | Some(Standstill::Machine) => {}
-            Some(Standstill::Process) => self.missed += still_for,
-            Some(Standstill::VirtualMachine) => self.clock.miss(still_for),
+            None | Some(PauseKind::Machine) => {}
+            Some(PauseKind::Process) => self.missed += paused_for,
+            Some(PauseKind::VirtualMachine) => self.clock.miss(paused_for),
         }
     }
 
@@ -303,17 +305,17 @@ impl SimNode {
         self.copies
     }
 
-    /// Whether its kernel stands still, too.
-    pub(super) fn is_machine_still(&self) -> bool {
+    /// Whether its kernel is paused, too.
+    pub(super) fn is_machine_paused(&self) -> bool {
         matches!(
-            self.still,
-            Some(Standstill::Machine | Standstill::VirtualMachine)
+            self.pause,
+            Some(PauseKind::Machine | PauseKind::VirtualMachine)
         )
     }
 
     /// Returns whether the process is running and not paused.
     pub(super) fn is_awake(&self) -> bool {
-        self.is_running() && self.still.is_none()
+        self.is_running() && self.pause.is_none()
     }
 
     /// Records when the process starts serving, and its release. The record ends when the process exits.
@@ -321,16 +323,21 @@ impl SimNode {
         let call = Call::Serve {
             level: self.level(),
         };
-        let Some(life) = &mut self.life else { return };
+        let Some(running) = &mut self.running else {
+            return;
+        };
         let serves = |services: &Services| services.system.cluster().readiness().is_ready();
-        if life.service.is_none() && life.services.get().is_some_and(serves) {
-            life.service = Some(history.begin(self.id, call));
+        if running.service.is_none() && running.services.get().is_some_and(serves) {
+            running.service = Some(history.begin(self.id, call));
         }
     }
 
     /// Ends its service in the history: the invariant `upgrade` no longer counts it.
     pub(super) fn end_service(&mut self) {
-        let service = self.life.as_mut().and_then(|life| life.service.take());
+        let service = self
+            .running
+            .as_mut()
+            .and_then(|running| running.service.take());
         if let Some(service) = service {
             service.end(Outcome::Done(Value::Nothing));
         }
@@ -338,38 +345,40 @@ impl SimNode {
 
     /// Whether it was asked to end gracefully and has not ended yet.
     pub(super) fn is_ending(&self) -> bool {
-        self.life.as_ref().is_some_and(|life| life.ending.is_some())
+        self.running
+            .as_ref()
+            .is_some_and(|running| running.ending.is_some())
     }
 
     /// Why the process ends by itself, if it does.
-    pub(super) fn has_given_up(&self) -> Option<String> {
-        let life = self.life.as_ref()?;
-        if let Some(error) = life.refused.get() {
+    pub(super) fn exit_reason(&self) -> Option<String> {
+        let running = self.running.as_ref()?;
+        if let Some(error) = running.start_error.get() {
             return Some(error.clone());
         }
-        if let Some(ended) = &life.ending {
-            return ended.get().map(|()| "in good order".to_owned());
+        if let Some(ended) = &running.ending {
+            return ended.get().map(|()| "graceful stop".to_owned());
         }
-        let failed = life.services.get()?.system.cluster().failed();
+        let failed = running.services.get()?.system.cluster().failed();
         failed.borrow().clone()
     }
 
-    /// Ends the process at once. Peers are told unless the power was cut.
+    /// Ends the process at once. Its connections are reset unless the power was cut.
     pub(super) fn crash(&mut self, loss: Loss) -> anyhow::Result<()> {
         self.hold(None);
         self.end_service();
-        let Some(life) = self.life.take() else {
+        let Some(running) = self.running.take() else {
             return Ok(());
         };
-        let Life {
+        let RunningProcess {
             runtime,
             services,
-            refused: _,
+            start_error: _,
             drive,
             storage,
             ending: _,
             service: _,
-        } = life;
+        } = running;
         self.network.leave(self.id, loss == Loss::Nothing);
         if loss.is_amid_write() {
             let _entered = runtime.enter();
@@ -386,7 +395,7 @@ impl SimNode {
         drive.abandon();
         drop(runtime);
         drop((services, drive, storage));
-        // The database's own threads may be tidying up there; the world's folder goes in the end.
+        // The database's own threads may still be using it; the parent folder is removed at the end.
         let _ = fs::remove_dir_all(&before);
         Ok(())
     }
@@ -408,8 +417,8 @@ impl SimNode {
 
     /// Runs a task on the node's runtime; it ends with the process.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        if let Some(life) = &self.life {
-            life.runtime.spawn(task);
+        if let Some(running) = &self.running {
+            running.runtime.spawn(task);
         }
     }
 
@@ -424,7 +433,7 @@ impl fmt::Debug for SimNode {
         f.debug_struct("SimNode")
             .field("id", &self.id)
             .field("running", &self.is_running())
-            .field("still", &self.still)
+            .field("still", &self.pause)
             .finish_non_exhaustive()
     }
 }
@@ -458,7 +467,7 @@ async fn start(
         system,
         edge,
     };
-    // Nobody else sets it.
+    // This is the only writer, so `set` cannot fail.
     let _ = services.set(offered);
     Ok(())
 }

@@ -17,8 +17,8 @@ use super::random::Random;
 
 /// A new node has this much time to get replicas before another one is removed.
 const OVERLAP: Duration = Duration::from_secs(2);
-/// Between two attempts to finish an upgrade.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// The delay between attempts to finish an upgrade.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Adds a node, unless that was done before.
 pub(super) fn join(at: &SimNode, new: NodeId) {
@@ -55,7 +55,7 @@ pub(super) fn leave(at: &SimNode, old: NodeId) {
     });
 }
 
-/// Finishes the upgrade as soon as every node runs the new release; asks again and again. A node of the previous
+/// Finishes the upgrade as soon as every node runs the new release, retrying until then. A node of the previous
 /// release has no command for that.
 pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
     let Some(services) = at.services().filter(|_| at.level() == Level::NEWEST) else {
@@ -66,7 +66,7 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
     let history = history.clone();
     at.spawn(async move {
         // A cluster that is formed of new nodes raises its level by itself.
-        tokio::time::sleep(PATIENCE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
         while cluster.meta().borrow().level < Level::NEWEST {
             let open = history.begin(node, Call::FinishUpgrade);
             open.end(match cluster.finish_upgrade().await {
@@ -74,7 +74,7 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
                 Err(UpgradeError::Unavailable(_)) => Outcome::Unknown,
                 Err(_) => Outcome::Refused(ErrorCode::PreconditionFailed),
             });
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     });
 }

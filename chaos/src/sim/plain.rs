@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::disk::Loss;
 use super::random::Random;
-use super::stories::{LIMIT, done, formed, pass};
+use super::stories::{LIMIT, advance_time, done, formed};
 use super::world::World;
 
 const PUBLISHERS: [&str; 5] = ["p0", "p1", "p2", "p3", "p4"];
@@ -82,7 +82,7 @@ async fn publish(broker: Broker, name: &'static str, sent: Messages, stops: Arc<
     }
 }
 
-async fn receive(mut connection: Box<Connection>, got: Messages) {
+async fn receive(mut connection: Box<Connection>, received: Messages) {
     loop {
         connection.wait(true).await.unwrap();
         while let Some(outgoing) = connection.try_next().unwrap() {
@@ -91,7 +91,8 @@ async fn receive(mut connection: Box<Connection>, got: Messages) {
                 .unwrap()
                 .parse()
                 .unwrap();
-            got.lock()
+            received
+                .lock()
                 .entry(publish.topic.clone())
                 .or_default()
                 .push(number);
@@ -111,10 +112,10 @@ fn subscribe(
     node: u64,
     client_id: &'static str,
     filter: &'static str,
-    got: &Messages,
+    received: &Messages,
 ) {
     let broker = start_broker(world, node);
-    let got = Arc::clone(got);
+    let received = Arc::clone(received);
     let subscribed = done(&world.nodes[&NodeId(node)], async move {
         let mut connection = connect(&broker, APP, client_id, client_id == "kept").await;
         if !connection.is_resumed() {
@@ -125,7 +126,7 @@ fn subscribe(
             let granted = Box::pin(connection.subscribe(vec![(filter.to_owned(), options)])).await;
             assert_eq!(granted.unwrap(), [Ok(1)]);
         }
-        tokio::spawn(receive(connection, got));
+        tokio::spawn(receive(connection, received));
     });
     assert!(
         world
@@ -142,11 +143,11 @@ fn distinct(messages: &Messages) -> BTreeMap<String, BTreeSet<u64>> {
         .collect()
 }
 
-fn story(seed: u64) {
+fn run_scenario(seed: u64) {
     let _in_place = InPlace::enter();
     let mut world = formed(seed, &format!("plain-{seed}"));
     let mut random = Random::new(seed, "plain");
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
     let first = &world.nodes[&NodeId(1)];
     let registered = done(first, register(first.services().unwrap().edge.pinned()));
     assert!(
@@ -168,13 +169,13 @@ fn story(seed: u64) {
     });
 
     for node in [2, 3].map(NodeId) {
-        pass(&mut world, random.between(4_000, 6_000));
+        advance_time(&mut world, random.between(4_000, 6_000));
         world.crash(node, Loss::Unsynced).unwrap();
-        pass(&mut world, random.between(100, 3_000));
+        advance_time(&mut world, random.between(100, 3_000));
         world.start(node).unwrap();
         assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
     }
-    pass(&mut world, 5_000);
+    advance_time(&mut world, 5_000);
     subscribe(&mut world, 3, "kept", FILTER, &kept);
     stops.store(true, Ordering::Relaxed);
     let have_stopped = |_: &mut World| {
@@ -183,7 +184,7 @@ fn story(seed: u64) {
             .all(|publisher| publisher.lock().is_some())
     };
     assert!(world.run_until(LIMIT, have_stopped).unwrap());
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
 
     assert_eq!(sent.lock().len(), PUBLISHERS.len());
     assert_eq!(*connected.lock(), *sent.lock(), "seed {seed}");
@@ -193,7 +194,7 @@ fn story(seed: u64) {
 
 #[test]
 fn subscribers_miss_nothing_while_nodes_crash() {
-    (1..=2).for_each(story);
+    (1..=2).for_each(run_scenario);
 }
 
 async fn next_message(connection: &mut Connection) -> Outgoing {
@@ -290,13 +291,13 @@ fn run_at(world: &mut World, node: u64, work: impl Future<Output = ()> + Send + 
 fn qos_2_handshakes_continue_at_another_node_after_a_crash() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "plain-qos-2");
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
     let edge = world.nodes[&NodeId(1)].services().unwrap().edge.pinned();
     run_at(&mut world, 1, register(edge));
     let broker = start_broker(&world, 2);
     run_at(&mut world, 2, begin_handshakes(broker));
     world.crash(NodeId(2), Loss::Unsynced).unwrap();
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
     let broker = start_broker(&world, 3);
     run_at(&mut world, 3, resume_handshakes(broker));
 }

@@ -40,8 +40,8 @@ pub(super) struct Conditions {
     pub(super) initial_level: Level,
     /// Whether the first hub has an address, which operators move, as they do the hub itself.
     pub(super) moves: bool,
-    /// Whether probes for that address find nobody.
-    pub(super) deaf_probes: bool,
+    /// Whether probes for that address get no response.
+    pub(super) drops_probes: bool,
     /// Whether the first hub routes its telemetry to the world's endpoint.
     pub(super) routes: bool,
     /// Whether nodes name zones: 1 and 2 the first, 3 and 4 the second, and so on.
@@ -130,13 +130,13 @@ impl fmt::Display for Conditions {
 impl Conditions {
     /// Returns the default conditions.
     #[cfg(test)]
-    pub(super) fn usual() -> Conditions {
+    pub(super) fn defaults() -> Conditions {
         Conditions {
             retention: FOREVER,
             clocks_together: false,
             initial_level: Level::NEWEST,
             moves: false,
-            deaf_probes: false,
+            drops_probes: false,
             routes: false,
             zones: false,
         }
@@ -156,7 +156,7 @@ impl Conditions {
             retention,
             clocks_together: kind < 10,
             moves: random.chance(30),
-            deaf_probes: random.chance(50),
+            drops_probes: random.chance(50),
             routes: random.chance(30),
             zones: false,
             initial_level: match kind {
@@ -175,7 +175,7 @@ fn configuration(hub: HubName) -> HubConfiguration {
             partition_size: ByteSize::new(u32::MAX.into()),
         },
         limits: Limits {
-            // So that what a node held when it ended is free again before a run is over.
+            // A crashed node's message locks must expire before the run ends.
             devicebound_lock_seconds: 5,
             feedback_batch_seconds: 1,
             ..Limits::default()
@@ -187,11 +187,11 @@ fn configuration(hub: HubName) -> HubConfiguration {
     }
 }
 
-/// In most worlds logs are cut off early, so that replicas need snapshots.
+/// In most worlds logs are purged early, so that replicas need snapshots.
 fn raft(random: &mut Random) -> RaftTimings {
-    let usual = RaftTimings::default();
+    let defaults = RaftTimings::default();
     if random.chance(20) {
-        return usual;
+        return defaults;
     }
     RaftTimings {
         flush_interval: Duration::from_millis(random.between(300, 5_000)),
@@ -199,23 +199,23 @@ fn raft(random: &mut Random) -> RaftTimings {
         log_entries_kept: random.between(0, 200),
         // All or nothing: how much is in files depends on threads that are not simulated.
         log_bytes_for_absent: if random.chance(50) { u64::MAX } else { 0 },
-        ..usual
+        ..defaults
     }
 }
 
 /// Draws timings. Most worlds expire sessions and stop idle actors early.
 fn timings(random: &mut Random) -> Timings {
-    let usual = Timings {
+    let defaults = Timings {
         retention_interval: Duration::ZERO,
         ..Timings::default()
     };
     if random.chance(20) {
-        return usual;
+        return defaults;
     }
     Timings {
         session_grace: Duration::from_millis(random.between(200, 5_000)),
         passivate_after: Duration::from_millis(random.between(200, 5_000)),
-        ..usual
+        ..defaults
     }
 }
 

@@ -22,9 +22,9 @@ use serde_json::{Value, json};
 
 use super::disk::Loss;
 use super::hubs::{Schedule, SimHubs};
-use super::node::Standstill;
+use super::node::PauseKind;
 use super::plan::{HUB, PARTITIONS, SECOND_HUB};
-use super::stories::{LIMIT, done, formed, pass};
+use super::stories::{LIMIT, advance_time, done, formed};
 use super::world::World;
 
 const SCOPE: &str = "0sim";
@@ -36,7 +36,7 @@ const WRITES: usize = 11;
 #[derive(Debug)]
 struct Allocator(Mutex<&'static str>);
 
-struct Story {
+struct Scenario {
     /// By node, with the provisioning service of its process. Dropped first: they hold the nodes' databases open.
     edges: Vec<(NodeId, Edge)>,
     world: World,
@@ -118,9 +118,9 @@ async fn enroll(edge: Edge) {
     put.await.unwrap();
 }
 
-impl Story {
+impl Scenario {
     /// The device is assigned to the first hub.
-    fn new(name: &str) -> Story {
+    fn new(name: &str) -> Scenario {
         let mut world = formed(1, name);
         let schedule = Schedule {
             partitions: 3,
@@ -131,20 +131,20 @@ impl Story {
         let mut hubs = SimHubs::new(1, &world, Some(schedule)).unwrap();
         assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
         let second = hubs.living().nth(1).unwrap().id;
-        pass(&mut world, 10_000);
+        advance_time(&mut world, 10_000);
         let allocator = Arc::new(Allocator(Mutex::new(HUB)));
-        let mut story = Story {
+        let mut scenario = Scenario {
             world,
             second,
             allocator,
             edges: Vec::new(),
         };
         for node in (1..=3).map(NodeId) {
-            story.start_service(node);
+            scenario.start_service(node);
         }
-        story.run(NodeId(1), enroll);
-        story.move_to(NodeId(1), HUB);
-        story
+        scenario.run(NodeId(1), enroll);
+        scenario.move_to(NodeId(1), HUB);
+        scenario
     }
 
     fn start_service(&mut self, node: NodeId) {
@@ -192,7 +192,7 @@ impl Story {
         self.assert_assigned(node, hub, true);
     }
 
-    /// What each node has of the registration and of both identities.
+    /// Returns each node's ETags of the registration and of both identities.
     fn versions(&self) -> Vec<(NodeId, (usize, Option<ETag>))> {
         let mut versions = Vec::new();
         for (id, node) in &self.world.nodes {
@@ -318,24 +318,24 @@ fn another(node: NodeId) -> NodeId {
 #[test]
 fn a_change_of_hubs_ends_whole_when_a_leader_crashes_after_any_write() {
     let _in_place = InPlace::enter();
-    let mut story = Story::new("provisioning-crash");
+    let mut scenario = Scenario::new("provisioning-crash");
     for count in 1..=WRITES {
         for (hub, is_polled) in [(SECOND_HUB, true), (HUB, false)] {
             // The leader of the registration runs the operation, so that most crashes end that too.
-            let runner = story.leader_of_registration();
-            let leader = story.move_until(runner, hub, count);
-            story.edges.retain(|(node, _)| *node != leader);
-            story.world.crash(leader, Loss::Unsynced).unwrap();
-            story.assert_assigned(another(leader), hub, is_polled);
-            story.world.start(leader).unwrap();
+            let runner = scenario.leader_of_registration();
+            let leader = scenario.move_until(runner, hub, count);
+            scenario.edges.retain(|(node, _)| *node != leader);
+            scenario.world.crash(leader, Loss::Unsynced).unwrap();
+            scenario.assert_assigned(another(leader), hub, is_polled);
+            scenario.world.start(leader).unwrap();
             assert!(
-                story
+                scenario
                     .world
                     .run_until(LIMIT, |world| world.is_ready())
                     .unwrap()
             );
-            story.start_service(leader);
-            pass(&mut story.world, 2_000);
+            scenario.start_service(leader);
+            advance_time(&mut scenario.world, 2_000);
         }
     }
 }
@@ -343,20 +343,20 @@ fn a_change_of_hubs_ends_whole_when_a_leader_crashes_after_any_write() {
 #[test]
 fn a_node_that_stalls_after_any_write_does_no_harm_when_the_device_has_moved_back() {
     let _in_place = InPlace::enter();
-    let mut story = Story::new("provisioning-stall");
+    let mut scenario = Scenario::new("provisioning-stall");
     for count in 1..=WRITES {
-        let late = another(story.leader_of_registration());
-        story.move_until(late, SECOND_HUB, count);
-        story
+        let late = another(scenario.leader_of_registration());
+        scenario.move_until(late, SECOND_HUB, count);
+        scenario
             .world
             .nodes
             .get_mut(&late)
             .unwrap()
-            .hold(Some(Standstill::Machine));
-        story.assert_assigned(another(late), SECOND_HUB, true);
-        story.move_to(another(late), HUB);
-        story.world.nodes.get_mut(&late).unwrap().hold(None);
-        pass(&mut story.world, 5_000);
-        story.assert_assigned(another(late), HUB, true);
+            .hold(Some(PauseKind::Machine));
+        scenario.assert_assigned(another(late), SECOND_HUB, true);
+        scenario.move_to(another(late), HUB);
+        scenario.world.nodes.get_mut(&late).unwrap().hold(None);
+        advance_time(&mut scenario.world, 5_000);
+        scenario.assert_assigned(another(late), HUB, true);
     }
 }

@@ -1,7 +1,7 @@
 //! A machine is rolled back, and forms a majority with a node that was away. The third node has applied entries that
 //! this majority then replaces: it must leave, and the two must go on with equal replicas.
 //!
-//! What was acknowledged between the image and the rollback is lost by design, so this comes after a run's audit.
+//! Writes acknowledged between the image and the rollback are lost by design, so this comes after a run's audit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use super::world::World;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Either history gets up to this many entries in each partition, so that either can be the longer one.
-const MOST_ENTRIES: u64 = 12;
+const MAX_ENTRIES: u64 = 12;
 
 /// Where the entries of one [`write`] stand in a partition's log.
 #[derive(Debug, Clone, Copy)]
@@ -49,7 +49,7 @@ pub(super) fn is_possible(world: &World) -> bool {
 /// Runs the rollback scenario and returns the violations.
 ///
 /// # Errors
-/// A step does not come about, or as [`World::step`].
+/// A step times out, or as [`World::step`].
 pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<String>> {
     let mut nodes = Vec::from_iter(world.nodes.keys().copied());
     nodes.rotate_left(random.between(0, NODES - 1) as usize);
@@ -78,14 +78,14 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     world.start(rolled_back)?;
     write(world, &[away, rolled_back], random)?;
 
-    node(world, intact)?.disk().write_off();
+    node(world, intact)?.disk().mark_damaged();
     isolation.remove(world, &[])?;
     world.start(intact)?;
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let has_left = world.run_until(STEP_TIMEOUT, |world| {
-        // A node that was only cut off cannot know before it hears from the others.
-        if !is_isolated && breaches.is_empty() {
-            breaches.extend(serves(world, intact, &forgotten).map(|partition| {
+        // An isolated node cannot detect the divergence until it reaches the others.
+        if !is_isolated && violations.is_empty() {
+            violations.extend(serves(world, intact, &forgotten).map(|partition| {
                 format!(
                     "node {intact} serves a history of partition {partition} that the majority contradicts"
                 )
@@ -100,14 +100,14 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     write(world, &[away, rolled_back], random)?;
     let is_replaced = |world: &mut World| {
         !world.nodes.contains_key(&intact)
-            && invariant::replicas_are_level(world, FIRST_UNIT, PARTITIONS)
+            && invariant::replicas_are_in_sync(world, FIRST_UNIT, PARTITIONS)
     };
     ensure!(
         world.run_until(STEP_TIMEOUT, is_replaced)?,
         "node {intact} cannot be replaced after a rollback"
     );
-    breaches.extend(invariant::check_replicas(world, FIRST_UNIT, false));
-    Ok(breaches)
+    violations.extend(invariant::check_replicas(world, FIRST_UNIT, false));
+    Ok(violations)
 }
 
 fn node(world: &mut World, id: NodeId) -> anyhow::Result<&mut SimNode> {
@@ -122,11 +122,11 @@ fn serves(
     id: NodeId,
     written: &BTreeMap<PartitionId, Written>,
 ) -> Option<PartitionId> {
-    // A node that has given up has closed its listeners, although the world ends its process only at the next look.
+    // A failed node has closed its listeners, although the world ends its process only at the next check.
     let running = world
         .nodes
         .get(&id)
-        .filter(|node| node.has_given_up().is_none());
+        .filter(|node| node.exit_reason().is_none());
     let services = running.and_then(SimNode::services)?;
     let hub = services.system.unit();
     let found = hub.partitions().into_iter().find(|replica| {
@@ -147,7 +147,7 @@ fn leadership(replica: &PartitionHandle) -> Option<u64> {
     }
 }
 
-/// Has some entries, which change no row, acknowledged in every partition of the first hub.
+/// Commits a few no-op entries in every partition of the first hub.
 fn write(
     world: &mut World,
     leaders: &[NodeId],
@@ -158,7 +158,7 @@ fn write(
     // Equal commands in equal terms would make the two histories one.
     let epoch = ConnectionEpoch(world.history().time().now());
     for partition in (0..PARTITIONS).map(PartitionId) {
-        let entries = random.between(2, MOST_ENTRIES);
+        let entries = random.between(2, MAX_ENTRIES);
         let is_writing = Arc::new(AtomicBool::new(false));
         let is_written = Arc::new(AtomicBool::new(false));
         let positions = Arc::new(Mutex::new(Vec::new()));
@@ -211,16 +211,16 @@ mod tests {
     use roost_cluster::blocking::InPlace;
 
     use super::*;
-    use crate::sim::stories::{formed, pass};
+    use crate::sim::stories::{advance_time, formed};
 
     #[test]
     fn a_node_is_flagged_only_if_it_serves_the_forgotten_entries() {
         let _in_place = InPlace::enter();
         let mut world = formed(1, "rollback-check");
-        pass(&mut world, 10_000);
+        advance_time(&mut world, 10_000);
         let nodes = [1, 2, 3].map(NodeId);
         let mut written = write(&mut world, &nodes, &mut Random::new(1, "rollback")).unwrap();
-        pass(&mut world, 1_000);
+        advance_time(&mut world, 1_000);
         // To the check, these nodes look like ones that ignored a rollback of the entries.
         for node in nodes {
             assert!(serves(&world, node, &written).is_some(), "node {node}");

@@ -23,7 +23,7 @@ impl Room {
     /// Makes a folder whose name ends with `purpose`.
     ///
     /// # Errors
-    /// When there is no place for it.
+    /// The folder cannot be created or locked.
     pub fn make(purpose: &str) -> io::Result<Room> {
         let memory = Path::new(MEMORY);
         let parent = if memory.is_dir() {
@@ -31,7 +31,7 @@ impl Room {
         } else {
             std::env::temp_dir()
         };
-        clear_away(&parent)?;
+        remove_abandoned(&parent)?;
         let name = format!("{NAME}{}-{purpose}", std::process::id());
         // Hide the folder until it is locked, so that it is not mistaken for an abandoned one.
         let hidden = parent.join(format!(".{name}"));
@@ -57,7 +57,7 @@ impl Drop for Room {
 }
 
 /// Removes abandoned folders.
-fn clear_away(parent: &Path) -> io::Result<()> {
+fn remove_abandoned(parent: &Path) -> io::Result<()> {
     for entry in fs::read_dir(parent)? {
         let entry = entry?;
         let is_room = entry.file_name().to_string_lossy().starts_with(NAME);

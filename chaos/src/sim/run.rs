@@ -19,17 +19,17 @@ use super::rollback;
 use super::workload::Probes;
 use super::world::World;
 
-const FORMING: Duration = Duration::from_secs(60);
-const SETTING_UP: Duration = Duration::from_secs(60);
-/// Within this much simulated time a healed cluster serves everybody everywhere.
-const HEALING: Duration = Duration::from_secs(20);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(60);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Within this much simulated time a healed cluster must serve every device at every node.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for clients to stop: covers the longest call deadline and a session's timeout.
-const ENDING: Duration = Duration::from_secs(30);
-const AUDITING: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for all feedback to arrive: covers a clock that was ahead and a held lock.
-const TELLING: Duration = Duration::from_secs(90);
+const FEEDBACK_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval for feedback, in milliseconds.
-const LISTEN_EVERY: u64 = 500;
+const FEEDBACK_POLL_MILLIS: u64 = 500;
 /// Interval between replica comparisons during fault injection.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
@@ -39,7 +39,7 @@ const ROLLBACK_PERCENT: u64 = 30;
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Everything follows from it.
+    /// Determines every random choice of the run.
     pub seed: u64,
     /// Where the simulated disks lie; its contents are deleted.
     pub folder: PathBuf,
@@ -62,7 +62,7 @@ pub struct Report {
 /// Runs a seed on this thread, which should draw its randomness from the seed.
 ///
 /// # Errors
-/// When the machine that simulates does not do its part.
+/// The simulation cannot be set up on the host.
 pub fn run(plan: &Plan) -> anyhow::Result<Report> {
     let _in_place = InPlace::enter();
     let founders = (1..=NODES).collect();
@@ -70,7 +70,7 @@ pub fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut world = World::new(founders, conditions, plan.seed, &plan.folder, plan.echo)?;
     let mut violations = Vec::new();
     if let Err(error) = run_phases(plan, &mut world, &mut violations) {
-        violations.push(format!("the run came to an end: {error:#}"));
+        violations.push(format!("the run was aborted: {error:#}"));
     }
     Ok(Report {
         seed: plan.seed,
@@ -83,18 +83,18 @@ pub fn run(plan: &Plan) -> anyhow::Result<Report> {
 fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> anyhow::Result<()> {
     world.history().note(&world.conditions);
     world.start_all()?;
-    let is_formed = world.run_until(FORMING, |world| world.is_ready())?;
+    let is_formed = world.run_until(FORMATION_TIMEOUT, |world| world.is_ready())?;
     ensure!(is_formed, "the cluster does not form");
     world.history().note("formed");
     let mut hubs = SimHubs::new(plan.seed, world, Schedule::draw(plan.seed, plan.duration))?;
-    let is_set_up = world.run_until(SETTING_UP, |world| hubs.set_up(world))?;
+    let is_set_up = world.run_until(SETUP_TIMEOUT, |world| hubs.set_up(world))?;
     ensure!(is_set_up, "hubs and devices cannot be set up");
     world.history().note("set up");
     world.upgrade.begin();
     violations.extend(inject_faults(plan, world, &mut hubs)?);
     prove_liveness(world, &mut hubs)?;
     violations.extend(stop_clients(world, &hubs)?);
-    if !world.run_until(HEALING, |world| world.is_upgraded())? {
+    if !world.run_until(RECOVERY_TIMEOUT, |world| world.is_upgraded())? {
         violations.push("the upgrade cannot be finished".to_owned());
     }
     let mut random = Random::new(plan.seed, "drill");
@@ -106,7 +106,7 @@ fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> a
     Ok(())
 }
 
-/// Uses and breaks the world for the planned time, and heals it. Returns differences between replicas.
+/// Runs clients and faults for the planned time, then removes all faults. Returns differences between replicas.
 fn inject_faults(
     plan: &Plan,
     world: &mut World,
@@ -134,14 +134,14 @@ fn inject_faults(
 pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::Result<()> {
     hubs.shorten_schedule(world);
     let mut probes = BTreeMap::new();
-    let serves = world.run_until(HEALING, |world| {
+    let serves = world.run_until(RECOVERY_TIMEOUT, |world| {
         hubs.follow(world);
         let mut serves = hubs.is_settled();
         for hub in hubs.living().filter(|hub| hub.workload.is_set_up()) {
             serves &= probes
                 .entry(hub.id)
                 .or_insert_with(|| hub.workload.probe())
-                .are_over(world);
+                .have_succeeded(world);
         }
         serves
     })?;
@@ -154,7 +154,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
             missing.push("the second hub is not set up".to_owned());
         }
         let missing = missing.join(", ");
-        bail!("within {HEALING:?} after every fault was taken away, {missing}");
+        bail!("within {RECOVERY_TIMEOUT:?} after every fault was removed, {missing}");
     }
     world.history().note("serves again");
     Ok(())
@@ -163,7 +163,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
 /// Stops the clients of living hubs; those of deleted hubs must end by themselves. Returns a violation if some do not.
 pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     hubs.living().for_each(|hub| hub.workload.stop());
-    world.run_until(ENDING, |_| hubs.clients() == 0)?;
+    world.run_until(STOP_TIMEOUT, |_| hubs.clients() == 0)?;
     let stuck = hubs.all().filter(|hub| hub.workload.clients() > 0);
     Ok(stuck
         .map(|hub| {
@@ -178,26 +178,26 @@ pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<
 
 /// Reads the healed cluster's state and checks it against the history.
 pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
-    let mut violations: Vec<String> = hubs.breaches.iter().cloned().collect();
-    if !world.run_until(HEALING, |world| world.has_arrived())? {
+    let mut violations: Vec<String> = hubs.violations.iter().cloned().collect();
+    if !world.run_until(RECOVERY_TIMEOUT, |world| world.has_arrived())? {
         violations
             .push("a move does not end, or the address is not at its holder alone".to_owned());
     }
-    violations.extend(world.lan.breach());
+    violations.extend(world.lan.violation());
     for hub in hubs.all() {
-        let mut breaches = Vec::new();
+        let mut hub_violations = Vec::new();
         let mut audit = audit_hub(world, hub)?;
         if world.conditions.routes && hub.id == FIRST_UNIT {
             audit.routed = Some(Routed::read(world)?);
         }
         if !hub.is_deleted() {
-            let are_level =
-                |world: &mut World| invariant::replicas_are_level(world, hub.id, hub.partitions);
-            if !world.run_until(AUDITING, are_level)? {
-                breaches.push("replicas do not come to the same position".to_owned());
+            let are_in_sync =
+                |world: &mut World| invariant::replicas_are_in_sync(world, hub.id, hub.partitions);
+            if !world.run_until(AUDIT_TIMEOUT, are_in_sync)? {
+                hub_violations.push("replicas do not reach the same position".to_owned());
             }
-            breaches.extend(invariant::check_replicas(world, hub.id, true));
-            breaches.extend(hub.workload.audit_outcomes(world)?);
+            hub_violations.extend(invariant::check_replicas(world, hub.id, true));
+            hub_violations.extend(hub.workload.audit_outcomes(world)?);
         }
         world
             .streams
@@ -213,10 +213,10 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
             "{count} of {} events are gone",
             audit.events.len()
         ));
-        breaches.extend(invariant::check_hub(hub.id, &hub.operations(), &audit));
-        violations.extend(hub.label(breaches));
+        hub_violations.extend(invariant::check_hub(hub.id, &hub.operations(), &audit));
+        violations.extend(hub.label(hub_violations));
     }
-    if !world.run_until(AUDITING, |world| hubs.leftovers(world).is_empty())? {
+    if !world.run_until(AUDIT_TIMEOUT, |world| hubs.leftovers(world).is_empty())? {
         violations.extend(hubs.leftovers(world));
     }
     violations.extend(invariant::check_time(world));
@@ -234,19 +234,19 @@ fn audit_hub(world: &mut World, hub: &SimHub) -> anyhow::Result<Audit> {
         let node = node.context("there is no node")?;
         let pending = audit::begin(node, hub.id);
         hub.workload.read_all_feedback(node);
-        world.run_until(AUDITING, |_| pending.lock().is_some())?;
+        world.run_until(AUDIT_TIMEOUT, |_| pending.lock().is_some())?;
         audit = pending
             .lock()
             .take()
             .with_context(|| format!("hub {} of the healed cluster cannot be read", hub.id))?;
     }
-    audit.doubts = world.timekeeping.doubts().clone();
+    audit.uncertain_periods = world.timekeeping.uncertain_periods().clone();
     audit.retention = hub.retention;
     audit.is_deleted = hub.is_deleted();
     // The invariant `feedback` names the messages whose feedback does not come.
     let begin = world.time.now();
-    world.run_until(TELLING, |world| {
-        (world.time.now() - begin).is_multiple_of(LISTEN_EVERY)
+    world.run_until(FEEDBACK_TIMEOUT, |world| {
+        (world.time.now() - begin).is_multiple_of(FEEDBACK_POLL_MILLIS)
             && invariant::is_feedback_complete(&hub.operations(), &audit)
     })?;
     Ok(audit)

@@ -52,7 +52,7 @@ pub(super) fn formed(seed: u64, name: &str) -> World {
 }
 
 fn formed_by(founders: Vec<u64>, seed: u64, name: &str) -> World {
-    started(unstarted(founders, Conditions::usual(), seed, name))
+    started(unstarted(founders, Conditions::defaults(), seed, name))
 }
 
 fn unstarted(founders: Vec<u64>, conditions: Conditions, seed: u64, name: &str) -> World {
@@ -77,19 +77,19 @@ fn is_led(world: &World, partition: PartitionId) -> bool {
 }
 
 /// How often a node that runs was started.
-fn starts(world: &World, node: NodeId) -> Option<u64> {
+fn start_count(world: &World, node: NodeId) -> Option<u64> {
     let services = world.nodes[&node].services()?;
     Some(services.system.cluster().incarnation().get())
 }
 
-/// Whether every node that runs knows a plan of this kind.
-fn all_know(world: &World, plan: impl Fn(&MetaState) -> bool) -> bool {
+/// Returns whether the meta state of every running node satisfies `plan`.
+fn all_nodes_match(world: &World, plan: impl Fn(&MetaState) -> bool) -> bool {
     let mut services = world.nodes.values().filter_map(|node| node.services());
     services.all(|services| plan(&services.system.cluster().meta().borrow()))
 }
 
 #[test]
-fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go() {
+fn a_departing_replica_votes_after_a_restart_until_it_is_removed() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "move");
     // The node is admitted but never starts, so moves to it cannot complete.
@@ -98,7 +98,7 @@ fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go
     let planned = |meta: &MetaState| meta.nodes.contains_key(&fourth);
     assert!(
         world
-            .run_until(LIMIT, |world| all_know(world, planned))
+            .run_until(LIMIT, |world| all_nodes_match(world, planned))
             .unwrap()
     );
     let services = world.nodes[&NodeId(1)].services().unwrap();
@@ -116,7 +116,7 @@ fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go
     world.nodes.get_mut(&leave[0]).unwrap().stop();
     assert!(
         world
-            .run_until(LIMIT, |world| starts(world, leave[0]) == Some(2))
+            .run_until(LIMIT, |world| start_count(world, leave[0]) == Some(2))
             .unwrap()
     );
     world.crash(stay[0], Loss::Unsynced).unwrap();
@@ -130,8 +130,7 @@ fn a_replica_that_is_to_move_votes_after_a_restart_until_its_group_has_let_it_go
     );
 }
 
-/// A world with its devices.
-fn inhabited(seed: u64, name: &str) -> (World, Workload) {
+fn world_with_devices(seed: u64, name: &str) -> (World, Workload) {
     let mut world = formed(seed, name);
     let mut workload = Workload::new(seed, FIRST_UNIT, world.history().clone(), false);
     assert!(
@@ -140,14 +139,14 @@ fn inhabited(seed: u64, name: &str) -> (World, Workload) {
             .unwrap()
     );
     // Time for leadership to settle.
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
     (world, workload)
 }
 
 #[test]
 fn a_node_whose_log_cannot_be_written_ends_and_serves_again() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "fsync");
+    let (mut world, workload) = world_with_devices(1, "fsync");
     let (leader, edge) = leader_and_edge(&world);
     world
         .nodes
@@ -155,9 +154,9 @@ fn a_node_whose_log_cannot_be_written_ends_and_serves_again() {
         .unwrap()
         .disk()
         .fail(Database::Log);
-    // Something to write.
+    // Trigger a write.
     workload.attach(&world.nodes[&edge], 0);
-    let again = |world: &mut World| starts(world, leader) == Some(2) && world.is_ready();
+    let again = |world: &mut World| start_count(world, leader) == Some(2) && world.is_ready();
     assert!(world.run_until(LIMIT, again).unwrap());
     let session = workload.attach(&world.nodes[&edge], 0);
     assert!(
@@ -199,7 +198,7 @@ fn leader_and_edge(world: &World) -> (NodeId, NodeId) {
 /// A world in which a device is connected to a node that does not lead its partition. Returns the node that leads it,
 /// and the one that it is connected to.
 fn connected(seed: u64, name: &str) -> (World, NodeId, NodeId, Session) {
-    let (mut world, workload) = inhabited(seed, name);
+    let (mut world, workload) = world_with_devices(seed, name);
     let (leader, edge) = leader_and_edge(&world);
     let session = workload.attach(&world.nodes[&edge], 0);
     assert!(
@@ -212,30 +211,30 @@ fn connected(seed: u64, name: &str) -> (World, NodeId, NodeId, Session) {
 }
 
 #[test]
-fn a_session_stays_whose_leader_alone_has_lost_a_link_to_its_edge() {
+fn a_session_survives_a_reset_of_the_link_from_leader_to_edge() {
     let _in_place = InPlace::enter();
     let (mut world, leader, edge, session) = connected(1, "link");
-    // Until the edge has named its session, as it does in the beginning.
-    pass(&mut world, 1_000);
-    world.network.break_off(leader, edge);
+    // Wait for the edge's initial confirmation of the session.
+    advance_time(&mut world, 1_000);
+    world.network.reset_connection(leader, edge);
     // Longer than the session grace period.
-    pass(&mut world, 40_000);
-    assert_eq!(session.closed().now_or_never(), None, "it was given up");
-    let held = held(&world, leader, session.identity());
-    assert_eq!(held, Some(session.epoch()));
+    advance_time(&mut world, 40_000);
+    assert_eq!(session.closed().now_or_never(), None, "it expired");
+    let session_epoch = session_epoch(&world, leader, session.identity());
+    assert_eq!(session_epoch, Some(session.epoch()));
 }
 
 #[test]
-fn a_session_that_was_given_up_ends_as_soon_as_its_edge_can_be_told() {
+fn an_expired_session_closes_once_its_edge_is_reachable() {
     let _in_place = InPlace::enter();
     let (mut world, leader, edge, session) = connected(1, "untold");
-    pass(&mut world, 1_000);
+    advance_time(&mut world, 1_000);
     let given_up = |world: &mut World| {
-        world.network.break_off(leader, edge);
-        held(world, leader, session.identity()).is_none()
+        world.network.reset_connection(leader, edge);
+        session_epoch(world, leader, session.identity()).is_none()
     };
     assert!(world.run_until(LIMIT, given_up).unwrap());
-    // The device only listens, so nothing that it asks for can be refused.
+    // The device only listens, so no refused request can end the session.
     let ended = |_: &mut World| session.closed().now_or_never().is_some();
     assert!(world.run_until(LIMIT, ended).unwrap());
 }
@@ -246,10 +245,10 @@ pub(super) fn done<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> Arc<Mutex<Option<T>>> {
     let result = Arc::new(Mutex::new(None));
-    let filled = Arc::clone(&result);
+    let result_slot = Arc::clone(&result);
     node.spawn(async move {
         let done = task.await;
-        *filled.lock() = Some(done);
+        *result_slot.lock() = Some(done);
     });
     result
 }
@@ -278,7 +277,7 @@ fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     result.lock().take().unwrap()
 }
 
-pub(super) fn pass(world: &mut World, milliseconds: u64) {
+pub(super) fn advance_time(world: &mut World, milliseconds: u64) {
     let end = world.time.now() + milliseconds;
     assert!(
         world
@@ -288,7 +287,7 @@ pub(super) fn pass(world: &mut World, milliseconds: u64) {
 }
 
 /// The epoch of the session of an identity, as its leader has it.
-fn held(world: &World, leader: NodeId, identity: &Identity) -> Option<ConnectionEpoch> {
+fn session_epoch(world: &World, leader: NodeId, identity: &Identity) -> Option<ConnectionEpoch> {
     let partition = partition_of(&identity.device, PARTITIONS);
     let services = world.nodes[&leader].services()?;
     let handle = services.system.unit().partition(partition)?;
@@ -297,7 +296,7 @@ fn held(world: &World, leader: NodeId, identity: &Identity) -> Option<Connection
 }
 
 #[test]
-fn a_session_that_its_leader_has_given_up_ends_at_its_edge_when_it_asks_for_something() {
+fn an_expired_session_closes_on_its_next_request() {
     let _in_place = InPlace::enter();
     let (mut world, leader, edge, session) = connected(1, "zombie");
     let identity = session.identity().clone();
@@ -315,14 +314,14 @@ fn a_session_that_its_leader_has_given_up_ends_at_its_edge_when_it_asks_for_some
         why: DetachReason::GraceExpired,
     });
     world.nodes[&leader].spawn(async move { drop(handle.propose(term, detach).await) });
-    let gone = |world: &mut World| held(world, leader, &identity).is_none();
+    let gone = |world: &mut World| session_epoch(world, leader, &identity).is_none();
     assert!(world.run_until(LIMIT, gone).unwrap());
     let ended = Arc::new(Mutex::new(None));
-    let filled = Arc::clone(&ended);
+    let result_slot = Arc::clone(&ended);
     world.nodes[&edge].spawn(async move {
         let all = |channels: Channels| channels.with(Channel::Methods);
         let refused = session.subscribe(all).await.is_err();
-        *filled.lock() = Some((refused, session.closed().await));
+        *result_slot.lock() = Some((refused, session.closed().await));
     });
     assert!(world.run_until(LIMIT, |_| ended.lock().is_some()).unwrap());
     assert_eq!(*ended.lock(), Some((true, CloseReason::Superseded)));

@@ -9,7 +9,7 @@ use super::event::StoredEvent;
 use super::node::SimNode;
 
 /// Events that are read at once.
-const AT_ONCE: usize = 10_000;
+const READ_BATCH: usize = 10_000;
 
 /// Everything that was ever stored.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub(super) struct Streams(BTreeMap<(UnitId, PartitionId), Stream>);
 #[derive(Debug)]
 struct Stream {
     partition: PartitionId,
-    /// Up to where it was seen.
+    /// The next sequence number to read.
     next: SequenceNumber,
     /// Telemetry only.
     events: Vec<StoredEvent>,
@@ -27,7 +27,7 @@ struct Stream {
     gone: usize,
     /// The date of the last event of any kind.
     last_enqueued_at: Timestamp,
-    breaches: Vec<String>,
+    violations: Vec<String>,
 }
 
 // === impl Streams ===
@@ -61,8 +61,8 @@ impl Streams {
     }
 
     /// Events whose dates are before those of earlier ones.
-    pub(super) fn breaches(&self) -> impl Iterator<Item = &String> {
-        self.0.values().flat_map(|stream| &stream.breaches)
+    pub(super) fn violations(&self) -> impl Iterator<Item = &String> {
+        self.0.values().flat_map(|stream| &stream.violations)
     }
 }
 
@@ -76,21 +76,21 @@ impl Stream {
             events: Vec::new(),
             gone: 0,
             last_enqueued_at: Timestamp::NEVER,
-            breaches: Vec::new(),
+            violations: Vec::new(),
         }
     }
 
-    /// Goes on with a replica that may be ahead of what was seen so far.
+    /// Records a replica's new and expired events.
     fn follow(&mut self, replica: &PartitionHandle, now: u64) -> anyhow::Result<()> {
         let bounds = replica.reader().bounds();
         if bounds.next > self.next {
-            for batch in replica.reader().events(self.next, AT_ONCE, usize::MAX)? {
+            for batch in replica.reader().events(self.next, READ_BATCH, usize::MAX)? {
                 let header = batch.header;
                 if header.enqueued_at < self.last_enqueued_at {
                     let partition = self.partition;
                     let base = header.base_sequence;
                     let earlier = self.last_enqueued_at.since(header.enqueued_at);
-                    self.breaches.push(format!(
+                    self.violations.push(format!(
                         "event {base} of partition {partition} is dated {earlier:?} before the one before it"
                     ));
                 }

@@ -1,8 +1,7 @@
 //! Checks that nodes agree with the true time whenever they are required to.
 //!
-//! They must as long as fewer than half of the clocks are wrong or away. When some node has another time, and more
-//! clocks were wrong than that, the time is in doubt until all nodes know it again: what rests on right clocks is
-//! not asked for meanwhile.
+//! They must while fewer than half of the clocks are wrong or unreachable. Otherwise a node's wrong time starts an
+//! uncertain period, which lasts until all nodes are correct again. Invariants that depend on time skip such periods.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,29 +18,29 @@ use super::plan::NODES;
 /// By how many milliseconds the cluster's time may be off.
 pub(super) const TOLERANCE: u64 = 1_000;
 /// A clock that is off by more milliseconds is wrong.
-const WRONG: u64 = 300;
+const MAX_SKEW_MILLIS: u64 = 300;
 /// Milliseconds that other nodes may take to notice a clock change.
-const HEARSAY: u64 = 5_000;
+const PROPAGATION_MILLIS: u64 = 5_000;
 
 /// Periods in which some node's time was wrong, in simulated milliseconds.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Doubts(Vec<Range<u64>>);
+pub(super) struct UncertainPeriods(Vec<Range<u64>>);
 
 /// Checks the nodes' time against the world's.
 #[derive(Debug, Default)]
 pub(super) struct Timekeeping {
-    doubts: Doubts,
-    breaches: Vec<String>,
+    uncertain_periods: UncertainPeriods,
+    violations: Vec<String>,
     /// Until when a clock counts as wrong.
     wrong_until: BTreeMap<NodeId, u64>,
-    /// Until when nodes may take a wrong time for lack of somebody who knows it.
-    nobody_knew_until: u64,
-    /// Why nodes need not know the time, until all do.
-    excuse: Option<Excuse>,
+    /// Until when nodes may adopt a wrong time because no time source was reachable.
+    no_source_until: u64,
+    /// Why a wrong time is permitted. Kept until all nodes are correct.
+    exemption: Option<Exemption>,
     /// Suppresses repeated reports until all nodes have the correct time again.
-    is_told: bool,
-    /// When all that ran knew the time last.
-    known_at: u64,
+    is_reported: bool,
+    /// When all running nodes last had the correct time.
+    last_correct_at: u64,
     /// By how many milliseconds a node's time has been off at most.
     largest_error: u64,
 }
@@ -57,7 +56,7 @@ pub(super) struct WorldView<'a> {
 
 /// Why a node's time may be wrong, and in which direction.
 #[derive(Debug, Clone, Copy)]
-enum Excuse {
+enum Exemption {
     /// It may be ahead or behind.
     Any(&'static str),
     /// It may be behind. A node that is ahead would drop data that it must keep.
@@ -66,11 +65,11 @@ enum Excuse {
 
 // === impl Doubts ===
 
-impl Doubts {
-    /// Whether the time was in doubt at some moment between these, both included.
-    pub(super) fn touch(&self, from: u64, to: u64) -> bool {
-        let mut doubts = self.0.iter();
-        doubts.any(|doubt| doubt.start <= to && from <= doubt.end)
+impl UncertainPeriods {
+    /// Returns whether any period overlaps `from..=to`.
+    pub(super) fn overlaps(&self, from: u64, to: u64) -> bool {
+        let mut uncertain_periods = self.0.iter();
+        uncertain_periods.any(|doubt| doubt.start <= to && from <= doubt.end)
     }
 
     /// Returns the period that is still open.
@@ -86,60 +85,65 @@ impl Timekeeping {
     pub(super) fn check_nodes(&mut self, world: &WorldView<'_>) {
         let now = world.now;
         let reason = self.reason(world, now);
-        if !matches!(self.excuse, Some(Excuse::Any(_))) {
-            self.excuse = reason.or(self.excuse);
+        if !matches!(self.exemption, Some(Exemption::Any(_))) {
+            self.exemption = reason.or(self.exemption);
         }
         let ahead: Vec<(NodeId, i64)> = world.nodes.values().filter_map(ahead).collect();
         let is_within = |bound, ahead: i64| ahead.unsigned_abs() <= bound;
-        // A node that stands still cannot correct its time, and keeps its excuse.
-        if ahead.iter().all(|(_, ahead)| is_within(WRONG, *ahead)) {
-            self.excuse = reason;
+        // A node that is paused cannot correct its time, and stays exempt.
+        if ahead
+            .iter()
+            .all(|(_, ahead)| is_within(MAX_SKEW_MILLIS, *ahead))
+        {
+            self.exemption = reason;
         }
         let mut off = ahead;
         off.retain(|(node, ahead)| world.nodes[node].is_awake() && !is_within(TOLERANCE, *ahead));
         if !off.is_empty() {
             return self.doubt(world, &off);
         }
-        self.is_told = false;
-        self.known_at = now;
-        if let Some(doubt) = self.doubts.open() {
+        self.is_reported = false;
+        self.last_correct_at = now;
+        if let Some(doubt) = self.uncertain_periods.open() {
             doubt.end = now;
         }
     }
 
     /// Handles nodes whose time is wrong: records a violation unless the error is permitted.
     fn doubt(&mut self, world: &WorldView<'_>, off: &[(NodeId, i64)]) {
-        let excuse = self.excuse;
+        let exemption = self.exemption;
         let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
         self.largest_error = errors.fold(self.largest_error, u64::max);
-        if self.doubts.open().is_none() {
-            self.doubts.0.push(self.known_at..u64::MAX);
-            let why = excuse.map_or("for no reason", Excuse::why);
+        if self.uncertain_periods.open().is_none() {
+            self.uncertain_periods
+                .0
+                .push(self.last_correct_at..u64::MAX);
+            let why = exemption.map_or("for no reason", Exemption::why);
             for (node, ahead) in off {
                 let what = format_args!("the time of n{node} is off by {ahead} ms: {why}");
                 world.history.note(what);
             }
         }
-        let is_excused = |ahead| excuse.is_some_and(|excuse| excuse.covers(ahead));
-        let mut faults = off.iter().filter(|(_, ahead)| !is_excused(*ahead));
-        if let Some((node, ahead)) = faults.next().filter(|_| !self.is_told) {
-            self.is_told = true;
+        let is_exempt = |ahead| exemption.is_some_and(|exemption| exemption.covers(ahead));
+        let mut faults = off.iter().filter(|(_, ahead)| !is_exempt(*ahead));
+        if let Some((node, ahead)) = faults.next().filter(|_| !self.is_reported) {
+            self.is_reported = true;
             let at = world.now;
-            self.breaches.push(format!(
+            self.violations.push(format!(
                 "at {at} the time of node {node} is off by {ahead} ms"
             ));
         }
     }
 
-    /// Whether all clocks are right, and known to be, that of one node aside.
-    pub(super) fn is_right_but(&self, node: NodeId, now: u64) -> bool {
+    /// Returns whether all clocks except that of `node` are correct, and peers have had time to notice.
+    pub(super) fn all_correct_except(&self, node: NodeId, now: u64) -> bool {
         let mut wrong = self.wrong_until.iter();
         wrong.all(|(other, until)| *other == node || *until <= now)
     }
 
-    /// Periods in which the time was in doubt.
-    pub(super) fn doubts(&self) -> &Doubts {
-        &self.doubts
+    /// Periods in which some node's time was wrong.
+    pub(super) fn uncertain_periods(&self) -> &UncertainPeriods {
+        &self.uncertain_periods
     }
 
     /// By how much a node's time has been off at most.
@@ -147,34 +151,34 @@ impl Timekeeping {
         Duration::from_millis(self.largest_error)
     }
 
-    /// Nodes that did not know the time although they had to.
-    pub(super) fn breaches(&self) -> &[String] {
-        &self.breaches
+    /// Describes the time errors that were not permitted.
+    pub(super) fn violations(&self) -> &[String] {
+        &self.violations
     }
 
-    /// Why nodes may not know the time at this moment, if there is a reason.
-    fn reason(&mut self, world: &WorldView<'_>, now: u64) -> Option<Excuse> {
+    /// Why nodes may have a wrong time at this moment, if there is a reason.
+    fn reason(&mut self, world: &WorldView<'_>, now: u64) -> Option<Exemption> {
         let nodes = || world.nodes.values();
         for node in nodes() {
-            if node.clock().ahead().unsigned_abs() > WRONG {
-                self.wrong_until.insert(node.id(), now + HEARSAY);
+            if node.clock().ahead().unsigned_abs() > MAX_SKEW_MILLIS {
+                self.wrong_until.insert(node.id(), now + PROPAGATION_MILLIS);
             }
         }
-        if !nodes().any(|node| knows_the_time(world, node)) {
-            self.nobody_knew_until = now + HEARSAY;
+        if !nodes().any(|node| is_time_source(world, node)) {
+            self.no_source_until = now + PROPAGATION_MILLIS;
         }
         let wrong = self.wrong_until.values().filter(|until| **until > now);
         match wrong.count() as u64 {
             0 => None,
-            wrong if 2 * wrong > NODES => Some(Excuse::Any("most clocks are wrong")),
-            _ if nodes().any(|node| node.level() == Level::FIRST) => Some(Excuse::Any(
-                "the first release goes by its own clock, and does not tell it",
+            wrong if 2 * wrong > NODES => Some(Exemption::Any("most clocks are wrong")),
+            _ if nodes().any(|node| node.level() == Level::FIRST) => Some(Exemption::Any(
+                "the first release uses its own clock, and does not report it",
             )),
-            _ if now < self.nobody_knew_until => Some(Excuse::Behind(
-                "a clock was wrong when nobody could tell the time",
+            _ if now < self.no_source_until => Some(Exemption::Behind(
+                "a clock was wrong while no time source was reachable",
             )),
-            _ if nodes().any(|node| node.clock().has_missed(WRONG)) => {
-                Some(Excuse::Behind("a virtual machine stood still"))
+            _ if nodes().any(|node| node.clock().has_missed(MAX_SKEW_MILLIS)) => {
+                Some(Exemption::Behind("a virtual machine stood still"))
             }
             _ => None,
         }
@@ -183,18 +187,18 @@ impl Timekeeping {
 
 // === impl Excuse ===
 
-impl Excuse {
+impl Exemption {
     fn why(self) -> &'static str {
         match self {
-            Excuse::Any(why) | Excuse::Behind(why) => why,
+            Exemption::Any(why) | Exemption::Behind(why) => why,
         }
     }
 
     /// Returns whether this permits an offset of `ahead` milliseconds.
     fn covers(self, ahead: i64) -> bool {
         match self {
-            Excuse::Any(_) => true,
-            Excuse::Behind(_) => ahead < 0,
+            Exemption::Any(_) => true,
+            Exemption::Behind(_) => ahead < 0,
         }
     }
 }
@@ -211,8 +215,8 @@ fn has_time(services: &Services) -> bool {
     services.system.cluster().clocks().source != TimeSource::None
 }
 
-/// Whether a node can tell others the time when they start.
-fn knows_the_time(world: &WorldView<'_>, node: &SimNode) -> bool {
-    let is_there = node.is_awake() && !world.network.is_disturbed(node.id());
-    is_there && node.services().is_some_and(has_time)
+/// Whether a node can provide the time to starting nodes.
+fn is_time_source(world: &WorldView<'_>, node: &SimNode) -> bool {
+    let is_reachable = node.is_awake() && !world.network.is_disturbed(node.id());
+    is_reachable && node.services().is_some_and(has_time)
 }

@@ -52,7 +52,7 @@ impl Upgrade {
         self.is_on = false;
     }
 
-    /// Notes the level that some node says the cluster has. Nobody goes back from there.
+    /// Records the cluster level that a node reports. No node rolls back below it.
     pub(super) fn reach(&mut self, level: Level) {
         self.reached = self.reached.max(level);
     }

@@ -1,7 +1,7 @@
-//! The clients that use a simulated hub while its world is being broken.
+//! The clients that use a simulated hub during fault injection.
 //!
-//! Every client lives at a node and ends with its process; the next process has new ones. What a
-//! client asks and hears goes into the history.
+//! Every client lives at a node and ends with its process; the next process has new ones. Requests and responses are
+//! recorded in the history.
 
 mod access;
 mod certificates;
@@ -45,7 +45,7 @@ pub(super) use probe::Probes;
 
 /// Devices of a world that are always registered.
 pub(super) const DEVICES: u64 = 6;
-/// Devices that come and go, behind those in number.
+/// Devices that are repeatedly disabled, deleted and registered. Their numbers follow the permanent ones.
 pub(super) const GUESTS: u64 = 2;
 /// Each hub numbers its values in a range of this length.
 const VALUES_PER_HUB: u64 = 100_000_000;
@@ -73,10 +73,10 @@ struct Shared {
     devices: Mutex<Vec<Device>>,
     fleets: Mutex<BTreeMap<u64, jobs::Fleet>>,
     uploads: Uploads,
-    /// What clients have found when they read their files back.
-    file_breaches: Mutex<Vec<String>>,
+    /// The violations that clients found when they read their files back.
+    file_violations: Mutex<Vec<String>>,
     stopping: watch::Sender<bool>,
-    /// Values are told apart by their numbers, over all clients.
+    /// The source of values that are unique across clients.
     next_value: AtomicU64,
     /// Clients so far, and those that have ended.
     clients: AtomicU64,
@@ -112,7 +112,7 @@ impl Workload {
             devices: Mutex::default(),
             fleets: Mutex::default(),
             uploads: Uploads::default(),
-            file_breaches: Mutex::default(),
+            file_violations: Mutex::default(),
             stopping: watch::Sender::new(false),
             next_value: AtomicU64::new(u64::from(hub.0 - FIRST_UNIT.0) * VALUES_PER_HUB + 1),
             clients: AtomicU64::new(0),
@@ -131,8 +131,8 @@ impl Workload {
         &self.shared.history
     }
 
-    /// Has every process register the devices that was not asked to yet, since any of them may end meanwhile.
-    /// Returns whether all devices are there.
+    /// Starts device registration in every new process, since any of them may crash.
+    /// Returns whether all devices are registered.
     pub(super) fn set_up(&mut self, world: &World) -> bool {
         if self.is_set_up() {
             return true;
@@ -144,7 +144,7 @@ impl Workload {
         false
     }
 
-    /// Has a node register devices, which come behind those that are there.
+    /// Registers devices through a node and appends them to the device list.
     pub(super) fn register(&self, node: &SimNode, services: &Services, names: Vec<String>) {
         let client = self.client(services);
         node.spawn(async move {
@@ -160,15 +160,17 @@ impl Workload {
         });
     }
 
-    /// Connects a device at a node; filled when that was answered.
+    /// Connects a device at a node, and returns a slot for the session.
     #[cfg(test)]
     pub(super) fn attach(&self, node: &SimNode, number: usize) -> Arc<Mutex<Option<Session>>> {
         let attached = Arc::new(Mutex::new(None));
         if let Some(services) = &node.services_of(self.shared.hub) {
             let client = self.client(services);
-            let filled = Arc::clone(&attached);
+            let result_slot = Arc::clone(&attached);
             let device = self.shared.devices.lock()[number].clone();
-            node.spawn(async move { *filled.lock() = telemetry::attach(&client, &device).await });
+            node.spawn(
+                async move { *result_slot.lock() = telemetry::attach(&client, &device).await },
+            );
         }
         attached
     }
@@ -179,12 +181,12 @@ impl Workload {
         Credential::Sas(self.shared.devices.lock()[number].token(FAR_FUTURE))
     }
 
-    /// Whether all devices are there.
+    /// Whether all devices are registered.
     pub(super) fn is_set_up(&self) -> bool {
         self.devices() as u64 == DEVICES + GUESTS
     }
 
-    /// How many devices are there.
+    /// How many devices are registered.
     pub(super) fn devices(&self) -> usize {
         self.shared.devices.lock().len()
     }
@@ -205,7 +207,7 @@ impl Workload {
         }
     }
 
-    /// Has every node show that it serves everybody.
+    /// Returns probes that check that every node serves every device.
     pub(super) fn probe(&self) -> Probes {
         Probes::new(Arc::clone(&self.shared))
     }
@@ -286,13 +288,13 @@ fn host_of(hub: UnitId) -> &'static str {
     if hub == FIRST_UNIT { HUB } else { SECOND_HUB }
 }
 
-/// Whether a device comes and goes.
+/// Returns whether a device is one of the [`GUESTS`].
 pub(super) fn is_guest(device: &str) -> bool {
     let number = device.strip_prefix('d').map(str::parse);
     matches!(number, Some(Ok(number)) if (DEVICES..DEVICES + GUESTS).contains(&number))
 }
 
-/// Registers a device unless it is there; retries until the client is to end.
+/// Registers a device unless it exists; retries until the client stops.
 async fn register(client: &Client, name: &str) -> Option<Device> {
     let device = Device::new(client.shared.hub, name).ok()?;
     let hub = client.services.system.hub();

@@ -29,8 +29,8 @@ use super::upgrade::Upgrade;
 const SUPERVISE_EVERY: u64 = 20;
 /// How long it takes until such a process is started again, in milliseconds.
 const RESTART_AFTER: u64 = 500;
-/// How long a disk is at work before a crash in the middle of it, in milliseconds.
-const AT_WORK: u64 = 30;
+/// How long writes hang before a mid-write crash, in milliseconds.
+const MID_WRITE_DELAY: u64 = 30;
 /// Interval between scans for added and expired events, in milliseconds.
 const READ_EVERY: u64 = 500;
 
@@ -51,12 +51,12 @@ pub(super) struct World {
     /// Processes that ended by themselves, and when they start again.
     ended: BTreeMap<NodeId, u64>,
     /// Processes that end in the middle of a write, and when.
-    doomed: Vec<(u64, NodeId, Loss)>,
+    scheduled_crashes: Vec<(u64, NodeId, Loss)>,
     /// Nodes that joined later, or are to.
     newcomers: BTreeSet<NodeId>,
     /// Nodes that are removed for good, or are to be.
     leaving: BTreeSet<NodeId>,
-    /// The orders that processes were given.
+    /// The operator commands already started in each process.
     orders: BTreeSet<Order>,
     pub(super) conditions: Conditions,
     pub(super) upgrade: Upgrade,
@@ -87,14 +87,14 @@ impl World {
             seed,
             time,
             network,
-            lan: SimLan::new(conditions.deaf_probes),
+            lan: SimLan::new(conditions.drops_probes),
             endpoint: SimEndpoint::default(),
             is_moving: Arc::new(AtomicBool::new(true)),
             nodes: BTreeMap::new(),
             history,
             founders: founders.clone(),
             ended: BTreeMap::new(),
-            doomed: Vec::new(),
+            scheduled_crashes: Vec::new(),
             newcomers: BTreeSet::new(),
             leaving: BTreeSet::new(),
             orders: BTreeSet::new(),
@@ -143,7 +143,7 @@ impl World {
     /// open damaged data is replaced.
     ///
     /// # Errors
-    /// When it does not open databases that are whole.
+    /// The node fails to open undamaged databases.
     pub(super) fn start(&mut self, id: NodeId) -> anyhow::Result<()> {
         self.ended.remove(&id);
         let stays = self.stays(id);
@@ -173,7 +173,7 @@ impl World {
     /// Advances by one millisecond.
     ///
     /// # Errors
-    /// When a disk of the machine that simulates does not work.
+    /// An I/O error occurs on the host.
     pub(super) fn step(&mut self) -> anyhow::Result<()> {
         let now = self.time.step();
         self.network.deliver(now);
@@ -181,8 +181,8 @@ impl World {
             node.step(now)?;
         }
         self.lan.step(&self.nodes);
-        let doomed = self.doomed.extract_if(.., |(at, ..)| *at <= now);
-        for (_, node, loss) in doomed.collect::<Vec<_>>() {
+        let scheduled_crashes = self.scheduled_crashes.extract_if(.., |(at, ..)| *at <= now);
+        for (_, node, loss) in scheduled_crashes.collect::<Vec<_>>() {
             self.crash_now(node, loss)?;
         }
         if now.is_multiple_of(SUPERVISE_EVERY) {
@@ -200,7 +200,7 @@ impl World {
         Ok(())
     }
 
-    /// Takes every fault of the world away; what does not run is started, and runs the new release.
+    /// Removes all faults and starts stopped nodes. All nodes then run the new release.
     ///
     /// # Errors
     /// As [`World::start_all`].
@@ -209,7 +209,7 @@ impl World {
         self.network.heal();
         self.upgrade.end();
         self.is_moving.store(false, Ordering::Relaxed);
-        self.doomed.clear();
+        self.scheduled_crashes.clear();
         for node in self.nodes.values_mut() {
             node.hold(None);
             node.disk().heal();
@@ -221,7 +221,7 @@ impl World {
         self.start_all()
     }
 
-    /// Does what a service manager does: a process that ends by itself is started again.
+    /// Restarts exited processes, as a service manager would.
     fn supervise(&mut self, now: u64) -> anyhow::Result<()> {
         for node in self.nodes.values_mut() {
             if !self.leaving.contains(&node.id()) {
@@ -231,7 +231,7 @@ impl World {
                 let meta = services.system.cluster().meta();
                 self.upgrade.reach(meta.borrow().level);
             }
-            if let Some(reason) = node.has_given_up() {
+            if let Some(reason) = node.exit_reason() {
                 self.history
                     .note(format_args!("n{} ends: {reason}", node.id()));
                 node.crash(Loss::Nothing)?;
@@ -252,10 +252,10 @@ impl World {
     pub(super) fn run_until(
         &mut self,
         limit: Duration,
-        mut is_so: impl FnMut(&mut World) -> bool,
+        mut condition: impl FnMut(&mut World) -> bool,
     ) -> anyhow::Result<bool> {
         let end = self.time.now() + limit.as_millis() as u64;
-        while !is_so(self) {
+        while !condition(self) {
             if self.time.now() >= end {
                 return Ok(false);
             }
@@ -264,7 +264,7 @@ impl World {
         Ok(true)
     }
 
-    /// Whether every node says that it serves.
+    /// Whether every node is ready.
     pub(super) fn is_ready(&self) -> bool {
         self.nodes.values().all(|node| {
             let services = node.services();
@@ -283,7 +283,7 @@ impl World {
         })
     }
 
-    /// Whether every node that stays uses what the newest release has.
+    /// Whether every node that stays is at the newest level.
     pub(super) fn is_upgraded(&self) -> bool {
         let mut nodes = self.nodes.values().filter(|node| self.stays(node.id()));
         nodes.all(|node| {
@@ -299,12 +299,13 @@ impl World {
     /// Ends a node's process: at once, or in the middle of a write.
     ///
     /// # Errors
-    /// When what it leaves on disk cannot be put aside.
+    /// The node's files cannot be copied.
     pub(super) fn crash(&mut self, node: NodeId, loss: Loss) -> anyhow::Result<()> {
         match self.nodes.get_mut(&node) {
             Some(there) if loss.is_amid_write() && there.is_running() => {
                 there.disk().hang();
-                self.doomed.push((self.time.now() + AT_WORK, node, loss));
+                self.scheduled_crashes
+                    .push((self.time.now() + MID_WRITE_DELAY, node, loss));
                 Ok(())
             }
             _ => self.crash_now(node, loss),

@@ -1,5 +1,5 @@
 //! Many seeds, each in a process of its own: some counters in libraries are global, a run that spins
-//! can be ended, and one that aborts takes nobody with it.
+//! can be ended, and one that aborts does not affect the others.
 
 use std::fs::{self, File};
 use std::num::NonZero;
@@ -14,7 +14,7 @@ use roost_chaos::sim::Room;
 use super::Arguments;
 
 /// The limit of a run in real time; a run takes less than a second.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(5);
 /// Has glibc's allocator keep freed memory in the thread's cache and return none to the system: a run is short.
 const ALLOCATOR: &str = "glibc.malloc.tcache_count=4096:glibc.malloc.mxfast=0:glibc.malloc.top_pad=16777216:\
@@ -52,10 +52,10 @@ pub(super) fn run(
             break;
         }
         std::thread::sleep(POLL);
-        let mut still = Vec::new();
+        let mut unfinished = Vec::new();
         for mut run in running {
             let Some(why) = run.ended()? else {
-                still.push(run);
+                unfinished.push(run);
                 continue;
             };
             done += 1;
@@ -66,7 +66,7 @@ pub(super) fn run(
             // Remove the disks whatever the outcome.
             fs::remove_dir_all(&run.folder)?;
         }
-        running = still;
+        running = unfinished;
     }
     let minutes = started.elapsed().as_secs_f64() / 60.0;
     let rate = done as f64 / minutes;
@@ -107,14 +107,14 @@ impl Run {
     /// None while it runs; else how it ended.
     fn ended(&mut self) -> anyhow::Result<Option<Result<(), String>>> {
         if let Some(status) = self.process.try_wait()? {
-            return Ok(Some(judge(status)));
+            return Ok(Some(check_status(status)));
         }
-        if self.started.elapsed() < PATIENCE {
+        if self.started.elapsed() < WAIT_TIMEOUT {
             return Ok(None);
         }
         self.process.kill()?;
         self.process.wait()?;
-        Ok(Some(Err("it does not come to an end".to_owned())))
+        Ok(Some(Err("timed out".to_owned())))
     }
 
     fn print_failure(&self, why: &str, arguments: &Arguments) -> anyhow::Result<()> {
@@ -127,7 +127,7 @@ impl Run {
     }
 }
 
-fn judge(status: ExitStatus) -> Result<(), String> {
+fn check_status(status: ExitStatus) -> Result<(), String> {
     match status.code() {
         Some(0) => Ok(()),
         Some(1) => Err("promises are broken".to_owned()),

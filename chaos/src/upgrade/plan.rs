@@ -6,9 +6,9 @@ use crate::harness::{Patience, Release};
 pub(super) const NODES: u64 = 3;
 
 /// A timeout generous enough for a machine that is also compiling.
-pub(super) const PATIENCE: Patience = Patience::seconds(180);
+pub(super) const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 
-/// From what the cluster is upgraded, and how large its load is.
+/// The initial release and the size of the load.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The release that all nodes run at first.

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::plan::{NODES, PATIENCE};
+use super::plan::{NODES, WAIT_TIMEOUT};
 use crate::harness::{Arrival, Fleet, ServiceClient, Target, until};
 use crate::load::{Journal, Load, Publisher};
 use crate::routes::{Delivery, audit};
@@ -39,7 +39,7 @@ impl Routed {
     pub(super) async fn start(fleet: &mut Fleet) -> anyhow::Result<Self> {
         // A new cluster is ready a moment before it has reached its release's level.
         let operator = fleet.operator(1);
-        let key = until("a cluster key", PATIENCE, || {
+        let key = until("a cluster key", WAIT_TIMEOUT, || {
             operator.run(&["cluster", "key"])
         })
         .await?;
@@ -56,7 +56,7 @@ impl Routed {
         let mut publishers = Vec::new();
         for number in 0..DEVICES {
             let id = format!("routed-{number}").parse()?;
-            let device = until("a device in the new hub", PATIENCE, || {
+            let device = until("a device in the new hub", WAIT_TIMEOUT, || {
                 second.owner.obtain_device(&id)
             });
             let device = device.await?;
@@ -74,13 +74,17 @@ impl Routed {
     }
 
     /// Waits until the second hub's devices make progress.
-    pub(super) async fn goes_on(&self) -> anyhow::Result<()> {
-        self.load.goes_on(PATIENCE, |_| true).await
+    pub(super) async fn wait_for_progress(&self) -> anyhow::Result<()> {
+        self.load.wait_for_progress(WAIT_TIMEOUT, |_| true).await
     }
 
-    /// Waits until every endpoint has got past where its stream ends now.
-    pub(super) async fn catches_up(&self) -> anyhow::Result<()> {
-        tokio::try_join!(self.first.catches_up(), self.second.catches_up()).map(drop)
+    /// Waits until every endpoint has passed the current end of its stream.
+    pub(super) async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
+        tokio::try_join!(
+            self.first.wait_until_caught_up(),
+            self.second.wait_until_caught_up()
+        )
+        .map(drop)
     }
 
     /// Compares the endpoints' messages with the acknowledged ones. `journals` belong to the first hub's devices.
@@ -110,7 +114,7 @@ impl RoutedHub {
             targets.push(target);
         }
         let put = || owner.call::<Value>(Method::PUT, "/admin/routing", Some(&document));
-        until("stored routes", PATIENCE, put).await?;
+        until("stored routes", WAIT_TIMEOUT, put).await?;
         Ok(Self { owner, targets })
     }
 
@@ -132,9 +136,9 @@ impl RoutedHub {
             .with_context(|| format!("not all partitions report: {health}"))
     }
 
-    async fn catches_up(&self) -> anyhow::Result<()> {
-        let before = until("the endpoints' health", PATIENCE, || self.progress()).await?;
-        until("endpoints that catch up", PATIENCE, async || {
+    async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
+        let before = until("the endpoints' health", WAIT_TIMEOUT, || self.progress()).await?;
+        until("endpoints that catch up", WAIT_TIMEOUT, async || {
             let now = self.progress().await?;
             let mut both = now.iter().zip(&before);
             let has_caught_up = both.all(|((now, _), (then, backlog))| *now >= then + backlog);
@@ -149,7 +153,7 @@ impl RoutedHub {
         journals: &[Journal],
         convert: fn(Arrival) -> anyhow::Result<Arrival>,
     ) -> anyhow::Result<Vec<Delivery>> {
-        self.catches_up().await?;
+        self.wait_until_caught_up().await?;
         let mut deliveries = Vec::new();
         for mut target in self.targets {
             // The folder holds the files of both hubs.

@@ -7,12 +7,12 @@ use anyhow::{Context, bail, ensure};
 use roost_model::Level;
 use tokio::time::Instant;
 
-use super::plan::{NODES, PATIENCE};
+use super::plan::{NODES, WAIT_TIMEOUT};
 use super::routed::Routed;
 use super::{Plan, Report, Step};
 use crate::harness::{ClusterStatus, Fleet, FleetPlan, Release, Signal, until};
 use crate::load::Pace;
-use crate::mixed::{Evidence, Excuse, Hands, LIMITS, Work, settled};
+use crate::mixed::{Evidence, Exemption, LIMITS, Work, WorkloadSize, settled};
 
 /// Messages per second of each telemetry-only device.
 const RATE: u32 = 20;
@@ -21,9 +21,9 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.
 const BUSY: &str = "were never at the same entry";
 /// The metric that counts snapshots sent by a node.
-const COPIES: &str = "roost_raft_snapshots_sent_total";
-/// How often a node is killed until its copies come from the intended node.
-const COPY_ATTEMPTS: usize = 3;
+const SNAPSHOTS_SENT: &str = "roost_raft_snapshots_sent_total";
+/// How often a node is killed until its snapshots come from the intended node.
+const SNAPSHOT_ATTEMPTS: usize = 3;
 /// The load runs until it has reached these counts, however slow the nodes are.
 const MIN_TWIN_CHANGES_PER_DEVICE: u64 = 70;
 const MIN_FEEDBACK_PER_DEVICE: u64 = 17;
@@ -38,25 +38,25 @@ pub(super) enum Checks {
     Quick,
 }
 
-/// A cluster of two releases, and what was done to it so far.
+/// A cluster of two releases, and the steps completed so far.
 #[derive(Debug)]
-pub(super) struct Story {
+pub(super) struct Scenario {
     fleet: Fleet,
     checks: Checks,
-    hands: Hands,
+    workload_size: WorkloadSize,
     work: Work,
     /// None if the earlier release has no routes.
     routed: Option<Routed>,
     earlier: Release,
     current: Release,
-    excuses: Vec<Excuse>,
+    exemptions: Vec<Exemption>,
     steps: Vec<Step>,
 }
 
-impl Story {
+impl Scenario {
     /// Starts three nodes of the earlier release, and the workload.
     pub(super) async fn start(plan: &Plan, checks: Checks) -> anyhow::Result<Self> {
-        // As many for each node.
+        // A multiple of the node count.
         let partitions = match checks {
             Checks::Thorough => 15,
             Checks::Quick => 6,
@@ -87,89 +87,88 @@ impl Story {
         } else {
             None
         };
-        let hands = Hands {
+        let workload_size = WorkloadSize {
             nodes: NODES,
             devices: plan.devices,
             sdk_devices: 0,
             publishers: plan.publishers,
             pace: Pace::Rate(RATE),
         };
-        let work = Work::start(&fleet, hands).await?;
+        let work = Work::start(&fleet, workload_size).await?;
         Ok(Self {
             fleet,
             checks,
-            hands,
+            workload_size,
             work,
             routed,
             earlier: plan.earlier.clone(),
             current: Release::current()?,
-            excuses: Vec::new(),
+            exemptions: Vec::new(),
             steps: Vec::new(),
         })
     }
 
-    /// One node after the other.
-    pub(super) async fn all_are_upgraded(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn upgrade_all(&mut self) -> anyhow::Result<()> {
         for node in 1..=NODES {
-            self.upgrades(node).await?;
+            self.upgrade_node(node).await?;
         }
         Ok(())
     }
 
     /// A node stops and starts with the new release.
-    pub(super) async fn upgrades(&mut self, node: u64) -> anyhow::Result<()> {
+    pub(super) async fn upgrade_node(&mut self, node: u64) -> anyhow::Result<()> {
         let release = self.current.clone();
-        self.changes(node, &release, "is upgraded").await
+        self.switch_release(node, &release, "is upgraded").await
     }
 
     /// A node stops and starts with the earlier release.
-    pub(super) async fn goes_back(&mut self, node: u64) -> anyhow::Result<()> {
+    pub(super) async fn roll_back(&mut self, node: u64) -> anyhow::Result<()> {
         let release = self.earlier.clone();
-        self.changes(node, &release, "goes back").await
+        self.switch_release(node, &release, "goes back").await
     }
 
-    async fn changes(&mut self, node: u64, to: &Release, what: &str) -> anyhow::Result<()> {
+    async fn switch_release(&mut self, node: u64, to: &Release, what: &str) -> anyhow::Result<()> {
         let what = format!("node {node} {what}");
         let begin = Instant::now();
-        self.stops(node).await.with_context(|| what.clone())?;
+        self.stop_node(node).await.with_context(|| what.clone())?;
         self.fleet.install(node, to);
         self.fleet.start(node, 1..=NODES)?;
-        self.ends(what, &[node], begin).await
+        self.finish_step(what, &[node], begin).await
     }
 
     /// Kills a leader and restarts it after the others have purged the entries that it lacks. Node `from`, of the other
     /// release, must send it snapshots.
-    pub(super) async fn needs_copies(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
-        let given = async |fleet: &Fleet| fleet.probes(from)?.metric(COPIES).await;
-        self.settles().await?;
-        let before = given(&self.fleet).await?;
-        // An election before the node is back may leave the copies to the third node.
-        for _ in 0..COPY_ATTEMPTS {
-            self.returns_too_late(node, from).await?;
+    pub(super) async fn force_snapshots(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
+        let snapshots_sent = async |fleet: &Fleet| fleet.probes(from)?.metric(SNAPSHOTS_SENT).await;
+        self.wait_until_settled().await?;
+        let before = snapshots_sent(&self.fleet).await?;
+        // An election before the node is back may leave the snapshots to the third node.
+        for _ in 0..SNAPSHOT_ATTEMPTS {
+            self.restart_after_purge(node, from).await?;
             // A node is ready before all its replicas have caught up.
-            self.settles().await?;
-            if given(&self.fleet).await? > before {
+            self.wait_until_settled().await?;
+            if snapshots_sent(&self.fleet).await? > before {
                 return Ok(());
             }
         }
-        bail!("node {from} gave no copy to node {node} in {COPY_ATTEMPTS} attempts")
+        bail!("node {from} sent no snapshot to node {node} in {SNAPSHOT_ATTEMPTS} attempts")
     }
 
     /// A leader is killed, and starts again when a partition that node `from` leads has purged what it lacks.
-    async fn returns_too_late(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
+    async fn restart_after_purge(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let leads =
             |status: &ClusterStatus| status.partitions.iter().any(|one| one.leader == Some(node));
         let service = self.fleet.service(node)?;
         service
-            .until_led("a leader on the node to kill", PATIENCE, leads)
+            .until_led("a leader on the node to kill", WAIT_TIMEOUT, leads)
             .await?;
         let begin = Instant::now();
         self.fleet.kill(node)?;
         let ends = self.log_ends(node).await?;
-        self.until_out_of_reach(node, from, &ends).await?;
+        self.wait_until_purged(node, from, &ends).await?;
         self.fleet.start(node, 1..=NODES)?;
-        let what = format!("node {node} is killed, and needs copies from node {from}");
-        self.ends(what, &[node], begin).await
+        let what = format!("node {node} is killed, and needs snapshots from node {from}");
+        self.finish_step(what, &[node], begin).await
     }
 
     /// The last entry of each partition at any node but the dead one. That node shares no later entry with them,
@@ -185,16 +184,16 @@ impl Story {
         Ok(ends)
     }
 
-    /// Waits until node `from` leads a partition whose log goes on behind `ends` at all nodes but `without`.
-    async fn until_out_of_reach(
+    /// Waits until node `from` leads a partition whose log is purged past `ends` at all nodes but `without`.
+    async fn wait_until_purged(
         &self,
         without: u64,
         from: u64,
         ends: &BTreeMap<u16, u64>,
     ) -> anyhow::Result<()> {
         let others: Vec<u64> = (1..=NODES).filter(|id| *id != without).collect();
-        until("logs without what is missing", PATIENCE, async || {
-            let mut gone: Vec<u16> = ends.keys().copied().collect();
+        until("the logs to be purged", WAIT_TIMEOUT, async || {
+            let mut purged: Vec<u16> = ends.keys().copied().collect();
             for other in &others {
                 let status = self
                     .fleet
@@ -204,10 +203,10 @@ impl Story {
                     .cluster()
                     .await
                     .map_err(|error| format!("{error:#}"))?;
-                gone.retain(|id| is_gone(&status, *id, from, ends));
+                purged.retain(|id| is_purged(&status, *id, from, ends));
             }
-            if gone.is_empty() {
-                Err(format!("node {from} leads none that has gone on"))
+            if purged.is_empty() {
+                Err(format!("node {from} leads no purged partition"))
             } else {
                 Ok(())
             }
@@ -216,22 +215,22 @@ impl Story {
     }
 
     /// Runs `roost cluster upgrade` while some nodes still run the earlier release.
-    pub(super) async fn tries_to_finish(&mut self, via: u64) -> anyhow::Result<()> {
+    pub(super) async fn try_finish(&mut self, via: u64) -> anyhow::Result<()> {
         if self.is_at_newest_level(via).await? {
             self.finishing_changes_nothing(via).await
         } else {
-            self.cannot_finish(via).await
+            self.expect_finish_refused(via).await
         }
     }
 
     /// Finishes the upgrade and restarts `node` with the earlier release, which must fail only if the level rose.
-    pub(super) async fn finishes_and_tries_rollback(&mut self, node: u64) -> anyhow::Result<()> {
+    pub(super) async fn finish_and_try_rollback(&mut self, node: u64) -> anyhow::Result<()> {
         if self.is_at_newest_level(1).await? {
             self.finishing_changes_nothing(1).await?;
-            self.goes_back(node).await
+            self.roll_back(node).await
         } else {
-            self.finishes().await?;
-            self.cannot_go_back(node).await
+            self.finish_upgrade().await?;
+            self.expect_rollback_refused(node).await
         }
     }
 
@@ -248,11 +247,11 @@ impl Story {
             .await?;
         ensure!(self.is_at_newest_level(via).await?, "the level has changed");
         let what = format!("the cluster stays at level {}", Level::NEWEST);
-        self.ends(what, &[], begin).await
+        self.finish_step(what, &[], begin).await
     }
 
-    /// `roost cluster upgrade` is refused as long as somebody runs the earlier release.
-    async fn cannot_finish(&mut self, via: u64) -> anyhow::Result<()> {
+    /// `roost cluster upgrade` is refused as long as any node runs the earlier release.
+    async fn expect_finish_refused(&mut self, via: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
         let operator = self.fleet.operator(via);
         let refused = operator.run(&["cluster", "upgrade"]).await;
@@ -260,7 +259,7 @@ impl Story {
             .err()
             .context("an upgrade was finished with nodes of two releases")?;
         ensure!(why.to_string().contains("release"), "{why}");
-        self.ends(
+        self.finish_step(
             format!("the upgrade cannot be finished: {}", why.to_string().trim()),
             &[],
             begin,
@@ -269,60 +268,60 @@ impl Story {
     }
 
     /// `roost cluster upgrade` is done when all nodes run the new release.
-    async fn finishes(&mut self) -> anyhow::Result<()> {
+    async fn finish_upgrade(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
         let before = self.fleet.service(1)?.cluster().await?.level;
-        let told = self.fleet.operator(1).run(&["cluster", "upgrade"]).await?;
+        let output = self.fleet.operator(1).run(&["cluster", "upgrade"]).await?;
         for node in 1..=NODES {
             let service = self.fleet.service(node)?;
             let is_raised = |status: &ClusterStatus| status.level > before;
-            let raised = service.until_led("a higher level", PATIENCE, is_raised);
+            let raised = service.until_led("a higher level", WAIT_TIMEOUT, is_raised);
             raised.await.with_context(|| format!("node {node}"))?;
         }
-        let what = told.trim().to_owned();
-        self.ends(what, &[], begin).await
+        let what = output.trim().to_owned();
+        self.finish_step(what, &[], begin).await
     }
 
-    /// The earlier release refuses the data of a finished upgrade. The node goes on with it by the new one.
-    async fn cannot_go_back(&mut self, node: u64) -> anyhow::Result<()> {
+    /// The earlier release refuses the data of a finished upgrade. The node then restarts with the new release.
+    async fn expect_rollback_refused(&mut self, node: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
-        self.stops(node).await?;
+        self.stop_node(node).await?;
         self.fleet.install(node, &self.earlier);
         self.fleet.start(node, 1..=NODES)?;
         let status = self.ended(node).await?;
         let log = self.fleet.log(node);
         let reason = log.lines().rev().find(|line| line.starts_with("error: "));
-        let reason = reason.with_context(|| format!("node {node} says no reason:\n{log}"))?;
+        let reason = reason.with_context(|| format!("node {node} logged no reason:\n{log}"))?;
         ensure!(
             !status.success(),
-            "node {node} ended as if all was well: {reason}"
+            "node {node} exited successfully: {reason}"
         );
         let what = format!("node {node} cannot go back: {reason}");
         self.fleet.install(node, &self.current);
         self.fleet.start(node, 1..=NODES)?;
-        self.ends(what, &[node], begin).await
+        self.finish_step(what, &[node], begin).await
     }
 
     /// Drains the workload and checks all invariants.
     pub(super) async fn end(self) -> anyhow::Result<Report> {
         let minimum = Evidence {
-            changes: MIN_TWIN_CHANGES_PER_DEVICE * self.hands.devices as u64,
-            feedback: MIN_FEEDBACK_PER_DEVICE * self.hands.devices as u64,
+            changes: MIN_TWIN_CHANGES_PER_DEVICE * self.workload_size.devices as u64,
+            feedback: MIN_FEEDBACK_PER_DEVICE * self.workload_size.devices as u64,
             ..Evidence::default()
         };
-        let min_acked = MIN_ACKED_PER_PUBLISHER * self.hands.publishers as u64;
+        let min_acked = MIN_ACKED_PER_PUBLISHER * self.workload_size.publishers as u64;
         self.work.until_covered(&minimum, min_acked).await?;
-        self.settles().await?;
+        self.wait_until_settled().await?;
         let mut work = self
             .work
-            .finish(&self.fleet, 1, Vec::new(), self.excuses)
+            .finish(&self.fleet, 1, Vec::new(), self.exemptions)
             .await?;
         let deliveries = match self.routed {
             Some(routed) => routed.finish(&work.journals).await?,
             None => Vec::new(),
         };
         let undelivered = deliveries.iter().flat_map(|one| one.broken.clone());
-        work.report.add_broken(undelivered);
+        work.report.add_violations(undelivered);
         Ok(Report {
             steps: self.steps,
             deliveries,
@@ -330,8 +329,8 @@ impl Story {
         })
     }
 
-    /// Tells a node to stop, and waits for its end.
-    async fn stops(&mut self, node: u64) -> anyhow::Result<()> {
+    /// Sends SIGTERM and waits for a successful exit.
+    async fn stop_node(&mut self, node: u64) -> anyhow::Result<()> {
         self.fleet.signal(node, Signal::TERM)?;
         let status = self.ended(node).await?;
         let log = self.fleet.log(node);
@@ -341,14 +340,14 @@ impl Story {
 
     async fn ended(&mut self, node: u64) -> anyhow::Result<ExitStatus> {
         let fleet = &mut self.fleet;
-        let look = || {
+        let poll = || {
             ready(match fleet.ended(node) {
                 Ok(Some(status)) => Ok(Ok(status)),
-                Ok(None) => Err("it runs on"),
+                Ok(None) => Err("still running"),
                 Err(error) => Ok(Err(error)),
             })
         };
-        until("the end of a node", PATIENCE, look).await?
+        until("the end of a node", WAIT_TIMEOUT, poll).await?
     }
 
     /// `roost cluster verify` compares replicas at the same entry of their log. A busy machine may not get them there
@@ -357,7 +356,7 @@ impl Story {
         let operator = self.fleet.operator(1);
         until(
             "replicas at the same entry",
-            PATIENCE,
+            WAIT_TIMEOUT,
             async || match operator.verify().await.map(drop) {
                 Err(error) if error.to_string().contains(BUSY) => Err(format!("{error:#}")),
                 verified => Ok(verified),
@@ -367,34 +366,42 @@ impl Story {
     }
 
     /// Waits until all replicas and routes keep up and the leaders are even.
-    async fn settles(&self) -> anyhow::Result<()> {
+    async fn wait_until_settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = (1..=NODES).collect();
-        settled(&self.fleet, &nodes, &self.work, PATIENCE).await?;
+        settled(&self.fleet, &nodes, &self.work, WAIT_TIMEOUT).await?;
         match &self.routed {
-            Some(routed) => routed.catches_up().await,
+            Some(routed) => routed.wait_until_caught_up().await,
             None => Ok(()),
         }
     }
 
-    async fn serves(&self) -> anyhow::Result<()> {
+    async fn wait_until_ready(&self) -> anyhow::Result<()> {
         for node in 1..=NODES {
-            self.fleet.probes(node)?.until_ready(PATIENCE).await?;
+            self.fleet.probes(node)?.until_ready(WAIT_TIMEOUT).await?;
         }
-        self.work.goes_on(PATIENCE).await
+        self.work.wait_for_progress(WAIT_TIMEOUT).await
     }
 
-    /// Makes the checks, and notes the step. Connections to the nodes that it hit may have broken.
-    async fn ends(&mut self, what: String, hit: &[u64], begin: Instant) -> anyhow::Result<()> {
-        let calm = match self.checks {
-            Checks::Thorough => self.settles().await,
-            Checks::Quick => self.serves().await,
+    /// Runs the checks and records the step. Connections to the nodes that it hit may have broken.
+    async fn finish_step(
+        &mut self,
+        what: String,
+        hit: &[u64],
+        begin: Instant,
+    ) -> anyhow::Result<()> {
+        let recovered = match self.checks {
+            Checks::Thorough => self.wait_until_settled().await,
+            Checks::Quick => self.wait_until_ready().await,
         };
-        calm.with_context(|| what.clone())?;
+        recovered.with_context(|| what.clone())?;
         if let Some(routed) = &self.routed {
-            routed.goes_on().await.with_context(|| what.clone())?;
+            routed
+                .wait_for_progress()
+                .await
+                .with_context(|| what.clone())?;
         }
         let to = Instant::now() + GRACE;
-        self.excuses.extend(hit.iter().map(|node| Excuse {
+        self.exemptions.extend(hit.iter().map(|node| Exemption {
             node: *node,
             from: begin,
             to,
@@ -413,8 +420,8 @@ impl Story {
     }
 }
 
-/// Whether node `leader` leads a partition, and the answering node has nothing of its log up to its former end.
-fn is_gone(status: &ClusterStatus, id: u16, leader: u64, ends: &BTreeMap<u16, u64>) -> bool {
+/// Whether node `leader` leads a partition, and the responding node has nothing of its log up to its former end.
+fn is_purged(status: &ClusterStatus, id: u16, leader: u64, ends: &BTreeMap<u16, u64>) -> bool {
     let mut partitions = status.partitions.iter();
     let found = partitions.find(|partition| partition.id == id);
     found.is_some_and(|partition| {

@@ -4,7 +4,7 @@ use anyhow::ensure;
 use reqwest::Method;
 use roost_chaos::harness::until;
 
-use crate::hub::{Hub, PATIENCE, get};
+use crate::hub::{Hub, WAIT_TIMEOUT, get};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_keeps_aged_data_and_jobs_and_reapplies_configurations() -> anyhow::Result<()> {
@@ -74,7 +74,7 @@ async fn a_restore_keeps_aged_data_and_jobs_and_reapplies_configurations() -> an
 
 async fn until_shown(hub: &Hub, path: &str, text: &str) -> anyhow::Result<()> {
     let owner = hub.fleet.service(1)?;
-    until(text, PATIENCE, async || {
+    until(text, WAIT_TIMEOUT, async || {
         let document = get(&owner, path).await?.to_string();
         ensure!(document.contains(text), "{document}");
         Ok(())
@@ -83,7 +83,7 @@ async fn until_shown(hub: &Hub, path: &str, text: &str) -> anyhow::Result<()> {
 }
 
 async fn until_logged(hub: &Hub, text: &str) -> anyhow::Result<()> {
-    until(text, PATIENCE, async || {
+    until(text, WAIT_TIMEOUT, async || {
         hub.fleet
             .log(1)
             .contains(text)

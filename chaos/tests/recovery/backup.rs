@@ -7,7 +7,7 @@ use reqwest::Method;
 use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
-use crate::hub::{Hub, PARTITIONS, PATIENCE, device, get};
+use crate::hub::{Hub, PARTITIONS, WAIT_TIMEOUT, device, get};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nodes()
@@ -27,10 +27,10 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
     operator
         .run(&["backup", &file, "--encrypt-to", &public])
         .await?;
-    let told = hub
+    let output = hub
         .roost(&["backup", "verify", &file, "--key", &key])
         .await?;
-    assert!(told.contains("events        48"), "{told}");
+    assert!(output.contains("events        48"), "{output}");
 
     // A reader gets further than the backup, and then everything is lost.
     hub.send(1, b"lost").await?;
@@ -48,10 +48,10 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
     for id in 2..=4 {
         hub.fleet.start(id, 1..=4)?;
     }
-    hub.until_whole(1..=4).await?;
-    hub.shows(4, &before).await?;
+    hub.wait_until_healthy(1..=4).await?;
+    hub.assert_contents(4, &before).await?;
 
-    // The reader waits behind the skipped numbers, and misses nothing of what devices send with their old keys.
+    // The reader resumes after the skipped sequence numbers, and gets every new event. Devices use their old keys.
     let reader = hub.fleet.service(3)?;
     let page = reader
         .page(0, &format!("from=sequence&value={ahead}"))
@@ -86,7 +86,7 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
     hub.fleet.erase(1)?;
 
     let twice = ["restore", &first, &first, "--config", &config];
-    hub.refuses(&twice, "has the name or alias fleet.example.com")
+    hub.assert_fails(&twice, "has the name or alias fleet.example.com")
         .await?;
     let left = fs::read_dir(hub.fleet.data(1))?.count();
     assert_eq!(left, 1, "only the lock file");
@@ -99,11 +99,11 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
     let old = hub.cluster_operator(1);
     let recover = ["policy", "recover", "--cluster", "--config", &config];
     hub.cluster_key = Some(hub.roost(&recover).await?.trim().to_owned());
-    hub.until_whole(1..=1).await?;
+    hub.wait_until_healthy(1..=1).await?;
     for refused in [old, operator, of_second] {
         assert!(refused.verify().await.is_err());
     }
-    hub.shows(1, &before).await?;
+    hub.assert_contents(1, &before).await?;
     hub.send_from(&namesake, 1, b"new").await?;
     let events = hub.fleet.service_as(1, &owner)?.events(0, 0).await?;
     assert_eq!(events.len(), 2);
@@ -112,9 +112,9 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
+async fn a_backup_resumes_after_its_node_is_killed() -> anyhow::Result<()> {
     let mut hub = Hub::new("resumed", 1).await?;
-    // More than sockets hold, so that the kill cuts an answer short.
+    // More than sockets hold, so that the kill truncates a response.
     for round in 0..8 {
         hub.send(1, &vec![round; 200_000]).await?;
     }
@@ -122,11 +122,11 @@ async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
     let file = hub.file("hub.backup");
     let config = hub.file("node-1.toml");
     let operator = hub.fleet.operator(1);
-    let words = ["backup", &file, "--rate", "6MiB"];
+    let args = ["backup", &file, "--rate", "6MiB"];
     let kill = async {
         until(
             "a backup that has come to the events",
-            PATIENCE,
+            WAIT_TIMEOUT,
             async || match fs::metadata(format!("{file}.part")) {
                 Ok(part) if part.len() > 1 << 20 => Ok(()),
                 part => Err(format!("{part:?}")),
@@ -137,13 +137,13 @@ async fn a_backup_goes_on_when_its_node_is_killed() -> anyhow::Result<()> {
         assert!(!Path::new(&file).exists());
         hub.start(1..=1).await
     };
-    tokio::try_join!(operator.run(&words), kill)?;
+    tokio::try_join!(operator.run(&args), kill)?;
 
     hub.fleet.kill(1)?;
     hub.fleet.erase(1)?;
     hub.roost(&["restore", &file, "--config", &config]).await?;
     hub.start(1..=1).await?;
-    hub.shows(1, &before).await
+    hub.assert_contents(1, &before).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -154,12 +154,12 @@ async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() 
     let config = hub.file("node-1.toml");
     let operator = hub.fleet.operator(1);
     let floor = ["--where", "tags.floor = 1"];
-    for words in [
+    for args in [
         &["job", "create", "done", "--tags", r#"{"a":1}"#, "--wait"][..],
         &["job", "create", "open", "--method", "reboot"],
         &["configuration", "create", "base", "--content", r#"{"b":2}"#],
     ] {
-        operator.run(&[words, &floor].concat()).await?;
+        operator.run(&[args, &floor].concat()).await?;
     }
     operator.run(&["backup", &file]).await?;
     hub.fleet.kill(1)?;
@@ -175,7 +175,7 @@ async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() 
     );
     let records = operator.run(&["job", "devices", "done"]).await?;
     assert_eq!(records.matches("completed").count(), 8, "{records}");
-    until("the configuration", PATIENCE, async || {
+    until("the configuration", WAIT_TIMEOUT, async || {
         let explained = operator
             .run(&["configuration", "explain", "lamp-1"])
             .await?;
@@ -209,7 +209,7 @@ async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
         operator.run(&["device", "delete", id]).await?;
     }
     let unknown = ["restore", &file, "--device", "lamp-10", "--device", "lamp"];
-    hub.refuses(&unknown, "has no device lamp;").await?;
+    hub.assert_fails(&unknown, "has no device lamp;").await?;
     operator
         .run(&["restore", &file, "--device", "lamp-1"])
         .await?;
@@ -222,31 +222,31 @@ async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_restored_is_named_and_leaves_nothing_behind() -> anyhow::Result<()> {
+async fn a_failed_restore_reports_its_cause_and_leaves_no_data() -> anyhow::Result<()> {
     let mut hub = Hub::new("refused", 1).await?;
     let [file, bad, key, other, config] =
         ["hub.backup", "bad", "key", "other", "node-1.toml"].map(|name| hub.file(name));
     let operator = hub.fleet.operator(1);
     operator.run(&["backup", &file, "--no-events"]).await?;
     let public = hub.roost(&["backup", "key", &key]).await?;
-    hub.refuses(&["backup", "key", &key], "there already")
+    hub.assert_fails(&["backup", "key", &key], "there already")
         .await?;
     hub.roost(&["backup", "key", &other]).await?;
     operator
         .run(&["backup", &bad, "--encrypt-to", &public])
         .await?;
-    hub.refuses(&["backup", "verify", &bad], "it is encrypted")
+    hub.assert_fails(&["backup", "verify", &bad], "it is encrypted")
         .await?;
-    hub.refuses(
+    hub.assert_fails(
         &["backup", "verify", &bad, "--key", &other],
         "not encrypted to the key",
     )
     .await?;
 
     let restore = ["restore", &file, "--config", &config];
-    hub.refuses(&restore, "already runs a node").await?;
+    hub.assert_fails(&restore, "already runs a node").await?;
     hub.fleet.kill(1)?;
-    hub.refuses(&restore, "needs an empty folder").await?;
+    hub.assert_fails(&restore, "needs an empty folder").await?;
     hub.fleet.erase(1)?;
     let whole = fs::read(&file)?;
     let encrypted = fs::read(&bad)?;
@@ -260,7 +260,7 @@ async fn what_cannot_be_restored_is_named_and_leaves_nothing_behind() -> anyhow:
         (flipped(&whole, 13), "later release, or damaged"),
     ] {
         fs::write(&bad, bytes)?;
-        hub.refuses(
+        hub.assert_fails(
             &["restore", &bad, "--key", &key, "--config", &config],
             cause,
         )

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use roost_chaos::harness::until;
 
-use crate::hub::{Hub, PATIENCE};
+use crate::hub::{Hub, WAIT_TIMEOUT};
 
 /// Returns the block files below a folder, sorted.
 pub(crate) fn blocks(folder: &Path) -> Vec<PathBuf> {
@@ -28,7 +28,7 @@ pub(crate) async fn until_blocks(folder: &Path, expected: usize) -> anyhow::Resu
         found if found == expected => Ok(()),
         found => Err(format!("{found} of {expected} in {}", folder.display())),
     };
-    until("the blocks of files", PATIENCE, has_them).await
+    until("the blocks of files", WAIT_TIMEOUT, has_them).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,12 +37,12 @@ async fn files_move_with_their_hub_and_come_back_to_a_folder_that_is_wiped() -> 
     let before = hub.contents(1).await?;
     let operator = hub.fleet.operator(2);
     let moved = operator.run(&["hub", "move", "fleet.example.com", "--to", "2,3,4"]);
-    tokio::time::timeout(PATIENCE.limit, moved).await??;
+    tokio::time::timeout(WAIT_TIMEOUT.limit, moved).await??;
     let [left, wiped, kept] = [1, 2, 3].map(|id| hub.fleet.data(id).join("files"));
     until_blocks(&left, 0).await?;
     let blocks = blocks(&kept).len();
     assert!(blocks > 20, "{blocks}");
     fs::rename(&wiped, hub.file("wiped"))?;
     until_blocks(&wiped, blocks).await?;
-    hub.shows(1, &before).await
+    hub.assert_contents(1, &before).await
 }

@@ -1,4 +1,4 @@
-//! The status, the stop check and `verify` know about files, and about full and hung disks.
+//! The status, the stop check and `verify` cover files, and full and hung disks.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
@@ -9,18 +9,18 @@ use roost_chaos::harness::until;
 use serde_json::json;
 
 use crate::files::blocks;
-use crate::hub::{Hub, PATIENCE, get};
+use crate::hub::{Hub, WAIT_TIMEOUT, get};
 
 const LARGE_BYTES: usize = 400_000;
 
 /// Waits until a command fails with `cause` in its output.
 async fn until_refused(hub: &Hub, command: &str, cause: &str) -> anyhow::Result<()> {
-    let words = Vec::from_iter(command.split(' '));
-    let refused = async || match hub.fleet.operator(1).run(&words).await {
+    let args = Vec::from_iter(command.split(' '));
+    let refused = async || match hub.fleet.operator(1).run(&args).await {
         Err(error) if error.to_string().contains(cause) => Ok(()),
         other => Err(format!("{other:?}")),
     };
-    until(command, PATIENCE, refused).await
+    until(command, WAIT_TIMEOUT, refused).await
 }
 
 async fn restart(hub: &mut Hub, node: u64, settings: &[&str]) -> anyhow::Result<()> {
@@ -59,7 +59,7 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
             .any(|(node, led)| node == 3 && led > 0)
     };
     owner
-        .until_led("a leader at the full node", PATIENCE, leads)
+        .until_led("a leader at the full node", WAIT_TIMEOUT, leads)
         .await?;
     until_refused(&hub, "cluster status", "files.min_free_space").await?;
     for number in 0..16 {
@@ -80,7 +80,7 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
         .await?;
     restart(&mut hub, 3, &["NODE__DISK_EXIT_TIMEOUT=1s"]).await?;
     assert!(hub.upload(1, "large", LARGE_BYTES).await?.is_success());
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
 
     println!("the status notices a block that was deleted by hand, which is then fetched again");
     let deleted = blocks(&hub.fleet.data(2).join("files")).remove(0);
@@ -89,7 +89,7 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
         .operator(1)
         .run(&["cluster", "status", "--wait"])
         .await?;
-    until("the deleted block", PATIENCE, async || {
+    until("the deleted block", WAIT_TIMEOUT, async || {
         deleted.exists().then_some(()).ok_or("it is missing")
     })
     .await?;
@@ -101,7 +101,7 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
         .send()
         .await?;
     assert!(read.error_for_status()?.bytes().await? == vec![7; LARGE_BYTES]);
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
     damage(&hub, [1_000; 3])?;
     until_refused(&hub, "cluster verify", "1 of 4 partitions").await?;
     until_refused(
@@ -114,9 +114,9 @@ async fn every_check_covers_missing_and_lost_files_and_full_and_hung_disks() -> 
         Ok(status) if status["lostFiles"] == json!(["large"]) => Ok(()),
         other => Err(format!("{other:?}")),
     };
-    until("the lost file's name", PATIENCE, is_listed).await?;
+    until("the lost file's name", WAIT_TIMEOUT, is_listed).await?;
     assert!(hub.upload(1, "large", 10).await?.is_success());
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
 
     println!("a node exits if a write to its folder of files hangs, as opening a FIFO does");
     let fifo = hub.file("fifo");

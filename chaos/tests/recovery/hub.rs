@@ -1,4 +1,4 @@
-//! A hub that holds some of everything, and what clients see of it.
+//! A fixture: a hub with every kind of data, and a snapshot of its client-visible contents.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -15,7 +15,7 @@ use roost_mqtt::client::{Client, QoS};
 use serde_json::{Value, json};
 
 pub(crate) const PARTITIONS: u16 = 4;
-pub(crate) const PATIENCE: Patience = Patience::seconds(180);
+pub(crate) const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 pub(crate) const SECOND_HUB: &str = "second.example.com";
 const DEVICES: usize = 24;
 
@@ -47,13 +47,16 @@ impl Hub {
         Ok(hub)
     }
 
-    /// Starts nodes that list each other, the first one first, and waits until all have their copies.
+    /// Starts nodes that list each other, the first one first, and waits until all have their replicas.
     pub(crate) async fn start(&mut self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
         self.fleet.start_all(nodes.clone()).await?;
-        self.until_whole(nodes).await
+        self.wait_until_healthy(nodes).await
     }
 
-    pub(crate) async fn until_whole(&self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
+    pub(crate) async fn wait_until_healthy(
+        &self,
+        nodes: RangeInclusive<u64>,
+    ) -> anyhow::Result<()> {
         for id in nodes.clone() {
             self.fleet.until_ready(id).await?;
         }
@@ -103,7 +106,7 @@ impl Hub {
     pub(crate) async fn until_failed(&mut self, id: u64, cause: &str) -> anyhow::Result<()> {
         let fleet = &mut self.fleet;
         let exited = || std::future::ready(fleet.ended(id).ok().flatten().ok_or("it is running"));
-        let status = until("the node's exit", PATIENCE, exited).await?;
+        let status = until("the node's exit", WAIT_TIMEOUT, exited).await?;
         let log = self.fleet.log(id);
         let error = log.rsplit("error: ").next().unwrap_or_default();
         ensure!(
@@ -133,15 +136,15 @@ impl Hub {
     }
 
     /// Runs a command that talks to no hub and returns its output.
-    pub(crate) async fn roost(&self, words: &[&str]) -> anyhow::Result<String> {
-        self.fleet.operator(1).run_locally(words).await
+    pub(crate) async fn roost(&self, args: &[&str]) -> anyhow::Result<String> {
+        self.fleet.operator(1).run_locally(args).await
     }
 
-    /// Such a command must fail, and name this cause.
-    pub(crate) async fn refuses(&self, words: &[&str], cause: &str) -> anyhow::Result<()> {
-        match self.roost(words).await {
-            Err(told) if told.to_string().contains(cause) => Ok(()),
-            told => bail!("{words:?} does not fail with `{cause}`: {told:?}"),
+    /// Checks that a local command fails with `cause` in its error.
+    pub(crate) async fn assert_fails(&self, args: &[&str], cause: &str) -> anyhow::Result<()> {
+        match self.roost(args).await {
+            Err(output) if output.to_string().contains(cause) => Ok(()),
+            output => bail!("{args:?} does not fail with `{cause}`: {output:?}"),
         }
     }
 
@@ -222,27 +225,27 @@ impl Hub {
         Ok(())
     }
 
-    /// Gives the hub a certificate of its own, and a verified authority with a revocation list.
+    /// Gives the hub a certificate of its own, and a verified CA with a revocation list.
     async fn add_certificates(&self) -> anyhow::Result<()> {
         let [pki, chain, key] =
             ["factory", "server.pem", "server-key.pem"].map(|name| self.file(name));
         let [authority, stolen, list] =
             ["ca", "stolen", "crl"].map(|name| format!("{pki}/{name}.pem"));
-        for words in [
+        for args in [
             &["device-ca"][..],
             &["device-cert", "stolen"],
             &["revoke", &stolen],
         ] {
-            self.roost(&[&["pki"], words, &["--pki", &pki]].concat())
+            self.roost(&[&["pki"], args, &["--pki", &pki]].concat())
                 .await?;
         }
-        for words in [
+        for args in [
             &["ca", "add", "factory", &authority][..],
             &["ca", "verify", "factory", "--pki", &pki],
             &["ca", "crl", "factory", &list],
             &["hub", "certificate", "set", &chain, "--key", &key],
         ] {
-            self.fleet.operator(1).run(words).await?;
+            self.fleet.operator(1).run(args).await?;
         }
         Ok(())
     }
@@ -251,7 +254,7 @@ impl Hub {
     pub(crate) async fn contents(&self, node: u64) -> anyhow::Result<Contents> {
         let owner = self.fleet.service(node)?;
         // First: the expired message is a dead letter only when its feedback is there.
-        let feedback = until("feedback", PATIENCE, || peek_feedback(&owner)).await?;
+        let feedback = until("feedback", WAIT_TIMEOUT, || peek_feedback(&owner)).await?;
         let mut contents = BTreeMap::from([(FEEDBACK.to_owned(), feedback)]);
         for path in [
             "/admin/hub",
@@ -291,7 +294,11 @@ impl Hub {
         Ok(contents)
     }
 
-    pub(crate) async fn shows(&self, node: u64, expected: &Contents) -> anyhow::Result<()> {
+    pub(crate) async fn assert_contents(
+        &self,
+        node: u64,
+        expected: &Contents,
+    ) -> anyhow::Result<()> {
         let found = self.contents(node).await?;
         for path in expected.keys().chain(found.keys()) {
             let expected = expected.get(path);

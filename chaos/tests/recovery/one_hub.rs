@@ -4,7 +4,7 @@ use anyhow::{Context, bail};
 use roost_chaos::harness::{Operator, ServiceClient, until};
 use serde_json::{Value, json};
 
-use crate::hub::{Hub, PARTITIONS, PATIENCE, SECOND_HUB, device};
+use crate::hub::{Hub, PARTITIONS, SECOND_HUB, WAIT_TIMEOUT, device};
 
 const FIRST_HUB: &str = "fleet.example.com";
 
@@ -57,7 +57,7 @@ async fn create_two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     let operator = hub.cluster_operator(1);
     for id in [4, 5] {
         hub.fleet.start(id, [1])?;
-        until("the join", PATIENCE, || {
+        until("the join", WAIT_TIMEOUT, || {
             operator.join(id, hub.fleet.peer_address(id))
         })
         .await?;
@@ -68,7 +68,7 @@ async fn create_two_hubs(hub: &mut Hub) -> anyhow::Result<String> {
     let created: Value = serde_json::from_str(&run(&operator, &create).await?)?;
     let lone = "hub create lone.test --partitions 1 --replication 1 --nodes 5";
     run(&operator, lone).await?;
-    hub.until_whole(1..=5).await?;
+    hub.wait_until_healthy(1..=5).await?;
     assert_eq!(hubs(&operator).await?[0]["nodes"], json!([1, 2, 3]));
     let owner = created["connectionStrings"]["iothubowner"].as_str();
     Ok(owner.context("no connection string")?.to_owned())
@@ -94,7 +94,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
 
     // With node 4 gone, everything that is acknowledged is at node 3.
     hub.fleet.kill(4)?;
-    until("a write without node 4", PATIENCE, || {
+    until("a write without node 4", WAIT_TIMEOUT, || {
         hub.send_from(&pump, 1, b"before")
     })
     .await?;
@@ -105,8 +105,8 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     )
     .await?;
     hub.fleet.kill(5)?;
-    let connected = until("the first hub", PATIENCE, || hub.send(2, b"meanwhile")).await?;
-    until("the status to suggest a rescue", PATIENCE, || {
+    let connected = until("the first hub", WAIT_TIMEOUT, || hub.send(2, b"meanwhile")).await?;
+    until("the status to suggest a rescue", WAIT_TIMEOUT, || {
         expect_failure(&operator, "cluster status", &rescue)
     })
     .await?;
@@ -122,7 +122,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
     assert!(run(&operator, &rescue).await?.contains("--lost 4,5"));
     run(&operator, &format!("{rescue} --lost 4,5 --yes")).await?;
     rescue_and_delete_single_node_hub(&hub).await?;
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
     hub.send_from(&pump, 2, b"rescued").await?;
     let mut events = bodies(&second, 2).await?;
     events.dedup();
@@ -165,7 +165,7 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
             && output.contains("(paused)"),
         "{output}"
     );
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
     hub.send_from(&pump, 3, b"restored").await?;
     let mut events = bodies(&second, 2).await?;
     events.dedup();
@@ -201,7 +201,7 @@ async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
         &format!("restore {file} --cluster --name copy.test"),
     )
     .await?;
-    hub.until_whole(1..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
     let config = hub.file("node-1.toml");
     let key = hub
         .roost(&[

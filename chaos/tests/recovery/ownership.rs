@@ -1,4 +1,4 @@
-//! Wrong paths and missing mounts must not cost a file.
+//! Wrong paths and missing mounts must not lose a file.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use roost_chaos::harness::until;
 use rustix::process::Signal;
 
 use crate::files::{blocks, until_blocks};
-use crate::hub::{Hub, PATIENCE};
+use crate::hub::{Hub, WAIT_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() -> anyhow::Result<()>
@@ -52,7 +52,7 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
             .then_some(())
             .ok_or("not logged")
     };
-    until("the warning about the newer file", PATIENCE, has_warned).await?;
+    until("the warning about the newer file", WAIT_TIMEOUT, has_warned).await?;
     assert_eq!(blocks(&disk), stored);
     hub.fleet.kill(1)?;
 
@@ -97,7 +97,7 @@ async fn files_survive_a_missing_data_mount_a_foreign_cluster_and_a_restore() ->
     hub.roost(&["restore", &backup, "--config", &config.to_string_lossy()])
         .await?;
     hub.start(1..=1).await?;
-    hub.shows(1, &before).await?;
+    hub.assert_contents(1, &before).await?;
     assert_eq!(blocks(&disk), stored);
     let delete = hub
         .fleet

@@ -1,15 +1,15 @@
 use roost_chaos::harness::{Clocks, Patience, Place, until};
 use tokio::time::{Instant, sleep};
 
-use crate::hub::{Contents, Hub, PARTITIONS, PATIENCE, SECOND_HUB, get};
+use crate::hub::{Contents, Hub, PARTITIONS, SECOND_HUB, WAIT_TIMEOUT, get};
 
 const CONFIRM: [&str; 2] = ["--confirm", "fleet.example.com"];
 const REMOVED: &str = "was removed from the cluster";
 
-/// Starts a node, which must end by itself and name this cause.
+/// Starts a node, which must exit and log `cause`.
 pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyhow::Result<()> {
     hub.fleet.start(id, 1..=3)?;
-    let (Patience { limit, interval }, begin) = (PATIENCE, Instant::now());
+    let (Patience { limit, interval }, begin) = (WAIT_TIMEOUT, Instant::now());
     while hub.fleet.ended(id)?.is_none() {
         assert!(begin.elapsed() < limit, "{}", hub.fleet.log(id));
         sleep(interval).await;
@@ -20,7 +20,7 @@ pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyho
 }
 
 /// Tries the folder of the stopped node 3 as that of node 2, and with a clock from before the certificates.
-async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
+async fn check_misconfiguration_errors(hub: &mut Hub) -> anyhow::Result<()> {
     let second = hub.place(2);
     let third = hub.place(3);
     let data = third.data.clone();
@@ -35,7 +35,7 @@ async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
     fails_to_start(hub, 2, cause).await?;
     let config = hub.file("node-2.toml");
     let rescue = ["rescue", "--config", &config, "--lost", "1,3"];
-    hub.refuses(&[&rescue[..], &CONFIRM].concat(), cause)
+    hub.assert_fails(&[&rescue[..], &CONFIRM].concat(), cause)
         .await?;
     hub.fleet.place(2, second);
 
@@ -57,15 +57,14 @@ async fn mistakes_are_named(hub: &mut Hub) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() -> anyhow::Result<()>
-{
+async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyhow::Result<()> {
     let mut hub = Hub::new("rescued", 3).await?;
     let owner = hub.create_second_hub().await?;
     let second = hub.fleet.service_as(3, &owner)?;
     let namesake = [second.create_device(&"lamp-0".parse()?).await?];
     let config = hub.file("node-3.toml");
-    let look = ["rescue", "--config", &config];
-    let rescue = [&look[..], &["--lost", "1,2"], &CONFIRM].concat();
+    let inspect = ["rescue", "--config", &config];
+    let rescue = [&inspect[..], &["--lost", "1,2"], &CONFIRM].concat();
     // With node 1 gone, everything that is acknowledged is at node 3.
     hub.fleet.kill(1)?;
     let _connected = hub.send(3, b"last").await?;
@@ -73,19 +72,19 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
     hub.send_from(&namesake, 3, b"of the second hub").await?;
     let events = second.events(0, 0).await?;
     assert!(!events.is_empty());
-    hub.refuses(&rescue, "already runs a node").await?;
+    hub.assert_fails(&rescue, "already runs a node").await?;
     hub.fleet.kill(3)?;
-    hub.refuses(&rescue, "node 2 runs at").await?;
+    hub.assert_fails(&rescue, "node 2 runs at").await?;
     hub.fleet.kill(2)?;
 
     // No refusal harms the folder: all that is shown later comes from it.
-    mistakes_are_named(&mut hub).await?;
-    let told = hub.roost(&look).await?;
+    check_misconfiguration_errors(&mut hub).await?;
+    let output = hub.roost(&inspect).await?;
     assert!(
-        told.contains("partition fleet.example.com/3")
-            && told.contains(SECOND_HUB)
-            && told.contains("--lost 1,2"),
-        "{told}"
+        output.contains("partition fleet.example.com/3")
+            && output.contains(SECOND_HUB)
+            && output.contains("--lost 1,2"),
+        "{output}"
     );
     for (more, cause) in [
         (["--lost", "1"], "exactly the nodes"),
@@ -93,24 +92,25 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
         (["--with", &hub.file("node-2")], "are a majority"),
         (["--with", &hub.file("nowhere")], "holds no data"),
     ] {
-        hub.refuses(&[&look[..], &more].concat(), cause).await?;
+        hub.assert_fails(&[&inspect[..], &more].concat(), cause)
+            .await?;
     }
     hub.roost(&rescue).await?;
-    hub.refuses(&rescue, "are a majority").await?;
-    let stranger = ["--with", &hub.file("node-2")];
+    hub.assert_fails(&rescue, "are a majority").await?;
+    let foreign_data = ["--with", &hub.file("node-2")];
     let cause = "node-2 holds data of another cluster";
-    hub.refuses(&[&rescue[..], &stranger].concat(), cause)
+    hub.assert_fails(&[&rescue[..], &foreign_data].concat(), cause)
         .await?;
     hub.fleet.start(3, 1..=3)?;
-    hub.until_whole(3..=3).await?;
-    hub.shows(3, &before).await?;
+    hub.wait_until_healthy(3..=3).await?;
+    hub.assert_contents(3, &before).await?;
     fails_to_start(&mut hub, 1, REMOVED).await?;
 
     for id in [4, 5] {
         hub.fleet.start(id, [3])?;
         let operator = hub.cluster_operator(3);
         let address = hub.fleet.peer_address(id);
-        until("a node that listens", PATIENCE, async || {
+        until("a node that listens", WAIT_TIMEOUT, async || {
             operator
                 .join(id, address)
                 .await
@@ -118,9 +118,9 @@ async fn the_survivor_of_three_goes_on_with_all_hubs_and_keeps_the_lost_out() ->
         })
         .await?;
     }
-    hub.until_whole(3..=5).await?;
+    hub.wait_until_healthy(3..=5).await?;
     fails_to_start(&mut hub, 2, REMOVED).await?;
-    hub.shows(5, &before).await?;
+    hub.assert_contents(5, &before).await?;
     let rescued = hub.fleet.service_as(5, &owner)?.events(0, 0).await?;
     assert_eq!(format!("{rescued:?}"), format!("{events:?}"));
     hub.fleet.kill(3)?;
@@ -140,12 +140,12 @@ async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> a
         hub.fleet.kill(id)?;
     }
     let rescue = [&["rescue", "--config", &config][..], &CONFIRM].concat();
-    hub.refuses(
+    hub.assert_fails(
         &[&rescue[..], &["--lost", "2,3,4"]].concat(),
         "--accept-loss",
     )
     .await?;
-    hub.refuses(
+    hub.assert_fails(
         &[
             &rescue[..],
             &["--lost", "2", "--with", &third, "--with", &fourth],
@@ -154,7 +154,7 @@ async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> a
         "are a majority",
     )
     .await?;
-    let told = hub
+    let output = hub
         .roost(&[&rescue[..], &["--lost", "2,3", "--with", &fourth]].concat())
         .await?;
     hub.start(1..=1).await?;
@@ -172,15 +172,15 @@ async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> a
         "{lost:?}"
     );
     assert!(
-        !told.contains(&format!("partition {partition}  4")),
-        "{told}"
+        !output.contains(&format!("partition {partition}  4")),
+        "{output}"
     );
     hub.fleet.kill(1)?;
-    fourth_goes_on_without(&mut hub, partition.parse()?, &before).await
+    rescue_fourth_node_alone(&mut hub, partition.parse()?, &before).await
 }
 
 /// Rescues node 4 alone. The partition that it lacks begins empty, and the others keep their events.
-async fn fourth_goes_on_without(
+async fn rescue_fourth_node_alone(
     hub: &mut Hub,
     lacking: u16,
     before: &Contents,
@@ -189,7 +189,7 @@ async fn fourth_goes_on_without(
     let rescue = ["rescue", "--config", &config, "--lost", "1,2,3"];
     let [right, wrong] = [lacking, (lacking + 1) % PARTITIONS].map(|id| id.to_string());
     let accepting = |loss| [&rescue[..], &CONFIRM, &["--accept-loss", loss]].concat();
-    hub.refuses(&accepting(&wrong), &format!("--accept-loss {right}"))
+    hub.assert_fails(&accepting(&wrong), &format!("--accept-loss {right}"))
         .await?;
     hub.roost(&accepting(&right)).await?;
     hub.start(4..=4).await?;
@@ -213,7 +213,7 @@ async fn fourth_goes_on_without(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn root_on_a_node_gets_the_key_that_nobody_wrote_down() -> anyhow::Result<()> {
+async fn root_on_a_node_recovers_a_lost_owner_key() -> anyhow::Result<()> {
     let hub = Hub::new("locked-out", 1).await?;
     let operator = hub.fleet.operator(1);
     operator
@@ -226,7 +226,7 @@ async fn root_on_a_node_gets_the_key_that_nobody_wrote_down() -> anyhow::Result<
     operator
         .run(&["hub", "show", "--connection-string", &owner])
         .await?;
-    until("a line in the log", PATIENCE, async || {
+    until("a line in the log", WAIT_TIMEOUT, async || {
         let log = hub.fleet.log(1);
         log.contains("recover owner key").then_some(()).ok_or(log)
     })

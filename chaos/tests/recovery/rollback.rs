@@ -1,11 +1,11 @@
-//! One machine is rolled back while the only node that knows better is down.
+//! One machine is rolled back while the only node with the newer entries is down.
 
 use std::process::Command;
 
 use roost_chaos::harness::until;
 use rustix::process::Signal;
 
-use crate::hub::{Hub, PARTITIONS, PATIENCE};
+use crate::hub::{Hub, PARTITIONS, WAIT_TIMEOUT};
 use crate::rescue::fails_to_start;
 
 /// How many events with this body a node shows.
@@ -36,7 +36,7 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     hub.fleet.signal(3, Signal::CONT)?;
     assert!(copied.success());
     hub.fleet.kill(2)?;
-    until("writes without node 2", PATIENCE, || {
+    until("writes without node 2", WAIT_TIMEOUT, || {
         hub.send(1, b"only at nodes 1 and 3")
     })
     .await?;
@@ -51,7 +51,7 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     hub.fleet.until_ready(2).await?;
     hub.send(2, b"of the second history").await?;
 
-    // The second start goes by what the first one has noted on the disk.
+    // The second start relies on the marker that the first one stored.
     for _ in 0..2 {
         fails_to_start(&mut hub, 1, "has diverged from the cluster's").await?;
         assert!(hub.fleet.log(1).contains("roost cluster remove --id 1"));

@@ -147,9 +147,9 @@ async fn restore(hub: &Hub, options: &str, expected: &str) -> anyhow::Result<()>
 /// Runs a command line in which `FILE` stands for the backup.
 async fn run(hub: &Hub, line: &str) -> anyhow::Result<String> {
     let file = hub.file("hub.backup");
-    let words = Vec::from_iter(
+    let args = Vec::from_iter(
         line.split(' ')
             .map(|word| if word == "FILE" { file.as_str() } else { word }),
     );
-    hub.fleet.operator(1).run(&words).await
+    hub.fleet.operator(1).run(&args).await
 }

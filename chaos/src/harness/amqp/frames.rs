@@ -39,7 +39,7 @@ pub fn begin() -> Begin {
     }
 }
 
-/// A link to (as a sender) or from (as a receiver) this node of the hub.
+/// Returns an `attach` for a link that sends to or receives from `address`.
 pub fn attach(handle: u32, role: Role, address: &str) -> Attach {
     let own = format!("{address} {handle}");
     let (source, target) = match role {
@@ -98,7 +98,7 @@ pub fn transfer(handle: u32, delivery: u32) -> Transfer {
     }
 }
 
-/// A request on `$cbs` that puts this token.
+/// Returns a `$cbs` put-token request.
 pub fn put_token(id: u64, token: &str) -> Bytes {
     let message = Message {
         properties: Some(Properties {

@@ -13,12 +13,12 @@ use rustls::ClientConfig;
 use super::frames;
 use super::wire::{AMQP_HEADER, Heard, Wire};
 
-/// Bytes of one part of a message; header and performative fit into the frame beside it.
-const PART: usize = 60_000;
+/// Maximum payload per transfer, leaving room in the frame for the header and performative.
+const MAX_TRANSFER_BYTES: usize = 60_000;
 
 /// The session of a [`Peer`].
 const CHANNEL: u16 = 0;
-/// Its links to and from `$cbs`.
+/// Handles of the links to and from `$cbs`.
 const CBS_SENDER: u32 = 0;
 const CBS_RECEIVER: u32 = 1;
 
@@ -35,14 +35,14 @@ pub struct Peer {
 /// A performative from the hub, with its payload.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Said {
-    /// Its session.
+    /// The session's channel number.
     pub channel: u16,
     pub performative: Performative,
     /// The message of a transfer.
     pub payload: Bytes,
 }
 
-/// The hub ended a link, a session or the connection, and why.
+/// A `detach`, `end` or `close` from the hub, with its error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Farewell {
     /// `detach`, `end` or `close`.
@@ -56,22 +56,22 @@ pub struct Farewell {
 }
 
 impl Peer {
-    /// Opens a connection and begins a session. Nobody is authenticated.
+    /// Opens a connection and begins a session, without authenticating.
     ///
     /// # Errors
-    /// The node does not answer as it should.
+    /// The handshake fails.
     pub fn open(
         address: SocketAddr,
         tls: Arc<ClientConfig>,
-        patience: Duration,
+        timeout: Duration,
     ) -> anyhow::Result<Self> {
-        Self::open_on(Wire::connect(address, tls, patience)?, &frames::open())
+        Self::open_on(Wire::connect(address, tls, timeout)?, &frames::open())
     }
 
     /// Sends `open` and begins a session on a connection that has completed at most the SASL exchange.
     ///
     /// # Errors
-    /// The node does not answer as it should.
+    /// The handshake fails.
     pub fn open_on(wire: Wire, open: &Open) -> anyhow::Result<Self> {
         let mut peer = Self::on(wire);
         peer.wire.queue(&AMQP_HEADER);
@@ -81,11 +81,11 @@ impl Peer {
             Some(Heard::Header(AMQP_HEADER)) => {}
             other => bail!("expected the header of AMQP, not {other:?}"),
         }
-        peer.await_said("open", |said| {
-            matches!(said.performative, Performative::Open(_))
+        peer.await_said("open", |frame| {
+            matches!(frame.performative, Performative::Open(_))
         })?;
-        peer.await_said("begin", |said| {
-            matches!(said.performative, Performative::Begin(_))
+        peer.await_said("begin", |frame| {
+            matches!(frame.performative, Performative::Begin(_))
         })?;
         Ok(peer)
     }
@@ -102,7 +102,7 @@ impl Peer {
     /// Sends a performative in the session.
     ///
     /// # Errors
-    /// The connection is gone.
+    /// The connection is closed.
     pub fn say(&mut self, body: &impl Encode) -> anyhow::Result<()> {
         self.say_with(body, &[])
     }
@@ -110,16 +110,16 @@ impl Peer {
     /// Sends a performative with a payload.
     ///
     /// # Errors
-    /// The connection is gone.
+    /// The connection is closed.
     pub fn say_with(&mut self, body: &impl Encode, payload: &[u8]) -> anyhow::Result<()> {
         self.wire.queue_frame(CHANNEL, body, payload);
         Ok(self.wire.flush()?)
     }
 
-    /// The next performative; none when the hub has closed the connection.
+    /// Returns the next performative, or `None` if the hub has closed the connection.
     ///
     /// # Errors
-    /// It says nothing for too long, or no performative.
+    /// The read times out, or the frame is not a performative.
     pub fn hear(&mut self) -> anyhow::Result<Option<Said>> {
         match self.wire.receive()? {
             None => Ok(None),
@@ -140,19 +140,19 @@ impl Peer {
     /// Waits for a matching performative, discarding others.
     ///
     /// # Errors
-    /// The hub ends a link, the session or the connection instead, or says nothing.
+    /// The hub ends a link, the session or the connection instead, or the read times out.
     pub fn await_said(
         &mut self,
         what: &str,
-        mut is: impl FnMut(&Said) -> bool,
+        mut predicate: impl FnMut(&Said) -> bool,
     ) -> anyhow::Result<Said> {
         loop {
-            let said = self.hear()?;
-            let said = said.with_context(|| format!("closed instead of {what}"))?;
-            if is(&said) {
-                return Ok(said);
+            let frame = self.hear()?;
+            let frame = frame.with_context(|| format!("closed instead of {what}"))?;
+            if predicate(&frame) {
+                return Ok(frame);
             }
-            if let Some(farewell) = Farewell::of(&said.performative) {
+            if let Some(farewell) = Farewell::of(&frame.performative) {
                 bail!("{farewell:?} instead of {what}");
             }
         }
@@ -161,11 +161,13 @@ impl Peer {
     /// Waits for a `detach`, `end` or `close`, discarding other frames.
     ///
     /// # Errors
-    /// The connection is gone without a word, or nothing is said.
+    /// The socket closes without such a frame, or the read times out.
     pub fn farewell(&mut self) -> anyhow::Result<Farewell> {
         loop {
-            let said = self.hear()?.context("closed without a farewell")?;
-            if let Some(farewell) = Farewell::of(&said.performative) {
+            let frame = self
+                .hear()?
+                .context("closed without detach, end or close")?;
+            if let Some(farewell) = Farewell::of(&frame.performative) {
                 return Ok(farewell);
             }
         }
@@ -179,9 +181,9 @@ impl Peer {
     pub fn attach(&mut self, attach: &Attach) -> anyhow::Result<Result<(), Farewell>> {
         self.say(attach)?;
         loop {
-            let said = self.hear()?.context("closed instead of an attach")?;
-            match &said.performative {
-                Performative::Attach(_) if attach.role == Role::Receiver && !refuses(&said) => {
+            let frame = self.hear()?.context("closed instead of an attach")?;
+            match &frame.performative {
+                Performative::Attach(_) if attach.role == Role::Receiver && !is_refusal(&frame) => {
                     return Ok(Ok(()));
                 }
                 Performative::Flow(flow) if flow.handle == Some(attach.handle) => {
@@ -196,10 +198,10 @@ impl Peer {
         }
     }
 
-    /// The same for a link that must be granted.
+    /// Like [`Peer::attach`], but treats a refusal as an error.
     ///
     /// # Errors
-    /// It is not.
+    /// The hub refuses the link.
     pub fn attached(&mut self, attach: &Attach) -> anyhow::Result<()> {
         match self.attach(attach)? {
             Ok(()) => Ok(()),
@@ -213,12 +215,12 @@ impl Peer {
         self.next_delivery += 1;
         let mut rest = payload;
         loop {
-            let (part, behind) = rest.split_at(rest.len().min(PART));
+            let (part, remainder) = rest.split_at(rest.len().min(MAX_TRANSFER_BYTES));
             let mut transfer = frames::transfer(handle, delivery);
             transfer.message_format = Some(format);
-            transfer.more = !behind.is_empty();
+            transfer.more = !remainder.is_empty();
             self.wire.queue_frame(CHANNEL, &transfer, part);
-            rest = behind;
+            rest = remainder;
             if rest.is_empty() {
                 return delivery;
             }
@@ -240,25 +242,25 @@ impl Peer {
         self.outcome(delivery)
     }
 
-    /// The outcome of a message that was sent.
+    /// Waits for the outcome of a delivery.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
     pub fn outcome(&mut self, delivery: u32) -> anyhow::Result<DeliveryState> {
-        let said = self.await_said("an outcome", |said| match &said.performative {
+        let frame = self.await_said("an outcome", |frame| match &frame.performative {
             Performative::Disposition(found) => {
                 let last = found.last.unwrap_or(found.first);
                 (found.first.0..=last.0).contains(&delivery)
             }
             _ => false,
         })?;
-        match said.performative {
+        match frame.performative {
             Performative::Disposition(found) => found.state.context("settled without a state"),
             other => bail!("{other:?} is no outcome"),
         }
     }
 
-    /// Attaches to `$cbs` on two links, with credit for answers.
+    /// Attaches to `$cbs` on two links, with credit for responses.
     ///
     /// # Errors
     /// The hub refuses.
@@ -272,7 +274,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Sends this to `$cbs` and returns its outcome.
+    /// Sends `request` to `$cbs` and returns its outcome.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
@@ -281,31 +283,38 @@ impl Peer {
         self.send(CBS_SENDER, 0, request)
     }
 
-    /// Sends this to `$cbs` and returns the status of the answer.
+    /// Sends `request` to `$cbs` and returns the response's status.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
     pub fn ask_cbs(&mut self, request: &[u8]) -> anyhow::Result<i64> {
-        Ok(self.ask_cbs_told(request)?.0)
+        Ok(self.cbs_request(request)?.0)
     }
 
     /// Sends a request to `$cbs` and returns the response's status and description.
-    fn ask_cbs_told(&mut self, request: &[u8]) -> anyhow::Result<(i64, String)> {
+    fn cbs_request(&mut self, request: &[u8]) -> anyhow::Result<(i64, String)> {
         self.attach_cbs()?;
         let _ = self.queue_message(CBS_SENDER, 0, request);
         self.wire.flush()?;
-        let answer = self.await_said("an answer", |said| {
-            matches!(said.performative, Performative::Transfer(_))
+        let response = self.await_said("a response", |frame| {
+            matches!(frame.performative, Performative::Transfer(_))
         })?;
-        let answer = Message::decode(&answer.payload)?;
-        let own = answer.application_properties.unwrap_or_default();
-        let status = own.get("status-code").and_then(|value| value.as_integer());
-        let status = status.context("an answer without a status")?;
-        let told = own.get("status-description").and_then(Value::as_text);
-        Ok((i64::try_from(status)?, told.unwrap_or_default().to_owned()))
+        let response = Message::decode(&response.payload)?;
+        let properties = response.application_properties.unwrap_or_default();
+        let status = properties
+            .get("status-code")
+            .and_then(|value| value.as_integer());
+        let status = status.context("a response without a status")?;
+        let description = properties
+            .get("status-description")
+            .and_then(Value::as_text);
+        Ok((
+            i64::try_from(status)?,
+            description.unwrap_or_default().to_owned(),
+        ))
     }
 
-    /// Puts a token and returns the status of the answer.
+    /// Puts a token and returns the response's status.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
@@ -318,15 +327,15 @@ impl Peer {
     /// # Errors
     /// The hub closes the link, session or connection.
     pub fn put_token_told(&mut self, token: &str) -> anyhow::Result<(i64, String)> {
-        self.ask_cbs_told(&frames::put_token(u64::from(self.next_delivery), token))
+        self.cbs_request(&frames::put_token(u64::from(self.next_delivery), token))
     }
 
     /// Waits until the hub has closed the socket, after our own close.
     ///
     /// # Errors
-    /// It says something else first.
+    /// Another frame arrives first.
     pub fn gone(&mut self) -> anyhow::Result<()> {
-        // It may have gone already.
+        // The socket may already be closed.
         let _ = self.say(&Close { error: None });
         match self.wire.receive()? {
             None => Ok(()),
@@ -335,9 +344,9 @@ impl Peer {
     }
 }
 
-/// An attach without the node is followed by a detach.
-fn refuses(said: &Said) -> bool {
-    matches!(&said.performative, Performative::Attach(attach) if attach.source.is_none())
+/// Returns whether this is an `attach` without a source, which announces a `detach`.
+fn is_refusal(frame: &Said) -> bool {
+    matches!(&frame.performative, Performative::Attach(attach) if attach.source.is_none())
 }
 
 impl Farewell {
@@ -363,7 +372,7 @@ impl Farewell {
     }
 }
 
-/// A frame's body that is made of bytes.
+/// A frame body of raw bytes.
 #[derive(Debug, Clone)]
 pub struct Raw(pub Vec<u8>);
 

@@ -8,16 +8,16 @@ use bytes::{BufMut, Bytes, BytesMut};
 use roost_amqp::codec::{Decode, Encode};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-/// The eight bytes in front of AMQP itself [2.2].
+/// The AMQP protocol header [2.2].
 pub const AMQP_HEADER: [u8; 8] = *b"AMQP\x00\x01\x00\x00";
-/// The eight bytes in front of the SASL layer [5.3.2].
+/// The SASL protocol header [5.3.2].
 pub const SASL_HEADER: [u8; 8] = *b"AMQP\x03\x01\x00\x00";
 
 /// Bytes of a frame header, and of a protocol header.
 const HEADER: usize = 8;
-/// One read of the socket.
-const READ: usize = 64 * 1024;
-/// Far beyond what a node sends.
+
+const READ_BYTES: usize = 64 * 1024;
+/// Far larger than any frame that a node sends.
 const MAX_FRAME: usize = 16 * 1024 * 1024;
 
 /// A blocking TLS connection to a node's AMQP port that can send arbitrary bytes.
@@ -28,16 +28,16 @@ pub struct Wire {
     output: BytesMut,
 }
 
-/// The next thing that a node sends.
+/// A protocol header or frame received from a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
     /// A protocol header.
     Header([u8; HEADER]),
     /// A frame of the SASL layer.
     Sasl(Bytes),
-    /// A frame with something in it.
+    /// A non-empty AMQP frame.
     Frame {
-        /// Its session.
+        /// The session's channel number.
         channel: u16,
         /// Performative and payload.
         body: Bytes,
@@ -45,7 +45,7 @@ pub enum Heard {
 }
 
 impl Heard {
-    /// A frame of the SASL layer as this type.
+    /// Decodes a SASL frame as `T`.
     pub fn sasl<T: Decode>(&self) -> Option<T> {
         match self {
             Self::Sasl(body) => T::from_bytes(body).ok(),
@@ -55,14 +55,14 @@ impl Heard {
 }
 
 impl Wire {
-    /// Connects, with `patience` as the I/O timeout.
+    /// Connects, with `timeout` as the I/O timeout.
     ///
     /// # Errors
-    /// The node takes no connection.
+    /// The connection attempt fails.
     pub fn connect(
         address: SocketAddr,
         tls: Arc<ClientConfig>,
-        patience: Duration,
+        timeout: Duration,
     ) -> anyhow::Result<Self> {
         let socket = TcpStream::connect(address)?;
         socket.set_nodelay(true)?;
@@ -72,7 +72,7 @@ impl Wire {
             input: BytesMut::new(),
             output: BytesMut::new(),
         };
-        wire.set_patience(patience)?;
+        wire.set_patience(timeout)?;
         Ok(wire)
     }
 
@@ -80,9 +80,9 @@ impl Wire {
     ///
     /// # Errors
     /// The socket is gone.
-    pub fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        self.stream.sock.set_read_timeout(Some(patience))?;
-        self.stream.sock.set_write_timeout(Some(patience))
+    pub fn set_patience(&self, timeout: Duration) -> io::Result<()> {
+        self.stream.sock.set_read_timeout(Some(timeout))?;
+        self.stream.sock.set_write_timeout(Some(timeout))
     }
 
     /// Appends bytes to the send buffer.
@@ -108,7 +108,7 @@ impl Wire {
         self.output.len()
     }
 
-    /// Sends what is queued.
+    /// Flushes the send buffer.
     ///
     /// # Errors
     /// The node has closed the connection, or does not read.
@@ -121,12 +121,12 @@ impl Wire {
     /// Returns the next header or frame, or `None` at EOF. Skips heartbeats.
     ///
     /// # Errors
-    /// The node says nothing for too long, or no AMQP.
+    /// The read times out, or the data is not AMQP.
     pub fn receive(&mut self) -> anyhow::Result<Option<Heard>> {
         loop {
-            while let Some(heard) = self.parse()? {
-                if !matches!(&heard, Heard::Frame { body, .. } if body.is_empty()) {
-                    return Ok(Some(heard));
+            while let Some(received) = self.parse()? {
+                if !matches!(&received, Heard::Frame { body, .. } if body.is_empty()) {
+                    return Ok(Some(received));
                 }
             }
             if !self.read()? {
@@ -147,8 +147,8 @@ impl Wire {
         let [s0, s1, s2, s3, offset, kind, c0, c1] = header;
         let size = u32::from_be_bytes([s0, s1, s2, s3]) as usize;
         let offset = usize::from(offset) * 4;
-        let sound = (HEADER..=size).contains(&offset) && size <= MAX_FRAME && kind < 2;
-        ensure!(sound, "the node sent no frame: {header:x?}");
+        let is_valid = (HEADER..=size).contains(&offset) && size <= MAX_FRAME && kind < 2;
+        ensure!(is_valid, "invalid frame header: {header:x?}");
         if self.input.len() < size {
             return Ok(None);
         }
@@ -165,7 +165,7 @@ impl Wire {
     /// Blocks until data arrives. Returns `false` at EOF.
     fn read(&mut self) -> io::Result<bool> {
         let start = self.input.len();
-        self.input.resize(start + READ, 0);
+        self.input.resize(start + READ_BYTES, 0);
         let read = self.stream.read(&mut self.input[start..]);
         self.input.truncate(start + *read.as_ref().unwrap_or(&0));
         match read {

@@ -5,7 +5,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use anyhow::{Context, bail};
 use rustix::process::Pid;
 
-/// The lock file in a data folder: locked by the process whose number it holds.
+/// The lock file in a data folder: locked by the process whose PID it contains.
 const LOCK: &str = "roost.pid";
 
 /// A running `roost node`; killed when dropped.

@@ -6,14 +6,14 @@ use crate::mixed::journal::Journal;
 use crate::mixed::ledger::{Mark, Swap};
 
 /// The versions that each write led to.
-type Made = BTreeMap<Mark, Vec<u64>>;
+type WrittenVersions = BTreeMap<Mark, Vec<u64>>;
 
 /// An acknowledged write made the version that its acknowledgement named. No write was done twice, and
 /// none that was refused was done at all.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let history = facts.history;
-    let desired = made(history.desired());
+    let desired = written_versions(history.desired());
     for journal in &ledger.desired {
         compare(
             journal,
@@ -27,7 +27,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         let mark = |swap: &Swap| swap.mark.clone();
         compare(journal, mark, |seen| seen.desired, &desired, findings);
     }
-    let reported = made(history.reported());
+    let reported = written_versions(history.reported());
     let mark = |number: &u64| Mark {
         key: "count".to_owned(),
         number: *number,
@@ -41,9 +41,9 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     );
 }
 
-/// Each number in a change is a mark; only its writer's key has a number that no other write has.
-fn made<'a>(sections: impl Iterator<Item = &'a Section>) -> Made {
-    let mut made = Made::new();
+/// Indexes versions by the key and number written. Only a writer's own key identifies a write uniquely.
+fn written_versions<'a>(sections: impl Iterator<Item = &'a Section>) -> WrittenVersions {
+    let mut written_versions = WrittenVersions::new();
     for section in sections {
         for (key, number) in &section.patch {
             let Some(number) = number.as_u64() else {
@@ -53,36 +53,43 @@ fn made<'a>(sections: impl Iterator<Item = &'a Section>) -> Made {
                 key: key.clone(),
                 number,
             };
-            made.entry(mark).or_default().push(section.version);
+            written_versions
+                .entry(mark)
+                .or_default()
+                .push(section.version);
         }
     }
-    made
+    written_versions
 }
 
 fn compare<Q, A>(
     journal: &Journal<Q, A>,
     mark: impl Fn(&Q) -> Mark,
     version: impl Fn(&A) -> u64,
-    made: &Made,
+    written_versions: &WrittenVersions,
     findings: &mut Findings,
 ) {
     for attempt in journal.attempts().iter() {
-        let mark = mark(&attempt.asked);
-        let made = made.get(&mark).map(Vec::as_slice).unwrap_or_default();
-        if made.len() > 1 {
-            let what = format!("{mark:?} was written more than once: versions {made:?}");
+        let mark = mark(&attempt.request);
+        let written_versions = written_versions
+            .get(&mark)
+            .map(Vec::as_slice)
+            .unwrap_or_default();
+        if written_versions.len() > 1 {
+            let what =
+                format!("{mark:?} was written more than once: versions {written_versions:?}");
             findings.broken.push(what);
         }
-        if attempt.is_refused() && !made.is_empty() {
+        if attempt.is_refused() && !written_versions.is_empty() {
             let what = format!("{mark:?} was refused ({:?}) and written", attempt.why());
             findings.broken.push(what);
         }
         match attempt.acked().map(&version) {
-            Some(acked) if !made.contains(&acked) => findings.broken.push(format!(
-                "{mark:?} was acknowledged as version {acked}, but made {made:?}"
+            Some(acked) if !written_versions.contains(&acked) => findings.broken.push(format!(
+                "{mark:?} was acknowledged as version {acked}, but made {written_versions:?}"
             )),
             Some(_) => findings.evidence.writes += 1,
-            None if attempt.why().is_some() && !made.is_empty() => {
+            None if attempt.why().is_some() && !written_versions.is_empty() => {
                 findings.evidence.unknown_done += 1;
             }
             None => {}

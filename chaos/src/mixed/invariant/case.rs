@@ -35,12 +35,12 @@ impl Case {
         self.zero + Duration::from_millis(millis)
     }
 
-    /// A session at node 1 that was granted at once. Messages are told by when they were sent and acknowledged.
+    /// A session at node 1 that was granted at once. `messages` holds send and acknowledgement times.
     pub(super) fn session(
         &self,
         since: u64,
         messages: &[(u64, Option<u64>)],
-        over: u64,
+        ended_at: u64,
     ) -> Session {
         let messages = messages.iter();
         let messages = messages.map(|(sent, acked)| {
@@ -49,10 +49,10 @@ impl Case {
         });
         Session {
             node: 1,
-            asked: self.at(since),
+            requested_at: self.at(since),
             since: self.at(since),
             messages: messages.collect(),
-            over: Some(self.at(over)),
+            ended_at: Some(self.at(ended_at)),
         }
     }
 

@@ -28,9 +28,9 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         findings.evidence.broken_connections += u64::from(connection.broken.is_some());
     }
     let newest = contents.keys().next_back().copied();
-    let knows = sent.connections.last().and_then(Connection::knows);
-    if newest.is_some() && knows != newest {
-        let what = format!("the device knows desired version {knows:?}, not {newest:?}");
+    let latest_version = sent.connections.last().and_then(Connection::latest_version);
+    if newest.is_some() && latest_version != newest {
+        let what = format!("the device knows desired version {latest_version:?}, not {newest:?}");
         findings.broken.push(what);
     }
 }
@@ -45,12 +45,12 @@ fn order(connection: &Connection) -> Option<String> {
         && *first > read + 1
     {
         return Some(format!(
-            "read desired version {read} and was told of {first} next"
+            "read desired version {read} and was notified of {first} next"
         ));
     }
     let gap = versions.windows(2).find(|pair| pair[1] != pair[0] + 1)?;
     Some(format!(
-        "was told of desired version {} after {}",
+        "was notified of desired version {} after {}",
         gap[1], gap[0]
     ))
 }
@@ -58,20 +58,21 @@ fn order(connection: &Connection) -> Option<String> {
 /// The properties as the device derives them from its notifications.
 fn content(connection: &Connection, contents: &Contents<'_>) -> Option<String> {
     let (read, document) = connection.read.as_ref()?;
-    let mut has = properties(document);
+    let mut actual = properties(document);
     let later = connection
         .notices
         .iter()
         .filter(|(version, _)| version > read);
     for (version, notice) in later {
-        merge(&mut has, &properties(notice));
+        merge(&mut actual, &properties(notice));
         let Some(expected) = contents.get(version) else {
             return Some(format!(
-                "was told of desired version {version}, which never was"
+                "was notified of desired version {version}, which does not exist"
             ));
         };
-        if has != **expected {
-            let what = format!("has {has:?} at desired version {version}, which is {expected:?}");
+        if actual != **expected {
+            let what =
+                format!("has {actual:?} at desired version {version}, which is {expected:?}");
             return Some(what);
         }
     }
@@ -95,7 +96,7 @@ mod tests {
 
     #[test]
     fn a_skipped_or_repeated_version_is_reported() {
-        let told = |versions: &[u64]| {
+        let check_order = |versions: &[u64]| {
             let notices: Vec<_> = versions
                 .iter()
                 .map(|version| (*version, json!({})))
@@ -103,10 +104,10 @@ mod tests {
             order(&connection(Some((5, json!({}))), &notices))
         };
         for fine in [&[][..], &[6, 7], &[4, 5, 6]] {
-            assert_eq!(told(fine), None);
+            assert_eq!(check_order(fine), None);
         }
         for broken in [&[7][..], &[6, 8], &[6, 6], &[7, 6]] {
-            assert!(told(broken).is_some(), "{broken:?}");
+            assert!(check_order(broken).is_some(), "{broken:?}");
         }
     }
 

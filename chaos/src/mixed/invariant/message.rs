@@ -16,37 +16,43 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     for delivery in &sent.messages {
         delivered.entry(&delivery.id).or_default().push(delivery);
     }
-    let told = told(ledger.device.as_str(), facts.batches, &mut findings.broken);
+    let feedback_by_message =
+        feedback_by_message(ledger.device.as_str(), facts.batches, &mut findings.broken);
     let mut known = BTreeSet::new();
     for attempt in ledger.messages.attempts().iter() {
-        let id = attempt.asked.as_str();
+        let id = attempt.request.as_str();
         known.insert(id.to_owned());
-        let came = delivered.get(id).map_or(0, Vec::len);
-        let ends = told.get(id).map(Vec::as_slice).unwrap_or_default();
+        let received = delivered.get(id).map_or(0, Vec::len);
+        let records = feedback_by_message
+            .get(id)
+            .map(Vec::as_slice)
+            .unwrap_or_default();
         let broken = match &attempt.outcome {
-            Outcome::Acked(_) if came == 0 => Some("was acknowledged and never came"),
-            Outcome::Acked(_) if ends.is_empty() => Some("was acknowledged and nothing told of it"),
-            Outcome::Refused(_) if came + ends.len() > 0 => Some("was refused and came"),
-            Outcome::Unknown(_) if (came == 0) != ends.is_empty() => {
-                Some("came and nothing told of it, or the other way round")
+            Outcome::Acked(_) if received == 0 => Some("was acknowledged but not delivered"),
+            Outcome::Acked(_) if records.is_empty() => Some("was acknowledged but has no feedback"),
+            Outcome::Refused(_) if received + records.len() > 0 => {
+                Some("was refused but delivered")
+            }
+            Outcome::Unknown(_) if (received == 0) != records.is_empty() => {
+                Some("has either a delivery or feedback, but not both")
             }
             _ => None,
         };
-        let broken = broken.or((ends.len() > 1).then_some("came to an end twice"));
-        let odd = ends.iter().any(|end| end.status != SUCCESS);
-        if let Some(what) = broken.or(odd.then_some("did not come to a good end")) {
+        let broken = broken.or((records.len() > 1).then_some("has two outcomes"));
+        let failed = records.iter().any(|end| end.status != SUCCESS);
+        if let Some(what) = broken.or(failed.then_some("was not completed")) {
             let outcome = &attempt.outcome;
             findings
                 .broken
-                .push(format!("message {id} {what}: {outcome:?}, {ends:?}"));
+                .push(format!("message {id} {what}: {outcome:?}, {records:?}"));
         }
-        findings.evidence.feedback += ends.len() as u64;
-        findings.evidence.redelivered += came.saturating_sub(1) as u64;
+        findings.evidence.feedback += records.len() as u64;
+        findings.evidence.redelivered += received.saturating_sub(1) as u64;
     }
     for id in delivered.keys().filter(|id| !known.contains(**id)) {
         findings
             .broken
-            .push(format!("message {id} came, which nobody sent"));
+            .push(format!("message {id} was delivered but never sent"));
     }
     let again = delivered
         .values()
@@ -55,36 +61,38 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
 }
 
 /// Returns the distinct feedback outcomes of each message.
-fn told(
+fn feedback_by_message(
     device: &str,
     batches: &[Batch],
     broken: &mut Vec<String>,
 ) -> BTreeMap<String, Vec<Record>> {
-    let mut told: BTreeMap<String, Vec<Record>> = BTreeMap::new();
+    let mut feedback_by_message: BTreeMap<String, Vec<Record>> = BTreeMap::new();
     let mut done = BTreeSet::new();
     for batch in batches {
-        let about = batch
+        let matching = batch
             .records
             .iter()
             .filter(|record| record.device == device);
-        let mut here = BTreeSet::new();
-        for record in about {
+        let mut in_batch = BTreeSet::new();
+        for record in matching {
             if done.contains(record) {
-                broken.push(format!("{record:?} was told again after it was completed"));
+                broken.push(format!("{record:?} was redelivered after it was completed"));
             }
-            if !here.insert(record) {
-                broken.push(format!("{record:?} stands in one batch twice"));
+            if !in_batch.insert(record) {
+                broken.push(format!("{record:?} appears in one batch twice"));
             }
-            let ends = told.entry(record.message.clone()).or_default();
-            if !ends.contains(record) {
-                ends.push(record.clone());
+            let records = feedback_by_message
+                .entry(record.message.clone())
+                .or_default();
+            if !records.contains(record) {
+                records.push(record.clone());
             }
         }
         if batch.completed {
-            done.extend(here);
+            done.extend(in_batch);
         }
     }
-    told
+    feedback_by_message
 }
 
 fn twice_on_one_connection(deliveries: &[&Delivery]) -> bool {
@@ -92,45 +100,45 @@ fn twice_on_one_connection(deliveries: &[&Delivery]) -> bool {
     connections.len() < deliveries.len()
 }
 
-/// An acknowledged message comes for the first time before all that were sent after it. One of unknown
-/// outcome may still be on its way when the next is taken, and come later.
+/// An acknowledged message is first delivered before all later ones. A message of unknown outcome may still be in
+/// flight when the next is accepted, so it may be delivered late.
 pub(super) fn in_order(facts: &Facts<'_>, findings: &mut Findings) {
     let attempts = facts.ledger.messages.attempts();
     let deliveries = &facts.ledger.sent.lock().messages;
-    let came: Vec<&str> = deliveries.iter().map(|one| one.id.as_str()).collect();
+    let received: Vec<&str> = deliveries.iter().map(|one| one.id.as_str()).collect();
     let sent = attempts.iter().map(|one| {
         let acked = matches!(one.outcome, Outcome::Acked(_));
-        (one.asked.as_str(), acked)
+        (one.request.as_str(), acked)
     });
-    if let Some((early, late)) = out_of_order(sent, &came) {
+    if let Some((early, late)) = out_of_order(sent, &received) {
         let what = format!("message {early} came before {late} for the first time");
         findings.broken.push(what);
     }
 }
 
-/// A message that came before one that was sent earlier and had been acknowledged. `sent` are ids and
-/// whether they were.
+/// A message that came before one that was sent earlier and had been acknowledged. `sent` yields each id and whether it
+/// was acknowledged.
 fn out_of_order<'a>(
     sent: impl Iterator<Item = (&'a str, bool)>,
-    came: &[&'a str],
+    received: &[&'a str],
 ) -> Option<(&'a str, &'a str)> {
     let sent = sent.enumerate();
     let sent: BTreeMap<&str, (usize, bool)> = sent
-        .map(|(place, (id, acked))| (id, (place, acked)))
+        .map(|(index, (id, acked))| (id, (index, acked)))
         .collect();
     let mut seen = BTreeSet::new();
     let mut latest: Option<(usize, &str)> = None;
-    for id in came.iter().copied().filter(|id| seen.insert(*id)) {
-        let Some((place, acked)) = sent.get(id).copied() else {
+    for id in received.iter().copied().filter(|id| seen.insert(*id)) {
+        let Some((index, acked)) = sent.get(id).copied() else {
             continue;
         };
         match latest {
-            Some((before, early)) if before > place => {
+            Some((before, early)) if before > index => {
                 if acked {
                     return Some((early, id));
                 }
             }
-            _ => latest = Some((place, id)),
+            _ => latest = Some((index, id)),
         }
     }
     None
@@ -161,28 +169,28 @@ mod tests {
     fn feedback_is_redelivered_only_until_completed() {
         let mut broken = Vec::new();
         let again = [batch(&[("a", "1")], false), batch(&[("a", "1")], true)];
-        let ends = told("d", &again, &mut broken);
-        assert_eq!((ends["a"].len(), broken.len()), (1, 0));
+        let records = feedback_by_message("d", &again, &mut broken);
+        assert_eq!((records["a"].len(), broken.len()), (1, 0));
         let completed = [batch(&[("a", "1")], true), batch(&[("a", "1")], true)];
-        told("d", &completed, &mut broken);
+        feedback_by_message("d", &completed, &mut broken);
         assert_eq!(broken.len(), 1);
-        told("d", &[batch(&[("a", "1"), ("a", "1")], true)], &mut broken);
+        feedback_by_message("d", &[batch(&[("a", "1"), ("a", "1")], true)], &mut broken);
         assert_eq!(broken.len(), 2);
     }
 
     #[test]
     fn a_message_that_was_settled_twice_has_two_ends() {
         let twice = [batch(&[("a", "1")], true), batch(&[("a", "2")], true)];
-        let ends = told("d", &twice, &mut Vec::new());
-        assert_eq!(ends["a"], [record("a", "1"), record("a", "2")]);
-        assert!(told("e", &twice, &mut Vec::new()).is_empty());
+        let records = feedback_by_message("d", &twice, &mut Vec::new());
+        assert_eq!(records["a"], [record("a", "1"), record("a", "2")]);
+        assert!(feedback_by_message("e", &twice, &mut Vec::new()).is_empty());
     }
 
     #[test]
-    fn only_a_message_of_unknown_outcome_may_come_behind_later_ones() {
-        let came = ["a", "c", "d", "b", "a"];
+    fn only_a_message_of_unknown_outcome_may_be_overtaken() {
+        let received = ["a", "c", "d", "b", "a"];
         let order =
-            |acked: [bool; 4]| out_of_order(["a", "b", "c", "d"].into_iter().zip(acked), &came);
+            |acked: [bool; 4]| out_of_order(["a", "b", "c", "d"].into_iter().zip(acked), &received);
         assert_eq!(order([true; 4]), Some(("d", "b")));
         assert_eq!(order([true, false, true, true]), None);
         assert_eq!(order([false, true, false, false]), Some(("d", "b")));

@@ -11,11 +11,11 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         *runs.entry(id).or_default() += 1;
     }
     for attempt in facts.ledger.methods.attempts().iter() {
-        let id = attempt.asked.as_str();
+        let id = attempt.request.as_str();
         let count = runs.remove(id).unwrap_or_default();
         let broken = match &attempt.outcome {
             _ if count > 1 => true,
-            Outcome::Acked(answer) => count != 1 || answer.as_str() != Some(id),
+            Outcome::Acked(response) => count != 1 || response.as_str() != Some(id),
             Outcome::Refused(_) => count > 0,
             Outcome::Unknown(_) => false,
         };

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use super::version::{Told, first_step_back};
+use super::version::{Observation, first_regression};
 use super::{Facts, Findings};
 use crate::mixed::ledger::EntryCall;
 use crate::mixed::workload::entry::count;
@@ -10,11 +10,11 @@ use crate::mixed::workload::entry::count;
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut tags = BTreeSet::new();
     let mut counts = BTreeSet::new();
-    let mut told = Vec::new();
+    let mut observed = Vec::new();
     let mut unknown = 0;
     for journal in &facts.ledger.entries {
         for attempt in journal.attempts().iter() {
-            let write = match &attempt.asked {
+            let write = match &attempt.request {
                 EntryCall::Read => None,
                 EntryCall::Write { etag } => Some(etag),
             };
@@ -22,8 +22,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
                 unknown += u64::from(write.is_some() && !attempt.is_refused());
                 continue;
             };
-            told.push(Told {
-                begun: attempt.begun,
+            observed.push(Observation {
+                started_at: attempt.started_at,
                 ended: attempt.ended,
                 version: *count,
                 write: write.is_some(),
@@ -39,7 +39,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             }
         }
     }
-    let back = first_step_back("the registry entry", told);
+    let back = first_regression("the registry entry", observed);
     findings.broken.extend(back);
     let acked = counts.len() as u64;
     for (node, entry) in (1..).zip(facts.entries) {
@@ -62,14 +62,14 @@ mod tests {
     use crate::mixed::invariant::case::Case;
     use crate::mixed::journal::{Attempt, Outcome};
 
-    /// Calls one after the other, a second each, by two writers in turn; what nodes say in the end.
+    /// Checks sequential calls by two alternating writers. `ends` holds each node's final count.
     fn broken(calls: &[(EntryCall, Outcome<u64>)], ends: &[u64]) -> Vec<String> {
         let case = Case::default();
-        for (turn, (asked, outcome)) in (0u64..).zip(calls) {
+        for (turn, (request, outcome)) in (0u64..).zip(calls) {
             let journal = &case.ledger.entries[usize::from(turn % 2 == 1)];
             journal.attempts().push(Attempt {
-                asked: asked.clone(),
-                begun: case.at(turn * 1000),
+                request: request.clone(),
+                started_at: case.at(turn * 1000),
                 ended: case.at(turn * 1000 + 500),
                 outcome: outcome.clone(),
             });
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_write_of_unknown_outcome_may_have_counted_or_not() {
-        let unknown = Outcome::Unknown("no answer".to_owned());
+        let unknown = Outcome::Unknown("no response".to_owned());
         let calls = [
             write("a", Outcome::Acked(1)),
             write("b", unknown),

@@ -6,13 +6,13 @@ use crate::mixed::journal::Attempt;
 use crate::mixed::ledger::Access;
 
 /// Once it was acknowledged that a device is disabled, it can neither connect nor have anything acknowledged
-/// until somebody enables it, and its session is cut.
+/// until it is enabled again, and its session is closed.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let access = ledger.access.attempts();
-    let visits = ledger.visits.all();
-    for (index, visit) in visits.iter().enumerate() {
-        if is_shut(&access, visit.asked, visit.since) {
+    let guest_sessions = ledger.guest_sessions.all();
+    for (index, visit) in guest_sessions.iter().enumerate() {
+        if is_disabled(&access, visit.requested_at, visit.since) {
             let what = format!("session {index} was granted to a device that is disabled");
             findings.broken.push(what);
         }
@@ -20,42 +20,49 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             .messages
             .iter()
             .filter_map(|(sent, acked)| Some((*sent, (*acked)?)));
-        if acked.any(|(sent, acked)| is_shut(&access, sent, acked)) {
+        if acked.any(|(sent, acked)| is_disabled(&access, sent, acked)) {
             let what = format!("a message of session {index} was acknowledged");
             findings
                 .broken
                 .push(format!("{what}, whose device was disabled"));
         }
     }
-    for disabled in access.iter().filter(|one| shuts(one)) {
-        let mut before = visits.iter().filter(|one| one.since < disabled.begun);
-        // The guest has one at a time.
+    for disabled in access.iter().filter(|one| is_acked_disable(one)) {
+        let mut before = guest_sessions
+            .iter()
+            .filter(|one| one.since < disabled.started_at);
+        // The guest has one session at a time.
         let last = before.next_back();
         if let Some(visit) = last.filter(|visit| facts.outlives(visit, disabled.ended)) {
-            let what = format!("a session at node {} was not cut", visit.node);
+            let what = format!("a session at node {} was not closed", visit.node);
             findings
                 .broken
                 .push(format!("{what} when its device was disabled"));
         }
         findings.evidence.revocations += 1;
     }
-    stored("visit", &visits, facts.visits, &mut findings.broken);
+    stored(
+        "visit",
+        &guest_sessions,
+        facts.guest_sessions,
+        &mut findings.broken,
+    );
 }
 
-fn shuts(attempt: &Attempt<Access, ()>) -> bool {
-    attempt.asked == Access::Disabled && attempt.acked().is_some()
+fn is_acked_disable(attempt: &Attempt<Access, ()>) -> bool {
+    attempt.request == Access::Disabled && attempt.acked().is_some()
 }
 
-/// Returns whether the device was certainly disabled from `begun` to `ended`: disabling was acknowledged before, and no
-/// attempt to enable it had started.
-fn is_shut(access: &[Attempt<Access, ()>], begun: Instant, ended: Instant) -> bool {
-    let before = access.partition_point(|one| one.ended < begun);
-    let Some(shut) = access[..before].iter().rposition(shuts) else {
+/// Returns whether the device was certainly disabled from `started_at` to `ended`: disabling was acknowledged before,
+/// and no attempt to enable it had started.
+fn is_disabled(access: &[Attempt<Access, ()>], started_at: Instant, ended: Instant) -> bool {
+    let before = access.partition_point(|one| one.ended < started_at);
+    let Some(disabled_index) = access[..before].iter().rposition(is_acked_disable) else {
         return false;
     };
-    let since = access[shut + 1..].iter();
-    let mut since = since.take_while(|one| one.begun < ended);
-    !since.any(|one| one.asked == Access::Granted && !one.is_refused())
+    let since = access[disabled_index + 1..].iter();
+    let mut since = since.take_while(|one| one.started_at < ended);
+    !since.any(|one| one.request == Access::Granted && !one.is_refused())
 }
 
 #[cfg(test)]
@@ -64,14 +71,14 @@ mod tests {
     use crate::mixed::invariant::case::{Case, runs};
     use crate::mixed::journal::Outcome;
 
-    /// Disabled from 1 s on, enabled at 2 s, as far as anybody knows; one session with one message.
-    fn broken(since: u64, sent: u64, over: u64, enabled: Outcome<()>) -> Vec<String> {
+    /// Disabled from 1 s on, enabled at 2 s with the outcome `enabled`; one session with one message.
+    fn broken(since: u64, sent: u64, ended_at: u64, enabled: Outcome<()>) -> Vec<String> {
         let case = Case::default();
         let access = &case.ledger.access;
-        let note = |asked, at, outcome| {
+        let note = |request, at, outcome| {
             access.attempts().push(Attempt {
-                asked,
-                begun: case.at(at),
+                request,
+                started_at: case.at(at),
                 ended: case.at(at + 10),
                 outcome,
             })
@@ -79,14 +86,14 @@ mod tests {
         note(Access::Disabled, 1000, Outcome::Acked(()));
         note(Access::Granted, 2000, enabled);
         let message = [(sent, Some(sent + 5))];
-        *case.ledger.visits.all() = vec![case.session(since, &message, over)];
+        *case.ledger.guest_sessions.all() = vec![case.session(since, &message, ended_at)];
         let runs = runs(&[(0, 0)]);
-        case.check(check, |facts| facts.visits = &runs)
+        case.check(check, |facts| facts.guest_sessions = &runs)
     }
 
     #[test]
     fn a_device_works_until_it_is_disabled_and_from_when_it_may_be_enabled_again() {
-        let unknown = || Outcome::Unknown("no answer".to_owned());
+        let unknown = || Outcome::Unknown("no response".to_owned());
         assert_eq!(broken(500, 900, 1100, Outcome::Acked(())), [""; 0]);
         assert_eq!(broken(500, 1005, 1100, Outcome::Acked(())), [""; 0]);
         assert_eq!(broken(2001, 2002, 90_000, unknown()), [""; 0]);
@@ -100,6 +107,6 @@ mod tests {
         let connected = broken(2500, 2600, 3000, refused());
         assert!(connected[0].contains("session 0 was granted"));
         let lasting = broken(500, 900, 60_000, Outcome::Acked(()));
-        assert!(lasting[0].contains("was not cut"));
+        assert!(lasting[0].contains("was not closed"));
     }
 }

@@ -13,8 +13,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         for attempt in journal.attempts().iter() {
             if attempt.acked().is_some() {
                 acked += 1;
-                if !tags.insert(attempt.asked.etag.clone()) {
-                    let tag = &attempt.asked.etag;
+                if !tags.insert(attempt.request.etag.clone()) {
+                    let tag = &attempt.request.etag;
                     findings
                         .broken
                         .push(format!("tag {tag} let two writes through"));

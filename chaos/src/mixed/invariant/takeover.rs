@@ -7,7 +7,7 @@ use crate::mixed::session::Session;
 /// Only an identity's newest session is valid. A replaced session is closed, its later messages are not acknowledged,
 /// and messages are stored in session order.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
-    let sessions = facts.ledger.rivals.all();
+    let sessions = facts.ledger.takeover_sessions.all();
     let newer = sessions.iter().skip(1);
     for (index, (session, newer)) in sessions.iter().zip(newer).enumerate() {
         if let Some(number) = acked_after(session, newer.since) {
@@ -18,12 +18,17 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         }
         if facts.outlives(session, newer.since) {
             let node = session.node;
-            let what = format!("session {index}, at node {node}, was not cut");
+            let what = format!("session {index}, at node {node}, was not closed");
             findings.broken.push(format!("{what} when it was replaced"));
         }
         findings.evidence.takeovers += 1;
     }
-    stored("session", &sessions, facts.rivals, &mut findings.broken);
+    stored(
+        "session",
+        &sessions,
+        facts.takeover_sessions,
+        &mut findings.broken,
+    );
 }
 
 /// The first message that was sent after a moment and acknowledged.
@@ -56,18 +61,18 @@ pub(super) fn stored(what: &str, sessions: &[Session], runs: &[Run], broken: &mu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mixed::Excuse;
+    use crate::mixed::Exemption;
     use crate::mixed::invariant::case::{Case, runs};
 
     /// Two sessions, the second one granted after a second.
-    fn broken(first: &[(u64, Option<u64>)], over: u64, stored: &[(u64, usize)]) -> Vec<String> {
+    fn broken(first: &[(u64, Option<u64>)], ended_at: u64, stored: &[(u64, usize)]) -> Vec<String> {
         let case = Case::default();
-        *case.ledger.rivals.all() = vec![
-            case.session(0, first, over),
+        *case.ledger.takeover_sessions.all() = vec![
+            case.session(0, first, ended_at),
             case.session(1000, &[(1100, Some(1110))], 90_000),
         ];
         let runs = runs(stored);
-        case.check(check, |facts| facts.rivals = &runs)
+        case.check(check, |facts| facts.takeover_sessions = &runs)
     }
 
     #[test]
@@ -82,25 +87,25 @@ mod tests {
         let acked = broken(&[(1050, Some(1060))], 1200, &[(0, 0), (0, 1)]);
         assert!(acked[0].contains("message 0 of session 0 was acknowledged"));
         let uncut = broken(&[(100, Some(110))], 60_000, &[(0, 0), (0, 1)]);
-        assert!(uncut[0].contains("was not cut"));
+        assert!(uncut[0].contains("was not closed"));
         let disorder = broken(&[(100, Some(110))], 1200, &[(0, 1), (0, 0)]);
         assert!(disorder[0].contains("of an older connection"));
     }
 
     #[test]
-    fn a_session_whose_node_could_not_be_told_is_excused() {
+    fn a_session_at_a_faulty_node_is_exempt() {
         let case = Case::default();
-        *case.ledger.rivals.all() = vec![
+        *case.ledger.takeover_sessions.all() = vec![
             case.session(0, &[], 60_000),
             case.session(1000, &[], 90_000),
         ];
-        let excuse = |node| Excuse {
+        let exemption = |node| Exemption {
             node,
             from: case.at(500),
             to: case.at(59_000),
         };
-        let excused = |node| case.check(check, |facts| facts.excuses = vec![excuse(node)]);
-        assert_eq!(excused(1), [""; 0]);
-        assert_eq!(excused(2).len(), 1);
+        let exempt = |node| case.check(check, |facts| facts.exemptions = vec![exemption(node)]);
+        assert_eq!(exempt(1), [""; 0]);
+        assert_eq!(exempt(2).len(), 1);
     }
 }

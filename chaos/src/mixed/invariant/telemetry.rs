@@ -1,7 +1,7 @@
 use super::{Facts, Findings};
 use crate::load::Run;
 
-/// Telemetry of a device whose SDK sends again what it has no answer for, on a new connection or the same one:
+/// Checks the telemetry of an SDK that resends unacknowledged messages, on a new connection or the same one:
 /// every acknowledged message is stored, once at least, and for the first time before all that were sent after it.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let attempts = facts.ledger.telemetry.attempts();
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_may_come_again_and_one_without_an_answer_late_or_never() {
+    fn duplicates_and_late_or_lost_unacknowledged_messages_are_allowed() {
         for fine in [&[0, 1, 2, 3, 4][..], &[0, 1, 3, 4], &[0, 0, 1, 3, 2, 3, 4]] {
             assert_eq!(missing(fine), None);
         }

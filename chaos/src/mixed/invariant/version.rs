@@ -2,15 +2,15 @@ use tokio::time::Instant;
 
 use super::{Facts, Findings};
 use crate::mixed::journal::Attempt;
-use crate::mixed::ledger::Seen;
+use crate::mixed::ledger::TwinVersions;
 
 /// A version that a client observed, and when.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Told {
-    pub(super) begun: Instant,
+pub(super) struct Observation {
+    pub(super) started_at: Instant,
     pub(super) ended: Instant,
     pub(super) version: u64,
-    /// The client that was told of this version has written it.
+    /// Whether the observing client wrote this version.
     pub(super) write: bool,
 }
 
@@ -21,17 +21,17 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut desired = Vec::new();
     let mut reported = Vec::new();
     let mut whole = Vec::new();
-    let mut add = |attempt: (Instant, Instant), seen: &Seen, write: bool| {
-        let (begun, ended) = attempt;
-        let told = |version, write| Told {
-            begun,
+    let mut add = |attempt: (Instant, Instant), seen: &TwinVersions, write: bool| {
+        let (started_at, ended) = attempt;
+        let observed = |version, write| Observation {
+            started_at,
             ended,
             version,
             write,
         };
-        desired.push(told(seen.desired, write));
-        reported.push(told(seen.reported, false));
-        whole.extend(seen.version.map(|version| told(version, write)));
+        desired.push(observed(seen.desired, write));
+        reported.push(observed(seen.reported, false));
+        whole.extend(seen.version.map(|version| observed(version, write)));
     };
     for attempt in ledger.reads.attempts().iter() {
         if let Some((when, seen)) = acked(attempt) {
@@ -53,44 +53,44 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             .for_each(|(when, seen)| add(when, seen, true));
     }
     for attempt in ledger.reports.attempts().iter() {
-        if let Some(((begun, ended), version)) = acked(attempt) {
-            reported.push(Told {
-                begun,
+        if let Some(((started_at, ended), version)) = acked(attempt) {
+            reported.push(Observation {
+                started_at,
                 ended,
                 version: *version,
                 write: true,
             });
         }
     }
-    for (name, told) in [
+    for (name, observed) in [
         ("desired", desired),
         ("reported", reported),
         ("the twin", whole),
     ] {
-        findings.evidence.versions += told.len() as u64;
-        findings.broken.extend(first_step_back(name, told));
+        findings.evidence.versions += observed.len() as u64;
+        findings.broken.extend(first_regression(name, observed));
     }
 }
 
 fn acked<Q, A>(attempt: &Attempt<Q, A>) -> Option<((Instant, Instant), &A)> {
-    Some(((attempt.begun, attempt.ended), attempt.acked()?))
+    Some(((attempt.started_at, attempt.ended), attempt.acked()?))
 }
 
 /// Describes the first observation that is older than a preceding one.
-pub(super) fn first_step_back(name: &str, told: Vec<Told>) -> Option<String> {
-    let mut by_begin = told.clone();
-    let mut by_end = told;
-    by_begin.sort_unstable_by_key(|told| told.begun);
-    by_end.sort_unstable_by_key(|told| told.ended);
+pub(super) fn first_regression(name: &str, observed: Vec<Observation>) -> Option<String> {
+    let mut by_begin = observed.clone();
+    let mut by_end = observed;
+    by_begin.sort_unstable_by_key(|observed| observed.started_at);
+    by_end.sort_unstable_by_key(|observed| observed.ended);
     let mut ended = by_end.into_iter().peekable();
     let mut newest = 0;
-    for told in by_begin {
-        while let Some(before) = ended.next_if(|before| before.ended < told.begun) {
+    for observed in by_begin {
+        while let Some(before) = ended.next_if(|before| before.ended < observed.started_at) {
             newest = newest.max(before.version);
         }
-        let what = if told.write { "wrote" } else { "read" };
-        if told.version < newest || (told.write && told.version == newest) {
-            let version = told.version;
+        let what = if observed.write { "wrote" } else { "read" };
+        if observed.version < newest || (observed.write && observed.version == newest) {
+            let version = observed.version;
             return Some(format!(
                 "{name}: {what} version {version} after {newest} was known"
             ));
@@ -105,16 +105,16 @@ mod tests {
 
     use super::*;
 
-    fn told(times: &[(u64, u64, u64, bool)]) -> Vec<Told> {
+    fn observed(times: &[(u64, u64, u64, bool)]) -> Vec<Observation> {
         let zero = Instant::now();
         let at = |millis| zero + Duration::from_millis(millis);
-        let told = |(begun, ended, version, write): &(u64, u64, u64, bool)| Told {
-            begun: at(*begun),
+        let observed = |(started_at, ended, version, write): &(u64, u64, u64, bool)| Observation {
+            started_at: at(*started_at),
             ended: at(*ended),
             version: *version,
             write: *write,
         };
-        times.iter().map(told).collect()
+        times.iter().map(observed).collect()
     }
 
     #[test]
@@ -125,10 +125,10 @@ mod tests {
             (11, 20, 3, false),
             (12, 30, 4, true),
         ];
-        assert_eq!(first_step_back("x", told(&fine)), None);
+        assert_eq!(first_regression("x", observed(&fine)), None);
         let stale = [(0, 10, 3, true), (11, 20, 2, false)];
-        assert!(first_step_back("x", told(&stale)).is_some());
+        assert!(first_regression("x", observed(&stale)).is_some());
         let same = [(0, 10, 3, true), (11, 20, 3, true)];
-        assert!(first_step_back("x", told(&same)).is_some());
+        assert!(first_regression("x", observed(&same)).is_some());
     }
 }

@@ -11,16 +11,20 @@ use crate::mixed::back_end::{BackEnd, if_match};
 use crate::mixed::device::Route;
 use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{Access, Ledger};
-use crate::mixed::stage::{Stage, Turns};
+use crate::mixed::stage::{Stage, Ticker};
 
-/// Between two messages of a guest.
+/// The interval between messages of a guest.
 const SEND: Duration = Duration::from_millis(50);
 
 /// Alternately disables and enables a guest. Each write is conditional, so one whose response was lost cannot apply
 /// after the next.
-pub(in crate::mixed) async fn admit(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
+pub(in crate::mixed) async fn admit(
+    ledger: Arc<Ledger>,
+    mut back_end: BackEnd,
+    mut ticker: Ticker,
+) {
     let path = format!("/devices/{}", ledger.guest());
-    while turns.next().await {
+    while ticker.next().await {
         let read = back_end
             .send_request(|node| node.authorized(Method::GET, &path))
             .await;
@@ -33,34 +37,36 @@ pub(in crate::mixed) async fn admit(ledger: Arc<Ledger>, mut back_end: BackEnd, 
         };
         let mut wanted = entry.body;
         wanted["status"] = status.into();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let request = |node: &ServiceClient| {
             if_match(node, Method::PUT, &path, &wanted["etag"]).json(&wanted)
         };
-        let answer = back_end.send_request(request).await;
-        ledger.access.note(access, begun, answer.map(drop));
+        let response = back_end.send_request(request).await;
+        ledger.access.note(access, started_at, response.map(drop));
     }
 }
 
-/// The guest, who connects whenever it is not, and sends for as long as the hub lets it.
+/// Keeps reconnecting the guest, and sends until the hub closes each session.
 pub(in crate::mixed) async fn visit(
     ledger: Arc<Ledger>,
     routes: Vec<Route>,
     topic: String,
-    mut turns: Turns,
+    mut ticker: Ticker,
     stage: watch::Receiver<Stage>,
 ) {
-    let mut ways = routes.iter().cycle();
-    while turns.next().await {
-        let Some(route) = ways.next() else { break };
-        let asked = Instant::now();
+    let mut route_cycle = routes.iter().cycle();
+    while ticker.next().await {
+        let Some(route) = route_cycle.next() else {
+            break;
+        };
+        let requested_at = Instant::now();
         let Ok(client) = Client::connect(route.options.clone()).await else {
             continue;
         };
-        let visits = &ledger.visits;
-        let index = visits.begin(route.node, asked);
-        let sends = Turns::every(SEND, stage.clone());
-        visits
+        let guest_sessions = &ledger.guest_sessions;
+        let index = guest_sessions.begin(route.node, requested_at);
+        let sends = Ticker::every(SEND, stage.clone());
+        guest_sessions
             .send(index, client, &topic, sends, stage.clone())
             .await;
     }

@@ -8,26 +8,26 @@ use crate::harness::ServiceClient;
 use crate::mixed::back_end::{BackEnd, if_match};
 use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{EntryCall, Ledger};
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
 /// Increments the status reason of the device's registry entry with compare-and-set.
 pub(in crate::mixed) async fn write(
     ledger: Arc<Ledger>,
     writer: usize,
     mut back_end: BackEnd,
-    mut turns: Turns,
+    mut ticker: Ticker,
 ) {
     let path = format!("/devices/{}", ledger.device);
     let journal = &ledger.entries[writer];
-    while turns.next().await {
-        let begun = Instant::now();
+    while ticker.next().await {
+        let started_at = Instant::now();
         let read = back_end
             .send_request(|node| node.authorized(Method::GET, &path))
             .await;
         let (mut entry, read) = match read {
-            Outcome::Acked(answer) => {
-                let count = count(&answer.body);
-                (answer.body, Outcome::Acked(count))
+            Outcome::Acked(response) => {
+                let count = count(&response.body);
+                (response.body, Outcome::Acked(count))
             }
             other => (Value::Null, other.map(|_| 0)),
         };
@@ -35,16 +35,16 @@ pub(in crate::mixed) async fn write(
             Outcome::Acked(count) => Some(*count),
             _ => None,
         };
-        journal.note(EntryCall::Read, begun, read);
+        journal.note(EntryCall::Read, started_at, read);
         let Some(known) = known else { continue };
         entry["statusReason"] = (known + 1).to_string().into();
         let etag = entry["etag"].as_str().unwrap_or_default().to_owned();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let request =
             |node: &ServiceClient| if_match(node, Method::PUT, &path, &entry["etag"]).json(&entry);
-        let answer = back_end.send_request(request).await;
-        let written = answer.map(|answer| count(&answer.body));
-        journal.note(EntryCall::Write { etag }, begun, written);
+        let response = back_end.send_request(request).await;
+        let written = response.map(|response| count(&response.body));
+        journal.note(EntryCall::Write { etag }, started_at, written);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads what became of messages to devices, and completes every batch that was read.
+//! Reads cloud-to-device feedback, and completes every batch that was read.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::mixed::back_end::BackEnd;
 use crate::mixed::journal::Outcome;
-use crate::mixed::stage::{Stage, Turns};
+use crate::mixed::stage::{Stage, Ticker};
 
 const PATH: &str = "/messages/serviceBound/feedback";
 /// The most attempts to complete a batch, so that a dead node is not asked forever.
@@ -19,7 +19,7 @@ const TRIES: usize = 20;
 #[derive(Debug, Clone)]
 pub(in crate::mixed) struct Batch {
     pub(in crate::mixed) records: Vec<Record>,
-    /// The hub has acknowledged that the batch is done with, so it must not come again.
+    /// The hub has acknowledged the batch's completion, so it must not be redelivered.
     pub(in crate::mixed) completed: bool,
 }
 
@@ -29,19 +29,18 @@ pub(in crate::mixed) struct Record {
     pub(in crate::mixed) device: String,
     pub(in crate::mixed) message: String,
     pub(in crate::mixed) status: String,
-    /// When it came to its end, which tells one end from another.
+    /// The time of the outcome, which distinguishes a second outcome from a redelivery.
     pub(in crate::mixed) at: String,
 }
 
-/// The batches that were received, in order, and the messages that they tell of.
+/// The batches that were received, in order, and the messages that they cover.
 #[derive(Debug, Default)]
 pub(in crate::mixed) struct Feedback {
     batches: Mutex<(Vec<Batch>, BTreeSet<String>)>,
 }
 
 impl Feedback {
-    /// Whether something was told of a message.
-    pub(in crate::mixed) fn tells_of(&self, message: &str) -> bool {
+    pub(in crate::mixed) fn has_record(&self, message: &str) -> bool {
         self.batches.lock().1.contains(message)
     }
 
@@ -61,20 +60,20 @@ impl Feedback {
 pub(in crate::mixed) async fn read(
     feedback: Arc<Feedback>,
     mut back_end: BackEnd,
-    mut turns: Turns,
+    mut ticker: Ticker,
 ) {
-    while turns.next_until(Stage::Rest).await {
+    while ticker.next_until(Stage::Drain).await {
         let received = back_end
             .send_request(|node| node.authorized(Method::GET, PATH))
             .await;
-        let Outcome::Acked(answer) = received else {
+        let Outcome::Acked(response) = received else {
             continue;
         };
-        if answer.status != 200 {
+        if response.status != 200 {
             continue;
         }
-        let completed = complete(&mut back_end, &answer.etag, &mut turns).await;
-        let records = answer
+        let completed = complete(&mut back_end, &response.etag, &mut ticker).await;
+        let records = response
             .body
             .as_array()
             .map(Vec::as_slice)
@@ -86,20 +85,20 @@ pub(in crate::mixed) async fn read(
     }
 }
 
-/// Says that a batch was read. True when the hub has acknowledged it.
-async fn complete(back_end: &mut BackEnd, lock: &str, turns: &mut Turns) -> bool {
+/// Completes a batch. Returns whether the hub has acknowledged it.
+async fn complete(back_end: &mut BackEnd, lock: &str, ticker: &mut Ticker) -> bool {
     let path = format!("{PATH}/{lock}");
     for _ in 0..TRIES {
-        let answer = back_end
+        let response = back_end
             .send_request(|node| node.authorized(Method::DELETE, &path))
             .await;
-        match answer {
+        match response {
             Outcome::Acked(_) => return true,
-            // Done by an attempt before whose answer was lost, or the lock has lapsed.
+            // An earlier attempt succeeded but its response was lost, or the lock has expired.
             Outcome::Refused(why) if why.starts_with("412") => return false,
             Outcome::Refused(_) | Outcome::Unknown(_) => {}
         }
-        if !turns.next_until(Stage::Rest).await {
+        if !ticker.next_until(Stage::Drain).await {
             break;
         }
     }

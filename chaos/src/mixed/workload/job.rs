@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::harness::{Patience, ServiceClient, until};
 use crate::mixed::back_end::BackEnd;
 use crate::mixed::journal::Journal;
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
 /// Devices that only jobs change.
 const TARGETS: u64 = 40;
@@ -27,13 +27,13 @@ pub(in crate::mixed) async fn create_targets(node: &ServiceClient) -> anyhow::Re
 pub(in crate::mixed) async fn schedule(
     jobs: Arc<Journal<String, ()>>,
     mut back_end: BackEnd,
-    mut turns: Turns,
+    mut ticker: Ticker,
 ) {
     let mut number = 0;
-    while turns.next().await {
+    while ticker.next().await {
         number += 1;
         let path = format!("/jobs/v2/mixed-{number}");
-        let begun = Instant::now();
+        let started_at = Instant::now();
         // A shifted clock must not end it. All jobs write the same value, so that none supersedes another.
         let job = json!({"type": "scheduleUpdateTwin", "queryCondition": CONDITION, "maxExecutionTimeInSeconds": u32::MAX,
             "updateTwin": {"properties": {"desired": {"job": true}}},
@@ -41,7 +41,7 @@ pub(in crate::mixed) async fn schedule(
         let outcome = back_end
             .send_request(|node| node.authorized(Method::PUT, &path).json(&job))
             .await;
-        jobs.note(path, begun, outcome.map(drop));
+        jobs.note(path, started_at, outcome.map(drop));
     }
 }
 
@@ -54,7 +54,7 @@ pub(in crate::mixed) async fn audit(
     let attempts = Vec::from_iter(
         jobs.attempts()
             .iter()
-            .map(|one| (one.asked.clone(), one.acked().is_some())),
+            .map(|one| (one.request.clone(), one.acked().is_some())),
     );
     let mut stored = 0;
     for (path, is_acked) in attempts {
@@ -76,11 +76,11 @@ pub(in crate::mixed) async fn audit(
 }
 
 async fn ended(node: &ServiceClient, path: &str) -> anyhow::Result<Option<Value>> {
-    let answer = node.authorized(Method::GET, path).send().await?;
-    if answer.status() == StatusCode::NOT_FOUND {
+    let response = node.authorized(Method::GET, path).send().await?;
+    if response.status() == StatusCode::NOT_FOUND {
         return Ok(None);
     }
-    let job: Value = answer.error_for_status()?.json().await?;
+    let job: Value = response.error_for_status()?.json().await?;
     ensure!(job["endTime"].is_string(), "{job}");
     Ok(Some(job))
 }

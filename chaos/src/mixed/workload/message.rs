@@ -6,13 +6,13 @@ use tokio::time::Instant;
 use crate::harness::ServiceClient;
 use crate::mixed::back_end::BackEnd;
 use crate::mixed::ledger::Ledger;
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
 /// Sends messages that request full feedback, with the default time to live of one hour.
-pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
+pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, mut ticker: Ticker) {
     let path = format!("/devices/{}/messages/devicebound", ledger.device);
     let mut number = 0;
-    while turns.next().await {
+    while ticker.next().await {
         number += 1;
         let id = format!("{}-{number}", ledger.device);
         let request = |node: &ServiceClient| {
@@ -20,9 +20,10 @@ pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, m
             let request = request.header("iothub-messageid", &id);
             request.header("iothub-ack", "full")
         };
-        let begun = Instant::now();
-        let answer = back_end.send_request(request).await;
-        let place = answer.map(|answer| answer.body["sequenceNumber"].as_u64().unwrap_or_default());
-        ledger.messages.note(id, begun, place);
+        let started_at = Instant::now();
+        let response = back_end.send_request(request).await;
+        let sequence =
+            response.map(|response| response.body["sequenceNumber"].as_u64().unwrap_or_default());
+        ledger.messages.note(id, started_at, sequence);
     }
 }

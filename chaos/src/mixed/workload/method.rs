@@ -6,16 +6,16 @@ use tokio::time::Instant;
 
 use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::ledger::Ledger;
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
-/// The shortest that the hub takes, in seconds.
+/// The hub's minimum, in seconds.
 const RESPONSE_TIMEOUT: u32 = 5;
 
 /// Calls direct methods, each with a unique id that the device records and returns.
-pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
+pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, mut ticker: Ticker) {
     let path = format!("{}/methods", twin_path(&ledger.device));
     let mut number = 0;
-    while turns.next().await {
+    while ticker.next().await {
         number += 1;
         let id = format!("{}-{number}", ledger.device);
         let body = json!({
@@ -23,11 +23,11 @@ pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, m
             "payload": id,
             "responseTimeoutInSeconds": RESPONSE_TIMEOUT,
         });
-        let begun = Instant::now();
-        let answer = back_end
+        let started_at = Instant::now();
+        let response = back_end
             .send_request(|node| node.authorized(Method::POST, &path).json(&body))
             .await;
-        let said = answer.map(|answer| answer.body["payload"].clone());
-        ledger.methods.note(id, begun, said);
+        let payload = response.map(|response| response.body["payload"].clone());
+        ledger.methods.note(id, started_at, payload);
     }
 }

@@ -5,17 +5,17 @@ use tokio::time::Instant;
 
 use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::ledger::Ledger;
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
 /// Reads a twin again and again, through all nodes.
-pub(in crate::mixed) async fn read(ledger: Arc<Ledger>, mut back_end: BackEnd, mut turns: Turns) {
+pub(in crate::mixed) async fn read(ledger: Arc<Ledger>, mut back_end: BackEnd, mut ticker: Ticker) {
     let path = twin_path(&ledger.device);
-    while turns.next().await {
-        let begun = Instant::now();
-        let answer = back_end
+    while ticker.next().await {
+        let started_at = Instant::now();
+        let response = back_end
             .send_request(|node| node.authorized(Method::GET, &path))
             .await;
-        let seen = answer.map(|answer| answer.seen());
-        ledger.reads.note((), begun, seen);
+        let seen = response.map(|response| response.seen());
+        ledger.reads.note((), started_at, seen);
     }
 }

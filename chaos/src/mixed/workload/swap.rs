@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{Ledger, Mark, Swap};
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 
 /// The counter that all conditional writers increment.
 pub(in crate::mixed) const SHARED: &str = "shared";
@@ -17,12 +17,12 @@ pub(in crate::mixed) async fn write(
     ledger: Arc<Ledger>,
     writer: usize,
     mut back_end: BackEnd,
-    mut turns: Turns,
+    mut ticker: Ticker,
 ) {
     let key = format!("swap{writer}");
     let path = twin_path(&ledger.device);
     let mut number = 0;
-    while turns.next().await {
+    while ticker.next().await {
         let read = back_end
             .send_request(|node| node.authorized(Method::GET, &path))
             .await;
@@ -41,14 +41,14 @@ pub(in crate::mixed) async fn write(
             },
             etag: twin.etag,
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let tag = format!("\"{}\"", swap.etag);
         let request = |node: &crate::harness::ServiceClient| {
             let request = node.authorized(Method::PATCH, &path);
             request.header("If-Match", tag).json(&patch)
         };
-        let answer = back_end.send_request(request).await;
-        let seen = answer.map(|answer| answer.seen());
-        ledger.swaps[writer].note(swap, begun, seen);
+        let response = back_end.send_request(request).await;
+        let seen = response.map(|response| response.seen());
+        ledger.swaps[writer].note(swap, started_at, seen);
     }
 }

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use crate::mixed::device::Route;
 use crate::mixed::ledger::Ledger;
-use crate::mixed::stage::{Stage, Turns};
+use crate::mixed::stage::{Stage, Ticker};
 
-/// Between two messages of a session.
+/// The interval between messages of a session.
 const SEND: Duration = Duration::from_millis(100);
 
 /// Connects one identity again and again, to one node after the other, while it is still connected. Each
@@ -19,26 +19,30 @@ pub(in crate::mixed) async fn contend(
     ledger: Arc<Ledger>,
     routes: Vec<Route>,
     topic: String,
-    mut turns: Turns,
+    mut ticker: Ticker,
     stage: watch::Receiver<Stage>,
 ) {
     let mut sessions = JoinSet::new();
-    let mut ways = routes.iter().cycle();
-    while turns.next().await {
-        let Some(route) = ways.next() else { break };
-        let asked = Instant::now();
-        // A node that is down, or stands still: the next one.
+    let mut route_cycle = routes.iter().cycle();
+    while ticker.next().await {
+        let Some(route) = route_cycle.next() else {
+            break;
+        };
+        let requested_at = Instant::now();
+        // If the node is down or paused, try the next one.
         let Ok(client) = Client::connect(route.options.clone()).await else {
             continue;
         };
-        let index = ledger.rivals.begin(route.node, asked);
+        let index = ledger.takeover_sessions.begin(route.node, requested_at);
         let ledger = Arc::clone(&ledger);
         let topic = topic.clone();
         let stage = stage.clone();
-        let turns = Turns::every(SEND, stage.clone());
+        let ticker = Ticker::every(SEND, stage.clone());
         sessions.spawn(async move {
-            let rivals = &ledger.rivals;
-            rivals.send(index, client, &topic, turns, stage).await;
+            let takeover_sessions = &ledger.takeover_sessions;
+            takeover_sessions
+                .send(index, client, &topic, ticker, stage)
+                .await;
         });
         while sessions.try_join_next().is_some() {}
     }

@@ -6,12 +6,12 @@ use roost_model::DeviceId;
 use serde_json::json;
 
 use crate::harness::{Patience, ServiceClient, until};
-use crate::mixed::back_end::{Answer, BackEnd};
+use crate::mixed::back_end::{BackEnd, Reply};
 use crate::mixed::journal::Outcome;
-use crate::mixed::stage::Turns;
+use crate::mixed::stage::Ticker;
 use crate::uploads::{Uploads, content};
 
-/// A device writes these names again and again.
+/// The number of file names that a device cycles through.
 const NAMES: u64 = 41;
 const ATTEMPTS: usize = 3;
 /// Base64 that needs no escapes.
@@ -23,25 +23,25 @@ pub(in crate::mixed) async fn write(
     uploads: Arc<Uploads>,
     device: DeviceId,
     mut back_end: BackEnd,
-    mut turns: Turns,
+    mut ticker: Ticker,
 ) {
     let path = format!("/devices/{device}/files");
     let mut number = 0;
-    while turns.next().await {
+    while ticker.next().await {
         number += 1;
         let blob = json!({"blobName": (number % NAMES).to_string()});
         let start = back_end.send_request(|node| node.authorized(Method::POST, &path).json(&blob));
-        let Outcome::Acked(Answer { body: place, .. }) = start.await else {
+        let Outcome::Acked(Reply { body: grant, .. }) = start.await else {
             continue;
         };
         let [name, token] =
-            ["blobName", "sasToken"].map(|key| place[key].as_str().unwrap_or_default());
+            ["blobName", "sasToken"].map(|key| grant[key].as_str().unwrap_or_default());
         uploads.begin(name, Some(number));
         let is_stored = put(&mut back_end, &format!("/files/{name}{token}"), number).await;
         if is_stored {
             uploads.acknowledge(name, Some(number));
         }
-        let report = json!({"correlationId": place["correlationId"], "isSuccess": is_stored});
+        let report = json!({"correlationId": grant["correlationId"], "isSuccess": is_stored});
         let path = format!("{path}/notifications");
         retry(&mut back_end, |node| {
             node.authorized(Method::POST, &path).json(&report)
@@ -100,9 +100,9 @@ pub(in crate::mixed) async fn audit(
 
 async fn read(node: &ServiceClient, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
     let request = node.authorized(Method::GET, &format!("/admin/files/{name}"));
-    let answer = request.send().await?;
-    if answer.status() == StatusCode::NOT_FOUND {
+    let response = request.send().await?;
+    if response.status() == StatusCode::NOT_FOUND {
         return Ok(None);
     }
-    Ok(Some(answer.error_for_status()?.bytes().await?.to_vec()))
+    Ok(Some(response.error_for_status()?.bytes().await?.to_vec()))
 }

@@ -2,16 +2,16 @@ use std::fs;
 use std::path::Path;
 
 use super::damage;
-use crate::nemesis::chance::Chance;
+use crate::nemesis::chance::SplitMix;
 use crate::nemesis::hit::Hit;
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Kills a node, flips one bit of its data, and restarts it.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
-    damage::strike(scene, flip).await
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
+    damage::inject(scene, flip).await
 }
 
-fn flip(file: &Path, chance: &mut Chance) -> anyhow::Result<(String, bool)> {
+fn flip(file: &Path, chance: &mut SplitMix) -> anyhow::Result<(String, bool)> {
     let mut bytes = fs::read(file)?;
     let before = bytes.clone();
     let at = usize::try_from(chance.below(bytes.len() as u64))?;

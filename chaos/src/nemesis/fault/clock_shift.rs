@@ -2,95 +2,105 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::wrong_clock::{Stored, is_off_by, others_tell};
+use super::wrong_clock::{Stored, wait_for_offset, wait_for_peer_offset};
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// The clock offset in seconds. It exceeds event retention and the lifetimes of tokens and messages.
-const WRONG: i32 = 2 * 24 * 60 * 60;
-/// Covers several retention checks at the interval that `Ground::place` sets.
+const OFFSET_SECONDS: i32 = 2 * 24 * 60 * 60;
+/// Covers several retention checks at the interval that `Environment::place` sets.
 const RETENTION_ROUND: Duration = Duration::from_secs(8);
 
-/// How a clock comes to be wrong.
+/// When the clock is shifted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Since {
+enum Onset {
     /// It jumps while its node runs.
     Running,
-    /// Its node was down meanwhile, and starts with it.
+    /// It jumps while its node is down.
     Start,
 }
 
 /// Shifts the busiest leader's wall clock by two days in either direction, while it runs or across a restart, then
 /// restores it. The shift must cause no disconnects, stalls or changes to stored data.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let ahead = match scene.chance.below(2) {
-        0 => WRONG,
-        _ => -WRONG,
+        0 => OFFSET_SECONDS,
+        _ => -OFFSET_SECONDS,
     };
     let since = match scene.chance.below(2) {
-        0 => Since::Running,
-        _ => Since::Start,
+        0 => Onset::Running,
+        _ => Onset::Start,
     };
     if let Err(why) = scene.ground.clocks() {
         return Ok(Hit::skipped(why));
     }
     let stored = Stored::before(scene, place).await?;
-    let begun = Instant::now();
-    let came = comes(scene, place, ahead, since).await;
-    let seen = is_off_by(scene, place, ahead).await;
-    let went = match came {
-        Ok(()) => stands(scene, place, ahead, &stored).await,
+    let started_at = Instant::now();
+    let shifted = shift_clock(scene, place, ahead, since).await;
+    let seen = wait_for_offset(scene, place, ahead).await;
+    let progress = match shifted {
+        Ok(()) => hold_and_check(scene, place, ahead, &stored).await,
         failed => failed,
     };
     scene.set_clock(place, 0)?;
     let ended = Instant::now();
-    went?;
-    is_off_by(scene, place, 0).await?;
-    others_tell(scene, place, 0).await?;
-    stored.is_untouched(scene).await?;
+    progress?;
+    wait_for_offset(scene, place, 0).await?;
+    wait_for_peer_offset(scene, place, 0).await?;
+    stored.check_unchanged(scene).await?;
     let (places, how) = match since {
-        // A wrong clock is no excuse for a connection that breaks.
-        Since::Running => (Vec::new(), "from one moment to the next"),
-        Since::Start => (vec![place], "when it started"),
+        // A wrong clock must not break any connection.
+        Onset::Running => (Vec::new(), "while running"),
+        Onset::Start => (vec![place], "when it started"),
     };
     let days = ahead / (24 * 60 * 60);
     Ok(Hit {
         places,
-        begun,
+        started_at,
         ended,
-        hold: Hold::seen(seen.is_ok(), "the time in its answers was right"),
+        hold: Hold::seen(seen.is_ok(), "its Date header was correct"),
         note: format!(
-            "the clock of the node in place {place} was {days:+} days off {how}; the others told so"
+            "the clock of the node in place {place} was {days:+} days off {how}; its peers reported it"
         ),
     })
 }
 
-async fn comes(scene: &mut Scene, place: u64, ahead: i32, since: Since) -> anyhow::Result<()> {
-    if since == Since::Running {
+async fn shift_clock(
+    scene: &mut Testbed,
+    place: u64,
+    ahead: i32,
+    since: Onset,
+) -> anyhow::Result<()> {
+    if since == Onset::Running {
         return scene.set_clock(place, ahead);
     }
     scene.fleet.kill(scene.id(place)?)?;
-    let went = scene.goes_on_without(place).await;
+    let progress = scene.wait_for_progress_without(place).await;
     let set = scene.set_clock(place, ahead);
     scene.start(place)?;
-    went?;
+    progress?;
     set?;
     // Wait until the node leads partitions again, so that any use of its own clock shows.
     scene.settled().await
 }
 
 /// Keeps the clock wrong until retention has run, then checks the stored data.
-async fn stands(scene: &Scene, place: u64, ahead: i32, stored: &Stored) -> anyhow::Result<()> {
+async fn hold_and_check(
+    scene: &Testbed,
+    place: u64,
+    ahead: i32,
+    stored: &Stored,
+) -> anyhow::Result<()> {
     let begin = Instant::now();
-    scene.gets_on(&[]).await?;
+    scene.wait_for_clients(&[]).await?;
     let stay = if ahead > 0 {
-        scene.holds_for().max(RETENTION_ROUND)
+        scene.hold_duration().max(RETENTION_ROUND)
     } else {
         // Nothing is too old for a clock that is behind.
-        scene.holds_for()
+        scene.hold_duration()
     };
     sleep_until(begin + stay).await;
-    stored.is_untouched(scene).await?;
-    others_tell(scene, place, ahead).await
+    stored.check_unchanged(scene).await?;
+    wait_for_peer_offset(scene, place, ahead).await
 }

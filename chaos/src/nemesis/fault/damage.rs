@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tokio::time::Instant;
 
-use crate::nemesis::chance::Chance;
+use crate::nemesis::chance::SplitMix;
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// The two databases of a node, as its folder has them.
 const DATABASES: [&str; 2] = ["log", "state"];
@@ -16,39 +16,39 @@ const DATABASES: [&str; 2] = ["log", "state"];
 /// Kills a node, applies `damage` to one data file, and restarts it. `damage` returns a description and whether the
 /// file changed. The node is replaced when it detects the damage and exits, or else after a while, since it could exit
 /// later.
-pub(super) async fn strike(
-    scene: &mut Scene,
-    damage: impl FnOnce(&Path, &mut Chance) -> anyhow::Result<(String, bool)>,
+pub(super) async fn inject(
+    scene: &mut Testbed,
+    damage: impl FnOnce(&Path, &mut SplitMix) -> anyhow::Result<(String, bool)>,
 ) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let id = scene.id(place)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     scene.fleet.kill(id)?;
-    let went = scene.goes_on_without(place).await;
+    let progress = scene.wait_for_progress_without(place).await;
     let data = scene.fleet.data(id);
     let done = choose(&data, &mut scene.chance).and_then(|file| {
         let (what, changed) = damage(&file, &mut scene.chance)?;
         let name = file.strip_prefix(&data).unwrap_or(&file);
         Ok((what, changed, name.display().to_string()))
     });
-    let mut back = scene.revive(place).await?;
-    went?;
+    let mut recovery = scene.revive(place).await?;
+    progress?;
     let (what, changed, name) = done?;
     if scene.id(place)? == id {
-        back = format!("{back}; {}", scene.retire(place).await?);
+        recovery = format!("{recovery}; {}", scene.retire(place).await?);
     }
     let ended = Instant::now();
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
-        hold: Hold::seen(changed, format!("{name} is as it was")),
-        note: format!("{what} of {name}; {back}"),
+        hold: Hold::seen(changed, format!("{name} is unchanged")),
+        note: format!("{what} of {name}; {recovery}"),
     })
 }
 
 /// Picks a data file of the log or state database.
-fn choose(data: &Path, chance: &mut Chance) -> anyhow::Result<PathBuf> {
+fn choose(data: &Path, chance: &mut SplitMix) -> anyhow::Result<PathBuf> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
     // Directory order is not deterministic.

@@ -1,20 +1,20 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use super::dead_disk::{self, Death};
+use super::dead_disk::{self, DiskFailure};
 use crate::nemesis::ground::Disks;
 use crate::nemesis::hit::Hit;
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Fills the busiest leader's disk and expects the node to exit, then frees the space and restarts the node.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
-    let death = Death {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
+    let failure = DiskFailure {
         kill: |disks, place| disks.fill(place).map(|()| None),
         // Exiting frees the space of deleted files that the node still had open.
         seen: |probe, end| is_full(probe) || end.contains("No space left on device"),
-        mend: Disks::free,
+        restore: Disks::free,
     };
-    dead_disk::strike(scene, death).await
+    dead_disk::inject(scene, failure).await
 }
 
 fn is_full(probe: &io::Result<Duration>) -> bool {

@@ -1,10 +1,10 @@
-use super::separation::{around, separate};
+use super::separation::{links_between, separate};
 use crate::nemesis::hit::Hit;
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Isolates the busiest leader from all other nodes, in both directions.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
-    let pairs = around(&[place], &scene.places());
+    let pairs = links_between(&[place], &scene.places());
     separate(scene, &pairs, vec![place], true).await
 }

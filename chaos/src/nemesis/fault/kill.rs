@@ -3,28 +3,28 @@ use std::os::unix::process::ExitStatusExt;
 use tokio::time::Instant;
 
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 const SIGKILL: i32 = 9;
 
 /// The busiest leader is killed with SIGKILL, and started again.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let status = scene.fleet.kill(scene.id(place)?)?;
-    let went = scene.goes_on_without(place).await;
-    let elected = begun.elapsed().as_millis();
-    if went.is_ok() {
+    let progress = scene.wait_for_progress_without(place).await;
+    let elected = started_at.elapsed().as_millis();
+    if progress.is_ok() {
         scene.hold().await;
     }
     let ended = Instant::now();
     scene.start(place)?;
-    went?;
+    progress?;
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
         hold: Hold::seen(status.signal() == Some(SIGKILL), status.to_string()),
-        note: format!("it led {led} partitions; the others got on after {elected} ms"),
+        note: format!("it led {led} partitions; the others resumed after {elected} ms"),
     })
 }

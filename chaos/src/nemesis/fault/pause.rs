@@ -4,30 +4,30 @@ use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
 
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Pauses the busiest leader with SIGSTOP, leaving its connections open, then resumes it.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let id = scene.id(place)?;
     let process = scene.fleet.pid(id)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     scene.fleet.signal(id, Signal::STOP)?;
-    let went = scene.goes_on_without(place).await;
-    let elected = begun.elapsed().as_millis();
-    if went.is_ok() {
+    let progress = scene.wait_for_progress_without(place).await;
+    let elected = started_at.elapsed().as_millis();
+    if progress.is_ok() {
         scene.hold().await;
     }
     let state = state(process);
     let ended = Instant::now();
     scene.fleet.signal(id, Signal::CONT)?;
-    went?;
+    progress?;
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
         hold: Hold::seen(state == Some('T'), format!("its state was {state:?}")),
-        note: format!("it led {led} partitions; the others got on after {elected} ms"),
+        note: format!("it led {led} partitions; the others resumed after {elected} ms"),
     })
 }
 

@@ -1,21 +1,21 @@
 use tokio::time::Instant;
 
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// A node dies with its data, and a new one takes its place.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let old = scene.id(place)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     scene.fleet.kill(old)?;
-    let went = scene.goes_on_without(place).await;
+    let progress = scene.wait_for_progress_without(place).await;
     let ended = Instant::now();
     let new = scene.replace(place).await?;
-    went?;
+    progress?;
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
         hold: Hold::Installed,
         note: format!("it led {led} partitions; node {new} took the place of node {old}"),

@@ -3,12 +3,12 @@
 use tokio::time::Instant;
 
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Drops all packets from the first node of each pair to the second. If `led`, other nodes must take over the
 /// partitions led by the first of `places`. Clients still reach all nodes.
 pub(super) async fn separate(
-    scene: &mut Scene,
+    scene: &mut Testbed,
     pairs: &[(u64, u64)],
     places: Vec<u64>,
     led: bool,
@@ -17,34 +17,34 @@ pub(super) async fn separate(
         Ok(network) => network,
         Err(why) => return Ok(Hit::skipped(why)),
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut torn = network.tear();
     let cut = pairs.iter().try_for_each(|(from, to)| torn.cut(*from, *to));
-    let went = match (cut, places.first()) {
-        (Ok(()), Some(first)) if led => scene.goes_on_without(*first).await,
-        (Ok(()), _) => scene.gets_on(&places).await,
+    let progress = match (cut, places.first()) {
+        (Ok(()), Some(first)) if led => scene.wait_for_progress_without(*first).await,
+        (Ok(()), _) => scene.wait_for_clients(&places).await,
         (failed, _) => failed,
     };
-    let after = begun.elapsed().as_millis();
-    if went.is_ok() {
+    let after = started_at.elapsed().as_millis();
+    if progress.is_ok() {
         scene.hold().await;
     }
     let lost = torn.lost();
     drop(torn);
     let ended = Instant::now();
-    went?;
+    progress?;
     let lost = lost?;
     Ok(Hit {
         places,
-        begun,
+        started_at,
         ended,
         hold: Hold::seen(lost > 0, "no packet was lost"),
-        note: format!("the others got on after {after} ms; {lost} packets were lost"),
+        note: format!("the others resumed after {after} ms; {lost} packets were lost"),
     })
 }
 
 /// Returns the links in both directions between `some` and the rest of `all`.
-pub(super) fn around(some: &[u64], all: &[u64]) -> Vec<(u64, u64)> {
+pub(super) fn links_between(some: &[u64], all: &[u64]) -> Vec<(u64, u64)> {
     let others = all.iter().filter(|place| !some.contains(place));
     let pairs = others.flat_map(|other| some.iter().map(|one| (*one, *other)));
     pairs

@@ -5,15 +5,15 @@ use tokio::time::{Instant, interval, sleep};
 
 use crate::nemesis::ground::Disks;
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Duration of each freeze.
-const STILL: Duration = Duration::from_millis(200);
+const FREEZE_DURATION: Duration = Duration::from_millis(200);
 /// Period of the freezes.
-const EVERY: Duration = Duration::from_millis(300);
+const FREEZE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Freezes the busiest leader's disk briefly many times, and then until the other nodes have taken over.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let disks = match scene.ground.disks() {
         Ok(disks) => disks,
@@ -22,23 +22,23 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let folder = disks.folder(place);
     let mut slowest = Duration::ZERO;
     let mut times = 0;
-    let mut ticks = interval(EVERY);
-    let begun = Instant::now();
-    while begun.elapsed() < scene.holds_for() {
+    let mut ticks = interval(FREEZE_INTERVAL);
+    let started_at = Instant::now();
+    while started_at.elapsed() < scene.hold_duration() {
         ticks.tick().await;
         let frozen = disks.freeze(place)?;
         times += 1;
         let folder = folder.clone();
         let probe = spawn_blocking(move || Disks::probe(&folder));
-        sleep(STILL).await;
+        sleep(FREEZE_DURATION).await;
         drop(frozen);
         slowest = slowest.max(probe.await??);
     }
-    scene.gets_on(&[]).await?;
+    scene.wait_for_clients(&[]).await?;
 
     let frozen = disks.freeze(place)?;
     let hang = Instant::now();
-    scene.goes_on_without(place).await?;
+    scene.wait_for_progress_without(place).await?;
     let takeover = hang.elapsed().as_millis();
     let readiness = scene.fleet.probes(scene.id(place)?)?.readiness().await?;
     anyhow::ensure!(!readiness.ready, "a node whose disk hangs is ready");
@@ -46,11 +46,11 @@ pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
     let ended = Instant::now();
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
-        hold: Hold::seen(slowest >= STILL / 2, "no write was held up"),
+        hold: Hold::seen(slowest >= FREEZE_DURATION / 2, "no write was held up"),
         note: format!(
-            "{times} times {STILL:?} without a write; one beside the data took {} ms; then it hung, and the \
+            "{times} times {FREEZE_DURATION:?} without a write; one beside the data took {} ms; then it hung, and the \
              others took over after {takeover} ms",
             slowest.as_millis()
         ),

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use tokio::time::Instant;
 
-use crate::nemesis::chance::Chance;
+use crate::nemesis::chance::SplitMix;
 use crate::nemesis::hit::{Hit, Hold};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;
@@ -19,37 +19,37 @@ const UNFINISHED: usize = 3 * PAGE;
 
 /// Simulates a power failure at the busiest leader: its last log or manifest write lacks pages. The other nodes have
 /// its data, and it must recover without being replaced.
-pub(super) async fn strike(scene: &mut Scene) -> anyhow::Result<Hit> {
+pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let id = scene.id(place)?;
     let data = scene.fleet.data(id);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     scene.fleet.kill(id)?;
-    let went = scene.goes_on_without(place).await;
+    let progress = scene.wait_for_progress_without(place).await;
     let torn = match scene.chance.below(4) {
         0 => tear_manifest(&data, "state", &mut scene.chance),
         1 => tear_manifest(&data, "log", &mut scene.chance),
         _ => tear_log(&data, "log", &mut scene.chance),
     };
     let ended = Instant::now();
-    let back = scene.revive(place).await?;
-    went?;
+    let recovery = scene.revive(place).await?;
+    progress?;
     let torn = torn?;
     ensure!(
         scene.id(place)? == id,
-        "a node did not come back after a power cut that left it without {torn}: {back}"
+        "a node did not come back after a power cut that left it without {torn}: {recovery}"
     );
     Ok(Hit {
         places: vec![place],
-        begun,
+        started_at,
         ended,
         hold: Hold::Installed,
-        note: format!("without {torn}; {back}"),
+        note: format!("without {torn}; {recovery}"),
     })
 }
 
 /// Zeroes pages of the last write in a database's write-ahead log. Returns a description.
-fn tear_log(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<String> {
+fn tear_log(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Result<String> {
     let log = newest_log(&data.join(database))?;
     let mut bytes = fs::read(&log)?;
     let mut writes = records::writes(&bytes);
@@ -65,15 +65,15 @@ fn tear_log(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<
     bytes.truncate(last.end);
     let what = tear(&mut bytes, &last, chance);
     replace(&log, &bytes)?;
-    let behind = all - writes.len();
+    let discarded = all - writes.len();
     let name = log.strip_prefix(data).unwrap_or(&log).display();
     Ok(format!(
-        "{what} of {name}, nor {behind} smaller ones behind it"
+        "{what} of {name}, nor {discarded} smaller ones after it"
     ))
 }
 
 /// Leaves a partly written edit in a database's manifest. Returns a description.
-fn tear_manifest(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Result<String> {
+fn tear_manifest(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Result<String> {
     let current = fs::read_to_string(data.join(database).join("CURRENT"))?;
     let name = Path::new(database).join(current.trim());
     let mut bytes = fs::read(data.join(&name))?;
@@ -83,7 +83,7 @@ fn tear_manifest(data: &Path, database: &str, chance: &mut Chance) -> anyhow::Re
     Ok(format!("{what} of {}", name.display()))
 }
 
-/// Adds a write that nobody relies on yet.
+/// Appends an unacknowledged write.
 fn begin_write(bytes: &mut Vec<u8>) -> Range<usize> {
     let begin = bytes.len();
     bytes.extend(records::write_at(begin, UNFINISHED));
@@ -91,9 +91,9 @@ fn begin_write(bytes: &mut Vec<u8>) -> Range<usize> {
 }
 
 /// Zeroes some pages of a write, including at least one full page, as if they never reached the disk.
-fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut Chance) -> String {
+fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut SplitMix) -> String {
     let pages = pages(write);
-    // The first one holds what was there before the write.
+    // The first page also holds data from before the write.
     let one = 1 + usize::try_from(chance.below(pages.len() as u64 - 1)).unwrap_or(0);
     let mut torn = Vec::new();
     for (number, page) in pages.iter().enumerate() {
@@ -148,7 +148,7 @@ mod tests {
         let write = PAGE - 100..3 * PAGE + 50;
         for seed in 0..50 {
             let mut bytes = vec![7; write.end];
-            tear(&mut bytes, &write, &mut Chance::new(seed));
+            tear(&mut bytes, &write, &mut SplitMix::new(seed));
             assert!(bytes[..write.start].iter().all(|byte| *byte == 7));
             let mut pages = pages(&write).into_iter().skip(1);
             assert!(pages.any(|page| bytes[page].iter().all(|byte| *byte == 0)));

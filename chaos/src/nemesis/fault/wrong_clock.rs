@@ -6,39 +6,39 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use crate::harness::{Patience, now, until};
-use crate::nemesis::scene::Scene;
+use crate::nemesis::scene::Testbed;
 
 /// Tolerance for clock offsets in seconds; nodes report whole seconds.
-const CLOSE: i32 = 3;
-/// For the new time to be seen in a node's answers, and by the other nodes.
-const SEEN: Patience = Patience::seconds(90);
+const TOLERANCE_SECONDS: i32 = 3;
+/// Timeout for an offset to appear in a node's responses and its peers' metrics.
+const OFFSET_TIMEOUT: Patience = Patience::seconds(90);
 /// Maximum difference between event timestamps and the host's clock.
 const DATED_WITHIN: Duration = Duration::from_secs(2);
 /// The metric that counts dead-lettered messages.
 const DEAD_LETTERS: &str = "roost_partition_messages_dead_lettered_total";
 
-/// The hub's contents before a clock went wrong, as the other nodes tell them.
+/// The hub's contents before a clock went wrong, as read from the other nodes.
 #[derive(Debug)]
 pub(super) struct Stored {
     /// The place of the node with that clock.
     place: u64,
-    /// Where each partition ended that held anything.
+    /// The next sequence number of each non-empty partition.
     ends: BTreeMap<u16, u64>,
     /// Messages that each other node has dead-lettered since it started.
     dead_letters: BTreeMap<u64, f64>,
 }
 
 impl Stored {
-    pub(super) async fn before(scene: &Scene, place: u64) -> anyhow::Result<Self> {
-        let witness = scene.witness(&[place])?;
+    pub(super) async fn before(scene: &Testbed, place: u64) -> anyhow::Result<Self> {
+        let observer = scene.observer(&[place])?;
         let mut ends = BTreeMap::new();
-        for partition in 0..witness.partition_count().await? {
-            if witness
+        for partition in 0..observer.partition_count().await? {
+            if observer
                 .first_event(partition, "from=earliest")
                 .await?
                 .is_some()
             {
-                ends.insert(partition, witness.end_of(partition).await?);
+                ends.insert(partition, observer.end_of(partition).await?);
             }
         }
         Ok(Self {
@@ -52,41 +52,41 @@ impl Stored {
     ///
     /// # Errors
     /// Lists the data that is gone, or dated wrongly.
-    pub(super) async fn is_untouched(&self, scene: &Scene) -> anyhow::Result<()> {
-        let witness = scene.witness(&[self.place])?;
+    pub(super) async fn check_unchanged(&self, scene: &Testbed) -> anyhow::Result<()> {
+        let observer = scene.observer(&[self.place])?;
         for (partition, end) in &self.ends {
-            // Old events go when there are too many bytes of them, which leaves the newest ones. A clock that is days
+            // Size-based retention keeps the newest events. A clock that is days
             // ahead makes all of them too old.
-            let first = witness.first_event(*partition, "from=earliest").await?;
+            let first = observer.first_event(*partition, "from=earliest").await?;
             let first = first.map(|event| event.sequence_number);
             ensure!(
                 first.is_some_and(|first| first < *end),
-                "a wrong clock cost events: partition {partition} ended with {end} before, and begins with {first:?}"
+                "a wrong clock deleted events: partition {partition} ended with {end} before, and begins with {first:?}"
             );
         }
         let dead_letters = dead_letters(scene, self.place).await?;
         ensure!(
             dead_letters == self.dead_letters,
-            "a wrong clock cost messages: dead letters by node {:?}, then {dead_letters:?}",
+            "a wrong clock deleted messages: dead letters by node {:?}, then {dead_letters:?}",
             self.dead_letters
         );
-        self.dates_are_right(scene).await
+        self.check_timestamps(scene).await
     }
 
-    async fn dates_are_right(&self, scene: &Scene) -> anyhow::Result<()> {
-        let witness = scene.witness(&[self.place])?;
+    async fn check_timestamps(&self, scene: &Testbed) -> anyhow::Result<()> {
+        let observer = scene.observer(&[self.place])?;
         // Read the time before the first query, since events arrive while the others run.
         let begin = now();
         let mut ends = BTreeMap::new();
         for partition in self.ends.keys() {
-            ends.insert(*partition, witness.end_of(*partition).await?);
+            ends.insert(*partition, observer.end_of(*partition).await?);
         }
-        scene.gets_on(&[]).await?;
+        scene.wait_for_clients(&[]).await?;
         let mut seen = 0;
         for (partition, end) in ends {
             let from = format!("from=sequence&value={end}");
-            // Nobody has to write to every partition in so short a time.
-            let Some(event) = witness.first_event(partition, &from).await? else {
+            // A partition may get no write in so short a time.
+            let Some(event) = observer.first_event(partition, &from).await? else {
                 continue;
             };
             let dated = event.enqueued_at()?;
@@ -101,29 +101,33 @@ impl Stored {
         }
         ensure!(
             seen > 0,
-            "no event was stored whose date could be looked at"
+            "no event was stored whose timestamp could be checked"
         );
         Ok(())
     }
 }
 
-/// Waits until the answers of the node in a place say that its clock is off by this many seconds.
-pub(super) async fn is_off_by(scene: &Scene, place: u64, ahead: i32) -> anyhow::Result<()> {
+/// Waits until the responses of the node at `place` show that its clock is off by this many seconds.
+pub(super) async fn wait_for_offset(scene: &Testbed, place: u64, ahead: i32) -> anyhow::Result<()> {
     let probes = scene.fleet.probes(scene.id(place)?)?;
-    until("a node's clock", SEEN, async || {
-        let told = probes.clock_ahead().await;
-        let told = told.map_err(|error| format!("{error:#}"))?;
-        if (told - i64::from(ahead)).abs() <= CLOSE.into() {
+    until("a node's clock", OFFSET_TIMEOUT, async || {
+        let reported = probes.clock_ahead().await;
+        let reported = reported.map_err(|error| format!("{error:#}"))?;
+        if (reported - i64::from(ahead)).abs() <= TOLERANCE_SECONDS.into() {
             Ok(())
         } else {
-            Err(format!("it is {told} s off"))
+            Err(format!("it is {reported} s off"))
         }
     })
     .await
 }
 
-/// Waits until all other nodes tell operators that the clock of the node in a place is off by this many seconds.
-pub(super) async fn others_tell(scene: &Scene, place: u64, ahead: i32) -> anyhow::Result<()> {
+/// Waits until all other nodes report that the clock of the node in a place is off by this many seconds.
+pub(super) async fn wait_for_peer_offset(
+    scene: &Testbed,
+    place: u64,
+    ahead: i32,
+) -> anyhow::Result<()> {
     let metric = format!(
         "roost_clock_offset_seconds{{peer=\"{}\"}}",
         scene.id(place)?
@@ -131,15 +135,15 @@ pub(super) async fn others_tell(scene: &Scene, place: u64, ahead: i32) -> anyhow
     for id in scene.others(place) {
         let probes = scene.fleet.probes(id)?;
         until(
-            "a node that tells of another one's clock",
-            SEEN,
+            "the peer's clock offset metric",
+            OFFSET_TIMEOUT,
             async || {
-                let told = probes.metric(&metric).await;
-                let told = told.map_err(|error| format!("{error:#}"))?;
-                if (told - f64::from(ahead)).abs() <= CLOSE.into() {
+                let reported = probes.metric(&metric).await;
+                let reported = reported.map_err(|error| format!("{error:#}"))?;
+                if (reported - f64::from(ahead)).abs() <= TOLERANCE_SECONDS.into() {
                     Ok(())
                 } else {
-                    Err(format!("{metric} is {told}"))
+                    Err(format!("{metric} is {reported}"))
                 }
             },
         )
@@ -149,7 +153,7 @@ pub(super) async fn others_tell(scene: &Scene, place: u64, ahead: i32) -> anyhow
     Ok(())
 }
 
-async fn dead_letters(scene: &Scene, place: u64) -> anyhow::Result<BTreeMap<u64, f64>> {
+async fn dead_letters(scene: &Testbed, place: u64) -> anyhow::Result<BTreeMap<u64, f64>> {
     let mut counts = BTreeMap::new();
     for id in scene.others(place) {
         counts.insert(id, scene.fleet.probes(id)?.metric(DEAD_LETTERS).await?);

@@ -22,11 +22,11 @@ pub(in crate::nemesis) struct Disks {
 pub(in crate::nemesis) struct Frozen(String);
 
 impl Disks {
-    /// Makes them in `folder`, of `size` bytes each; an image takes as much only when it is written.
+    /// Creates sparse images of `size` bytes in `folder` and mounts them.
     ///
     /// # Errors
     /// This machine or its kernel does not permit it.
-    pub(super) fn lay(folder: &Path, places: u64, size: u64) -> anyhow::Result<Self> {
+    pub(super) fn create(folder: &Path, places: u64, size: u64) -> anyhow::Result<Self> {
         // From here on, `Drop` cleans up after any failure.
         let disks = Self {
             folder: folder.to_owned(),
@@ -47,10 +47,10 @@ impl Disks {
         self.folder.join(format!("disk-{place}"))
     }
 
-    /// Takes every free byte.
+    /// Fills the disk.
     ///
     /// # Errors
-    /// The space cannot be asked for or taken.
+    /// The space cannot be queried or allocated.
     pub(in crate::nemesis) fn fill(&self, place: u64) -> anyhow::Result<()> {
         let folder = text(&self.folder(place));
         let filler = text(&self.folder(place).join(FILLER));
@@ -63,16 +63,16 @@ impl Disks {
             // Metadata needs a few blocks, so the allocation may fall short.
             let _ = run(&["fallocate", "-l", &wanted, &filler]);
         }
-        // Block by block, until there is none.
+        // Fill the remaining blocks one by one.
         let mut rest = File::options().append(true).create(true).open(&filler)?;
         while rest.write_all(&[0; 4096]).is_ok() {}
         Ok(())
     }
 
-    /// Gives the space back.
+    /// Deletes the filler file.
     ///
     /// # Errors
-    /// There was nothing to give back.
+    /// The disk was not filled.
     pub(in crate::nemesis) fn free(&self, place: u64) -> anyhow::Result<()> {
         Ok(fs::remove_file(self.folder(place).join(FILLER))?)
     }
@@ -90,7 +90,7 @@ impl Disks {
         Ok(begin.elapsed())
     }
 
-    /// Lets no write through until the guard is dropped.
+    /// Blocks all writes until the guard is dropped.
     ///
     /// # Errors
     /// It cannot be frozen.
@@ -104,7 +104,7 @@ impl Disks {
     /// and every fsync fails from then on.
     ///
     /// # Errors
-    /// This kernel has no such thing, or does not let anybody write to it.
+    /// The trigger file is missing or not writable.
     pub(in crate::nemesis) fn trigger(&self, place: u64) -> anyhow::Result<File> {
         let device = self.device(place)?;
         let device = device.trim_start_matches("/dev/");

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal};
 use super::wire::Wire;
 use crate::nemesis::shell::run;
 
-/// The rules of one run, in each namespace.
+/// The nftables table of a run, in each namespace.
 const TABLE: &str = "roost";
 /// The interface of a node in its namespace.
 const PORT: &str = "eth0";
@@ -26,11 +26,11 @@ pub(in crate::nemesis) struct Network {
 }
 
 impl Network {
-    /// Makes them, and sees that they can be filtered.
+    /// Creates the namespaces and checks that packet filtering works.
     ///
     /// # Errors
     /// This machine or its kernel does not permit it.
-    pub(super) fn lay(tag: u8, places: u64) -> anyhow::Result<Self> {
+    pub(super) fn create(tag: u8, places: u64) -> anyhow::Result<Self> {
         // From here on, `Drop` cleans up after any failure.
         let network = Self { tag, places };
         let bridge = network.bridge();
@@ -39,19 +39,21 @@ impl Network {
         run(&["ip", "address", "add", &own, "dev", &bridge])?;
         run(&["ip", "link", "set", &bridge, "up"])?;
         for place in 1..=places {
-            let space = network.space(place);
+            let namespace = network.namespace(place);
             let outer = network.outer(place);
             let address = format!("{}/24", network.address(place));
-            run(&["ip", "netns", "add", &space])?;
+            run(&["ip", "netns", "add", &namespace])?;
             let mut pair = vec!["ip", "link", "add", &outer, "type", "veth"];
-            pair.extend(["peer", "name", PORT, "netns", &space]);
+            pair.extend(["peer", "name", PORT, "netns", &namespace]);
             run(&pair)?;
             run(&["ip", "link", "set", &outer, "master", &bridge, "up"])?;
-            run(&["ip", "-n", &space, "address", "add", &address, "dev", PORT])?;
-            run(&["ip", "-n", &space, "link", "set", PORT, "up"])?;
-            run(&["ip", "-n", &space, "link", "set", "lo", "up"])?;
+            run(&[
+                "ip", "-n", &namespace, "address", "add", &address, "dev", PORT,
+            ])?;
+            run(&["ip", "-n", &namespace, "link", "set", PORT, "up"])?;
+            run(&["ip", "-n", &namespace, "link", "set", "lo", "up"])?;
             network.filter(place, &format!("add table inet {TABLE}"))?;
-            network.mend(place)?;
+            network.restore(place)?;
         }
         Ok(network)
     }
@@ -81,11 +83,13 @@ impl Network {
         verb: &str,
         ip: IpAddr,
     ) -> anyhow::Result<()> {
-        let space = self.space(place);
+        let namespace = self.namespace(place);
         let address = format!("{ip}/{}", if ip.is_ipv4() { 24 } else { 64 });
-        let mut words = vec!["ip", "-n", &space, "address", verb, &address, "dev", PORT];
-        words.extend(ip.is_ipv6().then_some("nodad"));
-        run(&words).map(drop)
+        let mut args = vec![
+            "ip", "-n", &namespace, "address", verb, &address, "dev", PORT,
+        ];
+        args.extend(ip.is_ipv6().then_some("nodad"));
+        run(&args).map(drop)
     }
 
     /// Pulls the cable of a place, or plugs it in again.
@@ -102,8 +106,8 @@ impl Network {
 
     /// Returns the command prefix that enters the namespace of `place`. The PID is preserved.
     pub(in crate::nemesis) fn launcher(&self, place: u64) -> Vec<String> {
-        let space = format!("--net=/run/netns/{}", self.space(place));
-        vec!["nsenter".to_owned(), space, "--".to_owned()]
+        let namespace = format!("--net=/run/netns/{}", self.namespace(place));
+        vec!["nsenter".to_owned(), namespace, "--".to_owned()]
     }
 
     /// From now on packets to `place` that match `which` are lost, and counted.
@@ -125,40 +129,40 @@ impl Network {
         counts.sum::<Result<u64, _>>().context("a counter of nft")
     }
 
-    /// Takes every rule of a place away, if there are any.
-    pub(super) fn mend(&self, place: u64) -> anyhow::Result<()> {
+    /// Removes all filter rules of a place.
+    pub(super) fn restore(&self, place: u64) -> anyhow::Result<()> {
         self.filter(place, &format!("delete table inet {TABLE}"))?;
         Ok(())
     }
 
     /// Sends a node's packets through a queueing discipline of this kind from now on, if the kernel has it.
     pub(super) fn shape(&self, place: u64, queue: &[&str]) -> anyhow::Result<()> {
-        let space = self.space(place);
-        let mut words = vec!["tc", "-n", &space, "qdisc", "add", "dev", PORT, "root"];
-        words.extend(queue);
-        run(&words)?;
+        let namespace = self.namespace(place);
+        let mut args = vec!["tc", "-n", &namespace, "qdisc", "add", "dev", PORT, "root"];
+        args.extend(queue);
+        run(&args)?;
         Ok(())
     }
 
     /// The statistics of a place's queueing discipline.
     pub(super) fn queue(&self, place: u64) -> anyhow::Result<String> {
-        let space = self.space(place);
-        run(&["tc", "-n", &space, "-s", "qdisc", "show", "dev", PORT])
+        let namespace = self.namespace(place);
+        run(&["tc", "-n", &namespace, "-s", "qdisc", "show", "dev", PORT])
     }
 
-    /// Takes the queue of a place away.
+    /// Removes the queueing discipline of a place.
     pub(super) fn unshape(&self, place: u64) {
-        let space = self.space(place);
-        let _ = run(&["tc", "-n", &space, "qdisc", "del", "dev", PORT, "root"]);
+        let namespace = self.namespace(place);
+        let _ = run(&["tc", "-n", &namespace, "qdisc", "del", "dev", PORT, "root"]);
     }
 
-    /// Routes a node's packets through a user-space relay with the arguments `words`.
-    pub(super) fn wire(&self, place: u64, words: &[&str]) -> anyhow::Result<Wire> {
-        Wire::lay(&self.bridge(), &self.outer(place), words)
+    /// Routes a node's packets through a user-space relay with the arguments `args`.
+    pub(super) fn wire(&self, place: u64, args: &[&str]) -> anyhow::Result<Wire> {
+        Wire::create(&self.bridge(), &self.outer(place), args)
     }
 
     pub(in crate::nemesis) fn filter(&self, place: u64, rules: &str) -> anyhow::Result<String> {
-        run(&["ip", "netns", "exec", &self.space(place), "nft", rules])
+        run(&["ip", "netns", "exec", &self.namespace(place), "nft", rules])
     }
 
     /// The interface of a node outside its namespace.
@@ -170,8 +174,8 @@ impl Network {
         bridge(self.tag)
     }
 
-    fn space(&self, place: u64) -> String {
-        space(self.tag, place)
+    fn namespace(&self, place: u64) -> String {
+        namespace(self.tag, place)
     }
 }
 
@@ -190,9 +194,9 @@ pub(super) fn sweep(tag: u8) {
         return;
     };
     let names = spaces.lines().filter_map(|line| line.split(' ').next());
-    let prefix = space(tag, "");
+    let prefix = namespace(tag, "");
     for place in names.filter_map(|name| name.strip_prefix(&prefix)) {
-        let inside = run(&["ip", "netns", "pids", &space(tag, place)]).unwrap_or_default();
+        let inside = run(&["ip", "netns", "pids", &namespace(tag, place)]).unwrap_or_default();
         let inside = inside.lines().filter_map(|line| line.trim().parse().ok());
         for process in inside.filter_map(Pid::from_raw) {
             let _ = rustix::process::kill_process(process, Signal::KILL);
@@ -206,7 +210,7 @@ pub(super) fn sweep(tag: u8) {
 /// run's names.
 fn remove(tag: u8, place: &str) {
     let _ = run(&["ip", "link", "del", &outer(tag, place)]);
-    let _ = run(&["ip", "netns", "del", &space(tag, place)]);
+    let _ = run(&["ip", "netns", "del", &namespace(tag, place)]);
 }
 
 fn outer(tag: u8, place: impl Display) -> String {
@@ -217,6 +221,6 @@ fn bridge(tag: u8) -> String {
     format!("roost{tag}-br")
 }
 
-fn space(tag: u8, place: impl Display) -> String {
+fn namespace(tag: u8, place: impl Display) -> String {
     format!("roost-{tag}-{place}")
 }

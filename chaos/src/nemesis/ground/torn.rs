@@ -2,9 +2,9 @@ use std::collections::BTreeSet;
 
 use super::network::Network;
 
-/// Links that lose packets. They are whole again when this is dropped.
+/// A guard for rules that discard packets. Dropping it removes the rules.
 #[derive(Debug)]
-pub(in crate::nemesis) struct Torn<'a> {
+pub(in crate::nemesis) struct PacketFilter<'a> {
     network: &'a Network,
     /// The places whose incoming packets are dropped.
     places: BTreeSet<u64>,
@@ -12,12 +12,12 @@ pub(in crate::nemesis) struct Torn<'a> {
 
 impl Network {
     /// Returns a guard for cutting links.
-    pub(in crate::nemesis) fn tear(&self) -> Torn<'_> {
-        Torn::new(self)
+    pub(in crate::nemesis) fn tear(&self) -> PacketFilter<'_> {
+        PacketFilter::new(self)
     }
 }
 
-impl<'a> Torn<'a> {
+impl<'a> PacketFilter<'a> {
     pub(super) fn new(network: &'a Network) -> Self {
         Self {
             network,
@@ -55,11 +55,11 @@ impl<'a> Torn<'a> {
     }
 }
 
-impl Drop for Torn<'_> {
+impl Drop for PacketFilter<'_> {
     fn drop(&mut self) {
         for place in &self.places {
             // Nothing was set when the first rule already failed.
-            let _ = self.network.mend(*place);
+            let _ = self.network.restore(*place);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::nemesis::shell::run;
 
-/// Whether there can be network namespaces that are joined and filtered.
+/// Checks for support of network namespaces, bridges and nftables.
 ///
 /// # Errors
 /// Names the step that is not permitted.
@@ -19,22 +19,22 @@ pub(super) fn networks(tag: u8) -> anyhow::Result<()> {
         &["nft", "add table inet trial"],
     ]
     .into_iter()
-    .try_for_each(|words| run(&[&inside[..], words].concat()).map(drop));
+    .try_for_each(|args| run(&[&inside[..], args].concat()).map(drop));
     let removed = run(&["ip", "netns", "del", &name]);
     tried.and(removed.map(drop))
 }
 
-/// Whether there can be file systems in files.
+/// Checks for support of loop-mounted file systems.
 ///
 /// # Errors
 /// Names the step that is not permitted.
 pub(super) fn disks() -> anyhow::Result<()> {
-    for words in [
+    for args in [
         &["mkfs.ext4", "-V"][..],
         &["losetup", "--find"],
         &["unshare", "--mount", "true"],
     ] {
-        run(words)?;
+        run(args)?;
     }
     Ok(())
 }

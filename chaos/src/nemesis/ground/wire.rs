@@ -12,29 +12,37 @@ const PROGRAM: &str = include_str!("wire.py");
 #[derive(Debug)]
 pub(super) struct Wire {
     program: Child,
-    said: Option<BufReader<ChildStdout>>,
+    output: Option<BufReader<ChildStdout>>,
     bridge: String,
     /// The interface of the node outside its namespace.
     outer: String,
     /// The interface that is on the bridge instead; its other end is the program's.
-    instead: String,
+    bridge_port: String,
 }
 
 impl Wire {
-    /// Inserts the relay with the arguments `words`. Existing connections survive.
+    /// Inserts the relay with the arguments `args`. Existing connections survive.
     ///
     /// # Errors
     /// Interfaces cannot be made, or the program does not start.
-    pub(super) fn lay(bridge: &str, outer: &str, words: &[&str]) -> anyhow::Result<Self> {
-        let instead = format!("{outer}w");
+    pub(super) fn create(bridge: &str, outer: &str, args: &[&str]) -> anyhow::Result<Self> {
+        let bridge_port = format!("{outer}w");
         let end = format!("{outer}x");
         run(&[
-            "ip", "link", "add", &instead, "type", "veth", "peer", "name", &end,
+            "ip",
+            "link",
+            "add",
+            &bridge_port,
+            "type",
+            "veth",
+            "peer",
+            "name",
+            &end,
         ])?;
         // From here on, every failure path removes the new interfaces.
         let program = Command::new("python3")
             .args(["-c", PROGRAM, outer, &end])
-            .args(words)
+            .args(args)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -42,38 +50,46 @@ impl Wire {
         let mut program = match program {
             Ok(program) => program,
             Err(error) => {
-                let _ = run(&["ip", "link", "del", &instead]);
+                let _ = run(&["ip", "link", "del", &bridge_port]);
                 return Err(error);
             }
         };
-        let said = program.stdout.take().map(BufReader::new);
+        let output = program.stdout.take().map(BufReader::new);
         let mut wire = Self {
             program,
-            said,
+            output,
             bridge: bridge.to_owned(),
             outer: outer.to_owned(),
-            instead,
+            bridge_port,
         };
         run(&["ip", "link", "set", &end, "up"])?;
-        ensure!(wire.next_line() == "ready", "the wire does not stand");
+        ensure!(wire.next_line() == "ready", "the relay did not start");
         run(&["ip", "link", "set", outer, "nomaster"])?;
-        run(&["ip", "link", "set", &wire.instead, "master", bridge, "up"])?;
+        run(&[
+            "ip",
+            "link",
+            "set",
+            &wire.bridge_port,
+            "master",
+            bridge,
+            "up",
+        ])?;
         Ok(wire)
     }
 
     /// Stops the relay, which flushes its pending packets, and returns its final output.
     pub(super) fn end(&mut self) -> String {
         drop(self.program.stdin.take());
-        let said = self.next_line();
+        let output = self.next_line();
         let _ = self.program.wait();
-        said
+        output
     }
 
     fn next_line(&mut self) -> String {
         let mut line = String::new();
-        if let Some(said) = &mut self.said {
-            // A program that has ended says nothing.
-            let _ = said.read_line(&mut line);
+        if let Some(output) = &mut self.output {
+            // The line stays empty if the relay has exited.
+            let _ = output.read_line(&mut line);
         }
         line.trim().to_owned()
     }
@@ -82,7 +98,7 @@ impl Wire {
 impl Drop for Wire {
     fn drop(&mut self) {
         self.end();
-        let _ = run(&["ip", "link", "del", &self.instead]);
+        let _ = run(&["ip", "link", "del", &self.bridge_port]);
         let _ = run(&["ip", "link", "set", &self.outer, "master", &self.bridge]);
     }
 }

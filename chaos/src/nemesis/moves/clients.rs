@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use self::sdk::SdkDevice;
 use super::Plan;
-use super::site::{PATIENCE, Site};
+use super::site::{Site, WAIT_TIMEOUT};
 use crate::harness::{DeviceCredential, Trust};
 use crate::load::{Findings, Journal, Load, Publisher, Reading, audit};
 
@@ -90,14 +90,14 @@ impl Clients {
             timers,
             firsts,
         };
-        clients.go_on().await?;
+        clients.wait_for_acks().await?;
         Ok(clients)
     }
 
     /// Waits until every device that sends has had something acknowledged.
-    pub(super) async fn go_on(&self) -> anyhow::Result<()> {
-        self.load.goes_on(PATIENCE, |_| true).await?;
-        self.sdk.goes_on().await
+    pub(super) async fn wait_for_acks(&self) -> anyhow::Result<()> {
+        self.load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
+        self.sdk.wait_for_progress().await
     }
 
     pub(super) async fn connect_idle(&self, ip: IpAddr) -> anyhow::Result<IdleDevices> {
@@ -186,9 +186,9 @@ async fn time_acknowledgements(
 
 impl IdleDevices {
     /// When the last of them has noticed that its connection is gone.
-    pub(super) async fn until_told(self) -> anyhow::Result<Instant> {
-        let ends = timeout(PATIENCE.limit, self.0.join_all()).await;
-        let ends = ends.context("idle devices are not told that their connections are gone")?;
+    pub(super) async fn wait_until_closed(self) -> anyhow::Result<Instant> {
+        let ends = timeout(WAIT_TIMEOUT.limit, self.0.join_all()).await;
+        let ends = ends.context("idle devices were not disconnected")?;
         ends.into_iter().max().context("there is no idle device")
     }
 }

@@ -1,4 +1,4 @@
-//! What can happen to the holder of an address.
+//! Faults that affect the holder of an address.
 
 use std::future::ready;
 use std::net::IpAddr;
@@ -10,14 +10,14 @@ use tokio::time::{Instant, sleep};
 use super::Step;
 use super::clients::Clients;
 use super::report::{Report, Row};
-use super::site::{ADDRESS, HUB, NODES, PATIENCE, Site};
+use super::site::{ADDRESS, HUB, NODES, Site, WAIT_TIMEOUT};
 use super::watchers::{Prober, Sniffer};
 use crate::harness::{Signal, until};
 
-/// The holder tells the others of its connections once a second.
-const LISTED: Duration = Duration::from_millis(1500);
+/// The holder sends its connection list to the other nodes once a second.
+const CONNECTION_SYNC_DELAY: Duration = Duration::from_millis(1500);
 /// Longer than a former holder's lease, so any misbehaviour shows within this time.
-const AFTERMATH: Duration = Duration::from_secs(4);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(4);
 
 /// The name of a step's row, and its goal for new connections in milliseconds.
 fn describe(step: Step) -> (&'static str, Option<u64>) {
@@ -59,7 +59,7 @@ pub(super) async fn ipv6(
             name,
             ..measure(site, clients, step, ip).await?
         });
-        site.until_well().await?;
+        site.wait_until_healthy().await?;
     }
     site.operator().run(&["hub", "address", "spread"]).await?;
     let holders = [site.holder(ip).await?, site.holder(site.address()).await?];
@@ -89,7 +89,7 @@ pub(super) async fn hung_disk(site: &mut Site) -> anyhow::Result<()> {
     };
     let _frozen = disks.freeze(victim)?;
     let begin = Instant::now();
-    let successor = until("another holder", PATIENCE, async || {
+    let successor = until("another holder", WAIT_TIMEOUT, async || {
         let holder = site.holder(ip).await?;
         ensure!(holder != victim, "node {victim} still holds {ip}");
         Ok(holder)
@@ -104,7 +104,7 @@ pub(super) async fn hung_disk(site: &mut Site) -> anyhow::Result<()> {
 }
 
 async fn until_unserved(prober: &Prober) -> anyhow::Result<()> {
-    until("an address that is gone", PATIENCE, || {
+    until("an address that is gone", WAIT_TIMEOUT, || {
         ready(prober.is_unserved().then_some(()).ok_or("it serves"))
     })
     .await
@@ -125,39 +125,39 @@ async fn measure(
         .is_ipv4()
         .then(|| Sniffer::start(&site.network.bridge(), ip))
         .transpose()?;
-    sleep(LISTED).await;
+    sleep(CONNECTION_SYNC_DELAY).await;
     let prober = Prober::start(ip).await?;
     let begin = Instant::now();
     strike(site, step, &victims, ip).await?;
     let keeps_connections = matches!(step, Step::MetaLeader | Step::CableBriefly);
-    let idle_told = if keeps_connections {
+    let idle_closed_after = if keeps_connections {
         None
     } else {
-        Some(idle.until_told().await? - begin)
+        Some(idle.wait_until_closed().await? - begin)
     };
     if step == Step::NoMajority {
         until_unserved(&prober).await?;
     } else {
         prober.until_served().await?;
-        sleep(AFTERMATH).await;
+        sleep(OBSERVATION_PERIOD).await;
     }
     let gap = prober.longest_gap();
     heal(site, step, &victims).await?;
-    sleep(AFTERMATH).await;
+    sleep(OBSERVATION_PERIOD).await;
     prober.until_served().await?;
-    clients.go_on().await?;
+    clients.wait_for_acks().await?;
     let (name, goal) = describe(step);
     Ok(Row {
         name,
         span: (begin, Instant::now()),
-        // The start of a node takes the processors, and is no part of the step.
+        // The start of a node saturates the CPUs, and is not part of the step.
         gap: if step == Step::NoMajority {
             prober.longest_gap()
         } else {
             gap
         },
         goal: goal.map(Duration::from_millis),
-        idle_told,
+        idle_closed_after,
         two_owners: match sniffer {
             Some(sniffer) => Some(sniffer.overlap().await?),
             None => None,
@@ -205,10 +205,10 @@ async fn strike(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> any
             }
         }
         Step::KillBoth => {
-            site.kill_keeper(victim).await?;
+            site.kill_daemon(victim).await?;
             site.fleet.kill(victim)?;
         }
-        Step::KillKeeper => site.kill_keeper(victim).await?,
+        Step::KillKeeper => site.kill_daemon(victim).await?,
         Step::Pause => site.fleet.signal(victim, Signal::STOP)?,
         Step::Cable => site.network.plug(victim, false)?,
         Step::CableBriefly => {
@@ -217,7 +217,7 @@ async fn strike(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> any
             site.network.plug(victim, true)?;
         }
         Step::Split => {
-            // Only what comes from the bridge itself gets in: the clients are there.
+            // Accept only packets from the bridge itself, where the clients are.
             let clients = std::fs::read_to_string(format!(
                 "/sys/class/net/{}/address",
                 site.network.bridge()
@@ -241,8 +241,8 @@ async fn heal(site: &mut Site, step: Step, victims: &[u64]) -> anyhow::Result<()
     let victim = victims[0];
     match step {
         Step::Stop => {
-            let ended = || ready(site.fleet.ended(victim).transpose().ok_or("it runs"));
-            let status = until("the end of the node", PATIENCE, ended).await??;
+            let ended = || ready(site.fleet.ended(victim).transpose().ok_or("still running"));
+            let status = until("the end of the node", WAIT_TIMEOUT, ended).await??;
             ensure!(status.success(), "node {victim} ended with {status}");
             site.restart(victim)
         }
@@ -250,9 +250,9 @@ async fn heal(site: &mut Site, step: Step, victims: &[u64]) -> anyhow::Result<()
             victims.iter().try_for_each(|victim| site.restart(*victim))
         }
         Step::KillBoth => site
-            .start_keeper(victim, &[])
+            .start_daemon(victim, &[])
             .and_then(|()| site.restart(victim)),
-        Step::KillKeeper => site.start_keeper(victim, &[]),
+        Step::KillKeeper => site.start_daemon(victim, &[]),
         Step::Pause => site.fleet.signal(victim, Signal::CONT),
         Step::Cable => site.network.plug(victim, true),
         Step::Split => site

@@ -2,15 +2,15 @@
 
 use anyhow::{bail, ensure};
 
-use super::site::{HUB, PATIENCE, SPARE, STRANGER, Site};
+use super::site::{CONFLICTING_HOST, HUB, SPARE, Site, WAIT_TIMEOUT};
 use crate::harness::until;
 
-pub(super) async fn assert_refused(site: &Site, words: &[&str], cause: &str) -> anyhow::Result<()> {
-    match site.operator().run(words).await {
-        Ok(said) => bail!("roost {words:?} was not refused: {said}"),
-        Err(said) => ensure!(
-            format!("{said:#}").contains(cause),
-            "`{cause}` is not in: {said:#}"
+pub(super) async fn assert_refused(site: &Site, args: &[&str], cause: &str) -> anyhow::Result<()> {
+    match site.operator().run(args).await {
+        Ok(output) => bail!("roost {args:?} was not refused: {output}"),
+        Err(output) => ensure!(
+            format!("{output:#}").contains(cause),
+            "`{cause}` is not in: {output:#}"
         ),
     }
     Ok(())
@@ -21,7 +21,7 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
     let network = &site.network;
     for (number, cause) in [
         (99, "outside of its `addresses.networks`"),
-        (STRANGER, "is in use: the machine with"),
+        (CONFLICTING_HOST, "is in use: the machine with"),
         (2, "is the address of node 2 itself"),
         (0, "the first or the last of its network"),
     ] {
@@ -69,13 +69,13 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
         assert_refused(site, &["hub", "move", HUB, "--to", to], cause).await?;
     }
     assert_refused(site, &["hub", "move", HUB, "--abort"], "is not moving").await?;
-    keeper_obeys_its_user_only(site).await?;
+    daemon_rejects_other_users(site).await?;
     let after = site.operator().run(&["hub", "list"]).await?;
     ensure!(before == after, "something has changed:\n{before}{after}");
     Ok(())
 }
 
-async fn keeper_obeys_its_user_only(site: &mut Site) -> anyhow::Result<()> {
+async fn daemon_rejects_other_users(site: &mut Site) -> anyhow::Result<()> {
     let holder = site.holder(site.address()).await?;
     let other = site
         .home
@@ -84,18 +84,18 @@ async fn keeper_obeys_its_user_only(site: &mut Site) -> anyhow::Result<()> {
         .unwrap_or(holder);
     let address = site.address().to_string();
     let to = other.to_string();
-    let words = ["hub", "address", "move", HUB, &address, "--to", &to];
-    site.kill_keeper(other).await?;
-    assert_refused(site, &words, "`roost addresses` does not answer").await?;
-    site.start_keeper(other, &["ROOST_ADDRESSES__USER=nobody"])?;
-    let refused = async || assert_refused(site, &words, "obeys the user nobody only").await;
-    until("a keeper that refuses", PATIENCE, refused).await?;
-    site.kill_keeper(other).await?;
-    site.start_keeper(other, &[])
+    let args = ["hub", "address", "move", HUB, &address, "--to", &to];
+    site.kill_daemon(other).await?;
+    assert_refused(site, &args, "`roost addresses` does not answer").await?;
+    site.start_daemon(other, &["ROOST_ADDRESSES__USER=nobody"])?;
+    let refused = async || assert_refused(site, &args, "obeys the user nobody only").await;
+    until("the daemon's refusal", WAIT_TIMEOUT, refused).await?;
+    site.kill_daemon(other).await?;
+    site.start_daemon(other, &[])
 }
 
-/// The holder notices it, and `roost cluster status` names its hardware address.
-pub(super) async fn stranger_comes(site: &Site) -> anyhow::Result<()> {
+/// Gives a held address to another host. `roost cluster status` must report that host's hardware address.
+pub(super) async fn address_conflict(site: &Site) -> anyhow::Result<()> {
     let spare = site.network.address(SPARE);
     let command = async |verb| {
         site.operator()
@@ -103,10 +103,12 @@ pub(super) async fn stranger_comes(site: &Site) -> anyhow::Result<()> {
             .await
     };
     command("add").await?;
-    site.network.change_address(STRANGER, "add", spare.into())?;
+    site.network
+        .change_address(CONFLICTING_HOST, "add", spare.into())?;
     let status = async || assert_refused(site, &["cluster", "status"], "answers for it, too").await;
-    until("a status that names the stranger", PATIENCE, status).await?;
-    site.network.change_address(STRANGER, "del", spare.into())?;
-    site.until_well().await?;
+    until("the conflict in the status", WAIT_TIMEOUT, status).await?;
+    site.network
+        .change_address(CONFLICTING_HOST, "del", spare.into())?;
+    site.wait_until_healthy().await?;
     command("remove").await.map(drop)
 }

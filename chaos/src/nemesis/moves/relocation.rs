@@ -12,18 +12,18 @@ use super::Plan;
 use super::clients::Clients;
 use super::refusals::assert_refused;
 use super::report::Row;
-use super::site::{HUB, NODES, PATIENCE, Site};
+use super::site::{HUB, NODES, Site, WAIT_TIMEOUT};
 use super::watchers::{Prober, Sniffer};
 use crate::harness::{Patience, until};
 use crate::nemesis::shell::run;
 
-/// For how long acknowledgements are timed before a move. Each 2 GB add as much before it, and after it.
-const USUAL: Duration = Duration::from_secs(10);
-const MOVING: Patience = Patience {
+/// The latency sampling period before a move. Each 2 GB of events adds one period before the move and one after.
+const BASELINE: Duration = Duration::from_secs(10);
+const MOVE_TIMEOUT: Patience = Patience {
     limit: Duration::from_secs(1800),
     interval: Duration::from_millis(100),
 };
-/// What a node's state database has without any hub.
+/// The maximum size of a node's state database without any hub.
 const EMPTY_BYTES: u64 = 4 << 20;
 
 async fn begin(site: &Site, rate: &str) -> anyhow::Result<()> {
@@ -34,15 +34,18 @@ async fn begin(site: &Site, rate: &str) -> anyhow::Result<()> {
         .map(drop)
 }
 
-/// Waits until the move has come so far, or has ended.
-async fn until_progress(site: &Site, is_so: impl Fn(&MoveProgress) -> bool) -> anyhow::Result<()> {
+/// Waits until the move satisfies `condition` or has ended.
+async fn until_progress(
+    site: &Site,
+    condition: impl Fn(&MoveProgress) -> bool,
+) -> anyhow::Result<()> {
     let owner = site.fleet.service(site.via)?;
     let path = format!("/admin/hubs/{HUB}/move");
-    until("a move that goes on", MOVING, async || {
-        let answer = owner.authorized(Method::GET, &path).send().await?;
-        if answer.status() != 404 {
-            let progress: MoveProgress = answer.error_for_status()?.json().await?;
-            ensure!(is_so(&progress), "{progress:?}");
+    until("move progress", MOVE_TIMEOUT, async || {
+        let response = owner.authorized(Method::GET, &path).send().await?;
+        if response.status() != 404 {
+            let progress: MoveProgress = response.error_for_status()?.json().await?;
+            ensure!(condition(&progress), "{progress:?}");
         }
         anyhow::Ok(())
     })
@@ -50,17 +53,17 @@ async fn until_progress(site: &Site, is_so: impl Fn(&MoveProgress) -> bool) -> a
 }
 
 fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
-    let said = run(&["du", "-sb", &folder.to_string_lossy()])?;
-    Ok(said
+    let output = run(&["du", "-sb", &folder.to_string_lossy()])?;
+    Ok(output
         .split_whitespace()
         .next()
-        .context("du says nothing")?
+        .context("no output from du")?
         .parse()?)
 }
 
 /// Waits until the nodes on which the hub does not live have freed its disk space.
 async fn until_dropped(site: &Site) -> anyhow::Result<()> {
-    until("nodes without the hub's data", PATIENCE, async || {
+    until("nodes without the hub's data", WAIT_TIMEOUT, async || {
         for id in site.elsewhere() {
             let data = site.fleet.data(id);
             let bytes =
@@ -75,7 +78,7 @@ async fn until_dropped(site: &Site) -> anyhow::Result<()> {
 async fn until_arrived(site: &mut Site) -> anyhow::Result<()> {
     until_progress(site, |_| false).await?;
     site.home = site.elsewhere();
-    site.until_well().await?;
+    site.wait_until_healthy().await?;
     let holder = site.holder(site.address()).await?;
     ensure!(
         site.home.contains(&holder),
@@ -107,16 +110,16 @@ pub(super) async fn undisturbed(
     let ip = site.address();
     let idle = clients.connect_idle(ip).await?;
     let before = Instant::now();
-    let usual_span = USUAL * (1 + (plan.event_bytes / 2_000_000_000) as u32);
+    let baseline_span = BASELINE * (1 + (plan.event_bytes / 2_000_000_000) as u32);
     // The baseline latency is only reported, so a run without timing goals takes a short sample.
     sleep(if plan.holds_goals {
-        usual_span
+        baseline_span
     } else {
-        usual_span / 5
+        baseline_span / 5
     })
     .await;
     let bytes = bytes_in(&site.fleet.data(site.home[0]).join("state"))?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     begin(site, &plan.move_rate).await?;
     until_progress(site, |progress| progress.phase != MovePhase::Copying).await?;
     let switched = Instant::now();
@@ -124,37 +127,40 @@ pub(super) async fn undisturbed(
     let prober = Prober::start(ip).await?;
     until_progress(site, |_| false).await?;
     let ended = Instant::now();
-    let idle_told = idle.until_told().await?.saturating_duration_since(ended);
+    let idle_closed_after = idle
+        .wait_until_closed()
+        .await?
+        .saturating_duration_since(ended);
     let gap = prober.longest_gap();
     drop(prober);
     until_arrived(site).await?;
     let freed = ended.elapsed();
-    clients.go_on().await?;
-    // Before a large move the disks are still busy with what has filled the hub.
+    clients.wait_for_acks().await?;
+    // Before a large move the disks are still busy with the initial data.
     let rested = Instant::now();
-    sleep(usual_span - USUAL).await;
+    sleep(baseline_span - BASELINE).await;
     let spans = [
-        (before, begun),
-        (begun, switched),
+        (before, started_at),
+        (started_at, switched),
         (switched, ended),
         (rested, Instant::now()),
     ];
-    let [usual, copying, switching, after] = spans.map(|span| clients.p99(span));
-    let after = (usual_span > USUAL).then(|| format!(", {after:.1?} after it"));
+    let [baseline, copying, switching, after] = spans.map(|span| clients.p99(span));
+    let after = (baseline_span > BASELINE).then(|| format!(", {after:.1?} after it"));
     Ok(Row {
         name: "the hub moves to three other nodes",
-        span: (begun, Instant::now()),
+        span: (started_at, Instant::now()),
         gap,
         goal: None,
-        idle_told: Some(idle_told),
+        idle_closed_after: Some(idle_closed_after),
         two_owners: Some(sniffer.overlap().await?),
         reconnects_allowed: Some(1),
         reconnects: 0,
         note: format!(
             "{} MB copied in {:.1?}, ended {:.1?} later, disks free within {freed:.1?}; p99 of acknowledgements \
-             {usual:.1?} before, {copying:.1?} during the copy, {switching:.1?} during the switch{}",
+             {baseline:.1?} before, {copying:.1?} during the copy, {switching:.1?} during the switch{}",
             bytes / 1_000_000,
-            switched - begun,
+            switched - started_at,
             ended - switched,
             after.unwrap_or_default(),
         ),
@@ -175,7 +181,7 @@ pub(super) async fn with_kills(site: &mut Site, plan: &Plan) -> anyhow::Result<(
     let leader = site.fleet.service(site.via)?.cluster().await?.meta_leader;
     kill_and_restart(site, leader.unwrap_or(site.home[1]))?;
     until_progress(site, |progress| progress.phase == MovePhase::Addresses).await?;
-    let holder = until("a holder", PATIENCE, async || {
+    let holder = until("a holder", WAIT_TIMEOUT, async || {
         site.holder(site.address()).await
     })
     .await?;

@@ -1,4 +1,4 @@
-//! What each step has cost the clients.
+//! The impact of each step on the clients.
 
 use std::fmt;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(super) struct Row {
     pub(super) gap: Duration,
     pub(super) goal: Option<Duration>,
     /// From the step to when the last idle device knew that its connection is gone; none if they kept it.
-    pub(super) idle_told: Option<Duration>,
+    pub(super) idle_closed_after: Option<Duration>,
     pub(super) two_owners: Option<Duration>,
     /// How often a device may reconnect, where that is promised, and how often one did.
     pub(super) reconnects_allowed: Option<usize>,
@@ -53,7 +53,7 @@ impl Report {
         }
     }
 
-    /// Every broken promise and missed goal in words.
+    /// Describes every violated guarantee and missed goal.
     pub fn broken_promises(&self) -> Vec<String> {
         let mut broken = self.findings.broken.clone();
         for row in &self.rows {
@@ -94,10 +94,11 @@ impl fmt::Display for Report {
         )?;
         writeln!(f, "|---|---:|---:|---:|---:|")?;
         for row in &self.rows {
-            let [gap, told, owners] = [Some(row.gap), row.idle_told, row.two_owners].map(time);
+            let [gap, idle, owners] =
+                [Some(row.gap), row.idle_closed_after, row.two_owners].map(time);
             writeln!(
                 f,
-                "| {} | {gap} | {told} | {owners} | {} |",
+                "| {} | {gap} | {idle} | {owners} | {} |",
                 row.name, row.reconnects
             )?;
         }

@@ -11,17 +11,17 @@ use tokio::process::{Child, Command};
 
 use super::{Plan, Step};
 use crate::harness::{Fleet, FleetPlan, Logs, Operator, Patience, Place, roost_binary, until};
-use crate::nemesis::ground::{Ground, Network};
+use crate::nemesis::ground::{Environment, Network};
 
 pub(super) const HUB: &str = "fleet.example.com";
 pub(super) const NODES: u64 = 6;
 /// The index of the conflicting host, and of an initially unused address.
-pub(super) const STRANGER: u64 = 7;
+pub(super) const CONFLICTING_HOST: u64 = 7;
 pub(super) const SPARE: u64 = 8;
 /// The number of the hub's address. The nodes' certificate covers it.
 pub(super) const ADDRESS: u64 = 9;
 pub(super) const PARTITIONS: u16 = 4;
-pub(super) const PATIENCE: Patience = Patience::seconds(180);
+pub(super) const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// The size of a node's disk, apart from the events.
 const SPARE_DISK_BYTES: u64 = 4 << 30;
 
@@ -29,9 +29,9 @@ const SPARE_DISK_BYTES: u64 = 4 << 30;
 pub(super) struct Site {
     // Dropped first, so that nodes exit before their environment is removed.
     pub(super) fleet: Fleet,
-    keepers: BTreeMap<u64, Child>,
+    daemons: BTreeMap<u64, Child>,
     pub(super) network: Network,
-    pub(super) ground: Ground,
+    pub(super) ground: Environment,
     /// The nodes on which the hub lives.
     pub(super) home: [u64; 3],
     /// The node that commands are given to.
@@ -41,8 +41,8 @@ pub(super) struct Site {
 impl Site {
     /// None where the machine permits no namespaces. Blocks the thread.
     pub(super) fn prepare(plan: &Plan) -> anyhow::Result<Option<Site>> {
-        let mut ground = Ground::clear(&plan.folder, plan.tag)?;
-        ground.lay_network(STRANGER)?;
+        let mut ground = Environment::clear(&plan.folder, plan.tag)?;
+        ground.create_network(CONFLICTING_HOST)?;
         let Ok(network) = std::mem::replace(&mut ground.network, Err(String::new())) else {
             return Ok(None);
         };
@@ -59,11 +59,11 @@ impl Site {
             ..FleetPlan::new(&plan.folder, NODES)
         })?;
         if plan.steps.contains(&Step::Pause) {
-            ground.lay_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;
+            ground.create_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;
         }
         let mut site = Site {
             fleet,
-            keepers: BTreeMap::new(),
+            daemons: BTreeMap::new(),
             network,
             ground,
             home: [1, 2, 3],
@@ -102,9 +102,9 @@ impl Site {
     pub(super) async fn start(&mut self) -> anyhow::Result<()> {
         for id in 1..=NODES {
             self.fleet.start(id, 1..=NODES)?;
-            self.start_keeper(id, &[])?;
+            self.start_daemon(id, &[])?;
         }
-        self.until_well().await?;
+        self.wait_until_healthy().await?;
         self.operator()
             .run(&["hub", "move", HUB, "--to", "1,2,3"])
             .await?;
@@ -112,19 +112,19 @@ impl Site {
         self.operator()
             .run(&["hub", "address", "add", HUB, &address])
             .await?;
-        self.until_well().await
+        self.wait_until_healthy().await
     }
 
     /// Starts a node's address daemon with `settings` as environment variables.
-    pub(super) fn start_keeper(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
+    pub(super) fn start_daemon(&mut self, id: u64, settings: &[&str]) -> anyhow::Result<()> {
         let folder = self.fleet.folder();
-        let words = self.launcher(id);
+        let args = self.launcher(id);
         let log = File::options()
             .create(true)
             .append(true)
             .open(folder.join(format!("keeper-{id}.log")))?;
-        let keeper = Command::new(&words[0])
-            .args(&words[1..])
+        let daemon = Command::new(&args[0])
+            .args(&args[1..])
             .args(settings)
             .arg(roost_binary()?)
             .args(["addresses", "--config"])
@@ -134,17 +134,17 @@ impl Site {
             .stderr(log)
             .kill_on_drop(true)
             .spawn();
-        self.keepers
-            .insert(id, keeper.context("cannot start a keeper")?);
+        self.daemons
+            .insert(id, daemon.context("cannot start the address daemon")?);
         Ok(())
     }
 
-    pub(super) async fn kill_keeper(&mut self, id: u64) -> anyhow::Result<()> {
-        let mut keeper = self
-            .keepers
+    pub(super) async fn kill_daemon(&mut self, id: u64) -> anyhow::Result<()> {
+        let mut daemon = self
+            .daemons
             .remove(&id)
-            .context("the keeper does not run")?;
-        Ok(keeper.kill().await?)
+            .context("the address daemon is not running")?;
+        Ok(daemon.kill().await?)
     }
 
     pub(super) fn restart(&mut self, id: u64) -> anyhow::Result<()> {
@@ -179,11 +179,11 @@ impl Site {
     }
 
     /// Waits until every node serves, and `roost cluster status` finds nothing wrong.
-    pub(super) async fn until_well(&self) -> anyhow::Result<()> {
+    pub(super) async fn wait_until_healthy(&self) -> anyhow::Result<()> {
         for id in 1..=NODES {
-            self.fleet.probes(id)?.until_ready(PATIENCE).await?;
+            self.fleet.probes(id)?.until_ready(WAIT_TIMEOUT).await?;
         }
-        until("a cluster that is well", PATIENCE, async || {
+        until("a healthy cluster", WAIT_TIMEOUT, async || {
             self.operator().status().await
         })
         .await?;

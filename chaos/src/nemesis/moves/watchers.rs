@@ -13,23 +13,23 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, timeout};
 
-use super::site::PATIENCE;
+use super::site::WAIT_TIMEOUT;
 use crate::harness::until;
 
-const EVERY: Duration = Duration::from_millis(5);
+const PROBE_INTERVAL: Duration = Duration::from_millis(5);
 /// A request that takes longer counts as not served; later ones are in progress by then.
-const ANSWER: Duration = Duration::from_millis(250);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 const SNIFFER: &str = include_str!("owners.py");
 
 /// Asks for `/healthz` on a new connection every 5 ms.
 #[derive(Debug)]
 pub(super) struct Prober {
-    /// When each request began that was served, and when its answer came, in the order of the answers.
+    /// The start and end time of each successful request, ordered by end time.
     served: Arc<Mutex<Vec<(Instant, Instant)>>>,
     _task: JoinSet<()>,
 }
 
-/// Sends ARP probes on the bridge, and counts who answers.
+/// Sends ARP probes on the bridge, and counts the responding hosts.
 #[derive(Debug)]
 pub(super) struct Sniffer(Child);
 
@@ -40,17 +40,17 @@ impl Prober {
     pub(super) async fn start(ip: IpAddr) -> anyhow::Result<Prober> {
         let served = Arc::<Mutex<Vec<_>>>::default();
         let mut task = JoinSet::new();
-        let noted = Arc::clone(&served);
+        let recorded = Arc::clone(&served);
         task.spawn(async move {
-            let mut tick = interval(EVERY);
+            let mut tick = interval(PROBE_INTERVAL);
             let mut requests = JoinSet::new();
             loop {
                 tick.tick().await;
-                let noted = Arc::clone(&noted);
-                let begun = Instant::now();
+                let recorded = Arc::clone(&recorded);
+                let started_at = Instant::now();
                 requests.spawn(async move {
-                    if let Ok(Ok(())) = timeout(ANSWER, ask((ip, 9600).into())).await {
-                        noted.lock().push((begun, Instant::now()));
+                    if let Ok(Ok(())) = timeout(RESPONSE_TIMEOUT, probe((ip, 9600).into())).await {
+                        recorded.lock().push((started_at, Instant::now()));
                     }
                 });
                 while requests.try_join_next().is_some() {}
@@ -67,12 +67,16 @@ impl Prober {
     /// Waits until a request is served that begins after now.
     pub(super) async fn until_served(&self) -> anyhow::Result<()> {
         let now = Instant::now();
-        until("a new connection that is served", PATIENCE, async || {
-            let last = self.served.lock().last().copied();
-            last.filter(|(begun, _)| *begun > now)
-                .map(drop)
-                .ok_or("none")
-        })
+        until(
+            "a new connection that is served",
+            WAIT_TIMEOUT,
+            async || {
+                let last = self.served.lock().last().copied();
+                last.filter(|(started_at, _)| *started_at > now)
+                    .map(drop)
+                    .ok_or("none")
+            },
+        )
         .await
     }
 
@@ -82,7 +86,7 @@ impl Prober {
         last.is_none_or(|(_, answered)| answered.elapsed() > Duration::from_secs(1))
     }
 
-    /// The longest time without an answer.
+    /// The longest time without a response.
     pub(super) fn longest_gap(&self) -> Duration {
         let served = self.served.lock();
         served
@@ -93,12 +97,12 @@ impl Prober {
     }
 }
 
-async fn ask(address: SocketAddr) -> anyhow::Result<()> {
+async fn probe(address: SocketAddr) -> anyhow::Result<()> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    ensure!(answer.starts_with(b"HTTP"), "no answer");
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    ensure!(response.starts_with(b"HTTP"), "no response");
     Ok(())
 }
 
@@ -117,9 +121,9 @@ impl Sniffer {
 
     /// For how long two machines have answered.
     pub(super) async fn overlap(self) -> anyhow::Result<Duration> {
-        let said = self.0.wait_with_output().await?.stdout;
+        let output = self.0.wait_with_output().await?.stdout;
         Ok(Duration::from_millis(
-            String::from_utf8(said)?.trim().parse()?,
+            String::from_utf8(output)?.trim().parse()?,
         ))
     }
 }

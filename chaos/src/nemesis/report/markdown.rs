@@ -6,7 +6,7 @@ use crate::nemesis::hit::Hold;
 
 /// The report as a page.
 pub(super) fn render(report: &Report) -> String {
-    let mut page = String::from("# What was done to the cluster, and how it came through\n\n");
+    let mut page = String::from("# Fault injection report\n\n");
     page.push_str("![timeline](timeline.svg)\n\n");
     for limit in &report.limits {
         let _ = writeln!(page, "- {limit}");
@@ -45,11 +45,11 @@ pub(super) fn render(report: &Report) -> String {
 
 fn faults(report: &Report, page: &mut String) {
     page.push_str(
-        "\n## Faults\n\n| fault | at | outcome | lasted | as before after | what was seen |\n",
+        "\n## Faults\n\n| fault | at | outcome | lasted | recovery time | observations |\n",
     );
     page.push_str("|---|---|---|---|---|---|\n");
     for strike in &report.strikes {
-        let lasted = (strike.ended - strike.begun).as_secs_f64();
+        let lasted = (strike.ended - strike.started_at).as_secs_f64();
         let recovery = strike.recovery().as_secs_f64();
         let times = match strike.hold {
             Hold::Skipped(_) => " | ".to_owned(),

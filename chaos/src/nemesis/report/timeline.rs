@@ -23,7 +23,7 @@ const COLORS: [&str; 6] = [
 pub(super) struct Timeline {
     /// Acknowledgements in each second.
     acked: Vec<u32>,
-    /// Refusals, attempts without an answer, and broken connections.
+    /// Refusals, attempts without a response, and broken connections.
     failed: Vec<u32>,
     bars: Vec<Bar>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Timeline {
 #[derive(Debug)]
 struct Bar {
     fault: Fault,
-    begun: f64,
+    started_at: f64,
     ended: f64,
     healed: f64,
 }
@@ -72,7 +72,7 @@ impl Timeline {
             .filter(|one| !matches!(one.hold, Hold::Skipped(_)));
         let bars = shown.map(|strike| Bar {
             fault: strike.fault,
-            begun: since(strike.begun).as_secs_f64(),
+            started_at: since(strike.started_at).as_secs_f64(),
             ended: since(strike.ended).as_secs_f64(),
             healed: since(strike.healed).as_secs_f64(),
         });
@@ -133,7 +133,7 @@ impl Timeline {
         let color = COLORS[row % COLORS.len()];
         let row = f64::from(u32::try_from(row).unwrap_or(u32::MAX));
         let y = bottom + row * ROW;
-        let begun = self.x(bar.begun);
+        let started_at = self.x(bar.started_at);
         let ended = self.x(bar.ended);
         let healed = self.x(bar.healed);
         let mut area = |x: f64, width: f64, y: f64, height: f64, opacity: f64| {
@@ -144,15 +144,15 @@ impl Timeline {
                 width.max(1.0)
             );
         };
-        area(begun, ended - begun, y, ROW - 3.0, 1.0);
+        area(started_at, ended - started_at, y, ROW - 3.0, 1.0);
         area(ended, healed - ended, y, ROW - 3.0, 0.35);
-        area(begun, ended - begun, 20.0, bottom - 30.0, 0.08);
+        area(started_at, ended - started_at, 20.0, bottom - 30.0, 0.08);
         let name = bar.fault.name();
         let y = y + ROW - 5.0;
         let _ = writeln!(
             svg,
             "<text x=\"{:.1}\" y=\"{y:.1}\" text-anchor=\"end\" fill=\"{color}\">{name}</text>",
-            begun - 3.0
+            started_at - 3.0
         );
     }
 

@@ -1,4 +1,4 @@
-//! Waits until a hub's route has caught up, and reads what became of its messages.
+//! Waits until a hub's route has caught up, and reads its deliveries and dead letters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use roost_actors::HubClient;
 use roost_model::limits::MAX_SET_ASIDE;
 use roost_model::{Level, PartitionId, SequenceNumber};
 
-use super::Place;
+use super::EventPosition;
 use crate::sim::endpoint::{Behaviour, ENDPOINT, Received, save_routing};
 use crate::sim::world::World;
 
@@ -18,17 +18,18 @@ use crate::sim::world::World;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The end of a route that has no backlog.
+/// The final state of a route that has no backlog.
 #[derive(Debug, Clone, Default)]
 pub(in crate::sim) struct Routed {
     pub(in crate::sim) received: Received,
-    pub(in crate::sim) dead_letters: BTreeSet<Place>,
+    pub(in crate::sim) dead_letters: BTreeSet<EventPosition>,
     /// Whether dead letters may be missing from the list: release 0.2 keeps only the latest ones.
     pub(in crate::sim) is_list_cut: bool,
 }
 
 impl Routed {
-    /// Has the endpoint take everything, because refused messages at the end of a stream wait for a later one.
+    /// Drains the route. The endpoint is set to accept everything, because refused messages at the end of a stream wait
+    /// for a later one.
     ///
     /// # Errors
     /// The backlog stays, or as [`World::step`].
@@ -42,12 +43,12 @@ impl Routed {
             .context("a node does not serve")?
             .system
             .hub();
-        let last = Arc::new(Mutex::new(Err(anyhow::anyhow!("no answer"))));
-        let filled = Arc::clone(&last);
+        let last = Arc::new(Mutex::new(Err(anyhow::anyhow!("no response"))));
+        let result_slot = Arc::clone(&last);
         node.spawn(async move {
-            while filled.lock().is_err() {
+            while result_slot.lock().is_err() {
                 let read = read_caught_up(&hub).await;
-                *filled.lock() = read;
+                *result_slot.lock() = read;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         });

@@ -1,4 +1,4 @@
-//! An operator who creates and deletes the second hub from one node, in a race with those at the other nodes.
+//! An operator that creates and deletes the second hub from one node, in a race with those at the other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,36 +9,36 @@ use crate::sim::timekeeping::TOLERANCE;
 use crate::sim::workload::is_guest;
 
 pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for operation in operations {
         let Call::Attach { device, expires_at } = &operation.call else {
             continue;
         };
         if operation.answered_at == u64::MAX
             || audit
-                .doubts
-                .touch(operation.asked_at, operation.answered_at)
+                .uncertain_periods
+                .overlaps(operation.asked_at, operation.answered_at)
         {
             continue;
         }
         let expires_at = expires_at.as_millis();
-        let has_run_out = expires_at + TOLERANCE < date(operation.asked_at).as_millis();
+        let has_expired = expires_at + TOLERANCE < date(operation.asked_at).as_millis();
         let is_valid = expires_at > date(operation.answered_at).as_millis() + TOLERANCE;
-        let breach = match &operation.outcome {
-            Outcome::Done(_) if has_run_out => "connected",
-            // Guests are turned away for other reasons.
+        let violation = match &operation.outcome {
+            Outcome::Done(_) if has_expired => "connected",
+            // Guests may be refused for other reasons.
             Outcome::Refused(ErrorCode::IotHubUnauthorized) if is_valid && !is_guest(device) => {
                 "was refused"
             }
             _ => continue,
         };
-        breaches.push(format!(
-            "{device} {breach} at {}: {}",
+        violations.push(format!(
+            "{device} {violation} at {}: {}",
             date(operation.answered_at).to_iso(),
             operation.call
         ));
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
@@ -47,16 +47,16 @@ mod tests {
 
     use super::*;
     use crate::sim::history::Value;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
     fn a_token_is_valid_until_it_expires() {
-        let story = Story::new();
-        story.pass(10_000);
+        let fixture = Fixture::new();
+        fixture.advance_time(10_000);
         let connect = |expires_at, outcome| {
             let device = "d0".to_owned();
             let expires_at = date(expires_at);
-            story
+            fixture
                 .begin(Call::Attach { device, expires_at })
                 .end(outcome);
         };
@@ -66,10 +66,10 @@ mod tests {
         connect(9_500, session());
         connect(10_500, refused());
         connect(5_000, refused());
-        assert_eq!(story.breaches(check), 0);
+        assert_eq!(fixture.violations(check), 0);
         connect(5_000, session());
-        assert_eq!(story.breaches(check), 1);
+        assert_eq!(fixture.violations(check), 1);
         connect(20_000, refused());
-        assert_eq!(story.breaches(check), 2);
+        assert_eq!(fixture.violations(check), 2);
     }
 }

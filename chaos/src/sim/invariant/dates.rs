@@ -15,7 +15,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             _ => None,
         });
     let sent: BTreeMap<u64, &Operation> = sent.collect();
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for event in audit.events.values() {
         let dated = event.enqueued_at;
         let Some(sent) = sent.get(&event.number) else {
@@ -26,7 +26,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             Some(_) => sent.answered_at,
             None => u64::MAX,
         };
-        if audit.doubts.touch(sent.asked_at, taken_by) {
+        if audit.uncertain_periods.overlaps(sent.asked_at, taken_by) {
             continue;
         }
         let too_early = dated.as_millis() + TOLERANCE < date(sent.asked_at).as_millis();
@@ -35,7 +35,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             && dated.as_millis() > date(taken_by).as_millis() + TOLERANCE
             && !event.shares_date;
         if too_early || too_late {
-            breaches.push(format!(
+            violations.push(format!(
                 "event {} is dated {} and was sent at {}",
                 event.number,
                 dated.to_iso(),
@@ -43,26 +43,26 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             ));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
     fn an_event_is_dated_when_it_was_sent_unless_dates_are_ahead_already() {
-        let story = Story::new();
-        story.send("d", 1);
-        story.send("d", 2);
-        let mut audit = story.stored(2);
+        let fixture = Fixture::new();
+        fixture.send("d", 1);
+        fixture.send("d", 2);
+        let mut audit = fixture.stored(2);
         let mut dated = |first, second| {
             for (event, at) in audit.events.values_mut().zip([first, second]) {
                 event.enqueued_at = date(at);
                 event.shares_date = first == second && event.number == 2;
             }
-            check(&story.operations(), &audit).len()
+            check(&fixture.operations(), &audit).len()
         };
         assert_eq!(dated(0, 900), 0);
         assert_eq!(dated(0, 5_000), 1);

@@ -6,13 +6,13 @@ use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation};
 
 pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let mut stored: BTreeMap<u64, u32> = BTreeMap::new();
     for event in audit.events.values() {
         *stored.entry(event.number).or_default() += 1;
     }
     for (number, times) in stored.iter().filter(|(_, times)| **times > 1) {
-        breaches.push(format!("event {number} is stored {times} times"));
+        violations.push(format!("event {number} is stored {times} times"));
     }
     let mut sent = BTreeSet::new();
     for operation in operations {
@@ -20,13 +20,13 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             continue;
         };
         sent.insert(*number);
-        let is_there = stored.contains_key(number) || audit.may_come_old(operation);
-        if operation.value().is_some() && !is_there && !audit.is_deleted {
-            breaches.push(format!("event {number} of {device} is not stored"));
+        let is_present = stored.contains_key(number) || audit.may_expire_on_arrival(operation);
+        if operation.value().is_some() && !is_present && !audit.is_deleted {
+            violations.push(format!("event {number} of {device} is not stored"));
         }
     }
     for number in stored.keys().filter(|number| !sent.contains(number)) {
-        breaches.push(format!("event {number} is stored and was never sent"));
+        violations.push(format!("event {number} is stored and was never sent"));
     }
-    breaches
+    violations
 }

@@ -7,8 +7,8 @@ use crate::sim::audit::Audit;
 use crate::sim::history::{Call, End, Operation, Value};
 
 pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let facts = Facts::new(operations, &audit.doubts);
-    let mut breaches = Vec::new();
+    let facts = Facts::new(operations, &audit.uncertain_periods);
+    let mut violations = Vec::new();
     let mut known: BTreeMap<u64, End> = BTreeMap::new();
     let mut read: BTreeMap<u64, &Operation> = BTreeMap::new();
     for operation in operations {
@@ -19,32 +19,31 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             }
         }
     }
-    for (operation, end) in told(operations) {
+    for (operation, end) in received(operations) {
         let message = end.message;
         if *known.entry(message).or_insert(end) != end {
-            breaches.push(format!("message {message} came to an end twice"));
+            violations.push(format!("message {message} has two outcomes"));
         }
         if !facts.can_end(message, end.status, operation.answered_at) {
             let status = end.status;
-            breaches.push(format!("message {message} cannot have become {status:?}"));
+            violations.push(format!("message {message} cannot have become {status:?}"));
         }
         if read
             .get(&message)
             .is_some_and(|read| read.precedes(operation))
         {
-            breaches.push(format!(
-                "the end of message {message} was told again after it had been read"
+            violations.push(format!(
+                "the end of message {message} was redelivered after it had been read"
             ));
         }
     }
-    let untold = untold(&facts, operations, audit);
-    breaches
-        .extend(untold.map(|message| format!("nobody was told what became of message {message}")));
-    breaches
+    let missing_feedback = missing_feedback(&facts, operations, audit);
+    violations.extend(missing_feedback.map(|message| format!("no feedback for message {message}")));
+    violations
 }
 
 /// Every feedback record that was received, with the operation that received it.
-fn told(operations: &[Operation]) -> impl Iterator<Item = (&Operation, End)> {
+fn received(operations: &[Operation]) -> impl Iterator<Item = (&Operation, End)> {
     operations.iter().flat_map(|operation| {
         let ends = match operation.value() {
             Some(Value::Feedback(ends)) => ends.as_slice(),
@@ -55,18 +54,19 @@ fn told(operations: &[Operation]) -> impl Iterator<Item = (&Operation, End)> {
 }
 
 /// Returns the finished messages that have no feedback yet.
-pub(super) fn untold(
+pub(super) fn missing_feedback(
     facts: &Facts<'_>,
     operations: &[Operation],
     audit: &Audit,
 ) -> impl Iterator<Item = u64> {
     // Feedback that was dated ahead is held back until that time, and so is all feedback behind it.
-    let is_held_up = facts.doubts.touch(0, u64::MAX);
-    let told: BTreeSet<u64> = told(operations).map(|(_, end)| end.message).collect();
+    let is_held_up = facts.uncertain_periods.overlaps(0, u64::MAX);
+    let received: BTreeSet<u64> = received(operations).map(|(_, end)| end.message).collect();
     facts.sent.iter().filter_map(move |(message, sent)| {
         let ended =
             sent.value().is_some() && !audit.waiting.contains(message) && !facts.may_be_gone(sent);
-        (ended && !audit.is_deleted && !is_held_up && !told.contains(message)).then_some(*message)
+        (ended && !audit.is_deleted && !is_held_up && !received.contains(message))
+            .then_some(*message)
     })
 }
 
@@ -76,54 +76,54 @@ mod tests {
 
     use super::*;
     use crate::sim::history::Outcome;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     /// A message that its device has completed.
-    fn completed() -> Story {
-        let story = Story::new();
+    fn completed() -> Fixture {
+        let fixture = Fixture::new();
         let device = || "d".to_owned();
-        story.done(Call::Enqueue {
+        fixture.done(Call::Enqueue {
             device: device(),
             message: 1,
             expires_at: None,
         });
         let device = device();
-        story.done(Call::Complete { device, message: 1 });
-        story
+        fixture.done(Call::Complete { device, message: 1 });
+        fixture
     }
 
-    fn receive_feedback(story: &Story, status: FeedbackStatus, at: u64) {
+    fn receive_feedback(fixture: &Fixture, status: FeedbackStatus, at: u64) {
         let end = End {
             message: 1,
             status,
             at: Timestamp(at),
         };
-        let open = story.begin(Call::ReceiveFeedback);
+        let open = fixture.begin(Call::ReceiveFeedback);
         open.end(Outcome::Done(Value::Feedback(vec![end])));
     }
 
     #[test]
     fn feedback_repeats_until_it_is_completed() {
-        let story = completed();
-        assert_eq!(story.breaches(check), 1, "he was not told");
-        receive_feedback(&story, FeedbackStatus::Success, 1);
-        receive_feedback(&story, FeedbackStatus::Success, 1);
-        assert_eq!(story.breaches(check), 0);
+        let fixture = completed();
+        assert_eq!(fixture.violations(check), 1, "feedback is missing");
+        receive_feedback(&fixture, FeedbackStatus::Success, 1);
+        receive_feedback(&fixture, FeedbackStatus::Success, 1);
+        assert_eq!(fixture.violations(check), 0);
         let messages = vec![1];
-        story.done(Call::CompleteFeedback { messages });
-        assert_eq!(story.breaches(check), 0);
-        receive_feedback(&story, FeedbackStatus::Success, 1);
-        assert_eq!(story.breaches(check), 1);
+        fixture.done(Call::CompleteFeedback { messages });
+        assert_eq!(fixture.violations(check), 0);
+        receive_feedback(&fixture, FeedbackStatus::Success, 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn a_message_has_exactly_one_valid_final_status() {
-        let story = completed();
-        receive_feedback(&story, FeedbackStatus::Success, 1);
-        receive_feedback(&story, FeedbackStatus::Success, 2);
-        assert_eq!(story.breaches(check), 1, "it was completed twice");
-        let story = completed();
-        receive_feedback(&story, FeedbackStatus::Expired, 1);
-        assert_eq!(story.breaches(check), 1, "it does not expire");
+        let fixture = completed();
+        receive_feedback(&fixture, FeedbackStatus::Success, 1);
+        receive_feedback(&fixture, FeedbackStatus::Success, 2);
+        assert_eq!(fixture.violations(check), 1, "it was completed twice");
+        let fixture = completed();
+        receive_feedback(&fixture, FeedbackStatus::Expired, 1);
+        assert_eq!(fixture.violations(check), 1, "it does not expire");
     }
 }

@@ -7,12 +7,12 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
     let written = operations
         .iter()
         .filter(|operation| operation.value().is_some());
-    let breach = |operation: &Operation| match &operation.call {
+    let violation = |operation: &Operation| match &operation.call {
         Call::Propose { partition, term } => Some(format!(
-            "partition {partition} wrote at node {} what was decided in its term {term}, which had passed",
+            "partition {partition} wrote at node {} a proposal for the stale term {term}",
             operation.node
         )),
         _ => None,
     };
-    written.filter_map(breach).collect()
+    written.filter_map(violation).collect()
 }

@@ -1,7 +1,7 @@
 //! No hub sees another's events, twins, messages, methods, keys or sessions, and a deleted hub leaves nothing behind.
 //!
 //! All hubs have devices of the same names. Every value that a client writes is a number from its hub's own range, so a
-//! value that is read tells where it came from.
+//! value that is read identifies its hub.
 
 use std::collections::BTreeSet;
 
@@ -116,7 +116,7 @@ mod tests {
 
     use super::*;
     use crate::sim::history::{End, Outcome, Register};
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
     use crate::sim::plan;
 
     const SECOND: UnitId = UnitId(FIRST_UNIT.0 + 1);
@@ -125,9 +125,9 @@ mod tests {
         "d".to_owned()
     }
 
-    /// The number of violations if the story happened in the first hub, and if it happened in the second.
-    fn breaches(story: &Story, audit: &Audit) -> [usize; 2] {
-        [FIRST_UNIT, SECOND].map(|hub| check(hub, &story.operations(), audit).len())
+    /// The number of violations if the history happened in the first hub, and if it happened in the second.
+    fn violations(fixture: &Fixture, audit: &Audit) -> [usize; 2] {
+        [FIRST_UNIT, SECOND].map(|hub| check(hub, &fixture.operations(), audit).len())
     }
 
     #[test]
@@ -166,37 +166,37 @@ mod tests {
             (Call::Receive { device: device() }, Value::Message(Some(1))),
             (Call::ReceiveFeedback, Value::Feedback(vec![end])),
         ] {
-            let story = Story::new();
-            story.begin(call.clone()).end(Outcome::Done(value));
-            assert_eq!(breaches(&story, &Audit::default()), [0, 1], "{call}");
+            let fixture = Fixture::new();
+            fixture.begin(call.clone()).end(Outcome::Done(value));
+            assert_eq!(violations(&fixture, &Audit::default()), [0, 1], "{call}");
         }
     }
 
     #[test]
     fn events_and_messages_that_are_stored_in_another_hub_are_breaches() {
-        let story = Story::new();
-        let mut audit = story.stored(1);
+        let fixture = Fixture::new();
+        let mut audit = fixture.stored(1);
         audit.waiting.insert(2);
         audit.dead_letters.insert(3);
-        assert_eq!(breaches(&story, &audit), [0, 3]);
+        assert_eq!(violations(&fixture, &audit), [0, 3]);
     }
 
     #[test]
     fn a_foreign_key_that_is_accepted_and_a_foreign_session_that_is_seen_are_breaches() {
-        let story = Story::new();
+        let fixture = Fixture::new();
         let audit = Audit::default();
         let attach = Call::AttachWithForeignKey {
             device: device(),
             key_of: UnitId(9),
         };
-        story
+        fixture
             .begin(attach.clone())
             .end(Outcome::Refused(ErrorCode::IotHubUnauthorized));
-        assert_eq!(breaches(&story, &audit), [0, 0]);
-        story.done(attach);
-        assert_eq!(breaches(&story, &audit), [1, 1]);
-        story.done(Call::SeeForeignSession { device: device() });
-        assert_eq!(breaches(&story, &audit), [2, 2]);
+        assert_eq!(violations(&fixture, &audit), [0, 0]);
+        fixture.done(attach);
+        assert_eq!(violations(&fixture, &audit), [1, 1]);
+        fixture.done(Call::SeeForeignSession { device: device() });
+        assert_eq!(violations(&fixture, &audit), [2, 2]);
     }
 
     #[test]

@@ -8,9 +8,9 @@ use roost_model::{ConnectionEpoch, FeedbackStatus};
 use crate::sim::audit::Audit;
 use crate::sim::clock::date;
 use crate::sim::history::{Access, Call, Operation, Outcome, Value};
-use crate::sim::timekeeping::{Doubts, TOLERANCE};
+use crate::sim::timekeeping::{TOLERANCE, UncertainPeriods};
 
-/// The fates of messages, as their senders and receivers saw them.
+/// The outcomes of messages, as their senders and receivers saw them.
 pub(super) struct Facts<'a> {
     /// Messages that may have been accepted, by number.
     pub(super) sent: BTreeMap<u64, &'a Operation>,
@@ -20,15 +20,15 @@ pub(super) struct Facts<'a> {
     /// Deletions of devices that may have been done.
     deleted: Vec<(&'a str, &'a Operation)>,
     sessions: BTreeMap<(&'a str, ConnectionEpoch), &'a Operation>,
-    pub(super) doubts: &'a Doubts,
+    pub(super) uncertain_periods: &'a UncertainPeriods,
 }
 
 pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let facts = Facts::new(operations, &audit.doubts);
-    let mut breaches = Vec::new();
-    let mut got = BTreeSet::new();
+    let facts = Facts::new(operations, &audit.uncertain_periods);
+    let mut violations = Vec::new();
+    let mut delivered = BTreeSet::new();
     for operation in operations {
-        let (device, message, asked) = match (&operation.call, operation.value()) {
+        let (device, message, request) = match (&operation.call, operation.value()) {
             (Call::Receive { device }, Some(Value::Message(Some(message)))) => {
                 (device, *message, operation)
             }
@@ -40,42 +40,46 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
                 },
                 _,
             ) => {
-                // It may have been on its way for as long as the session is there.
+                // It may have been in flight since the session began.
                 let session = facts.sessions.get(&(device.as_str(), *epoch));
                 (device, *message, *session.unwrap_or(&operation))
             }
             _ => continue,
         };
-        got.insert(message);
-        let wrong = facts.why_not(device, message, asked);
-        breaches.extend(wrong.map(|why| format!("message {message} was given to {device}, {why}")));
+        delivered.insert(message);
+        let wrong = facts.delivery_violation(device, message, request);
+        violations
+            .extend(wrong.map(|why| format!("message {message} was given to {device}, {why}")));
     }
     let kept = |message| audit.waiting.contains(message) || audit.dead_letters.contains(message);
     for (message, sent) in &facts.sent {
-        let is_there = got.contains(message) || kept(message);
-        if sent.value().is_some() && !is_there && !audit.is_deleted && !facts.may_be_gone(sent) {
-            breaches.push(format!("message {message} is lost: {}", sent.call));
+        let is_present = delivered.contains(message) || kept(message);
+        if sent.value().is_some() && !is_present && !audit.is_deleted && !facts.may_be_gone(sent) {
+            violations.push(format!("message {message} is lost: {}", sent.call));
         }
         if kept(message) && facts.completed.contains_key(message) {
-            breaches.push(format!(
+            violations.push(format!(
                 "message {message} was completed and is still there"
             ));
         }
     }
-    breaches
+    violations
 }
 
 // === impl Facts ===
 
 impl<'a> Facts<'a> {
-    pub(super) fn new(operations: &'a [Operation], doubts: &'a Doubts) -> Facts<'a> {
+    pub(super) fn new(
+        operations: &'a [Operation],
+        uncertain_periods: &'a UncertainPeriods,
+    ) -> Facts<'a> {
         let mut facts = Facts {
             sent: BTreeMap::new(),
             completed: BTreeMap::new(),
             settled: BTreeSet::new(),
             deleted: Vec::new(),
             sessions: BTreeMap::new(),
-            doubts,
+            uncertain_periods,
         };
         for operation in operations {
             match (&operation.call, &operation.outcome) {
@@ -86,7 +90,7 @@ impl<'a> Facts<'a> {
                 (Call::Complete { message, .. }, outcome) => {
                     facts.settled.insert(*message);
                     if matches!(outcome, Outcome::Done(_)) {
-                        // The first time counts: it must not even be asked for again.
+                        // Keep the first completion: no later request may receive the message.
                         facts.completed.entry(*message).or_insert(operation);
                     }
                 }
@@ -102,25 +106,30 @@ impl<'a> Facts<'a> {
         facts
     }
 
-    /// Returns why delivering `message` to `device` in response to `asked` is a violation, if it is one.
-    fn why_not(&self, device: &str, message: u64, asked: &Operation) -> Option<&'static str> {
+    /// Returns why delivering `message` to `device` in response to `request` is a violation, if it is one.
+    fn delivery_violation(
+        &self,
+        device: &str,
+        message: u64,
+        request: &Operation,
+    ) -> Option<&'static str> {
         let sent = self.sent.get(&message);
         let Some(sent) = sent.filter(|sent| device_of(sent) == Some(device)) else {
-            return Some("whom nobody had sent it");
+            return Some("although it was not the recipient");
         };
         let completed = self.completed.get(&message);
-        if completed.is_some_and(|completed| completed.precedes(asked)) {
+        if completed.is_some_and(|completed| completed.precedes(request)) {
             return Some("although it had been completed");
         }
         let mut deleted = self.deleted.iter().filter(|(whose, _)| *whose == device);
         let between = |deleted: &Operation| {
-            deleted.value().is_some() && sent.precedes(deleted) && deleted.precedes(asked)
+            deleted.value().is_some() && sent.precedes(deleted) && deleted.precedes(request)
         };
         let is_another = sent.value().is_some() && deleted.any(|(_, deleted)| between(deleted));
         is_another.then_some("although it was for the one that had been deleted")
     }
 
-    /// Whether a message may have come to such an end by the world's time `by`, in milliseconds.
+    /// Whether a message may have reached `status` by the world's time `by`, in milliseconds.
     pub(super) fn can_end(&self, message: u64, status: FeedbackStatus, by: u64) -> bool {
         let Some(sent) = self.sent.get(&message) else {
             return false;
@@ -133,7 +142,7 @@ impl<'a> Facts<'a> {
                     _ => None,
                 };
                 let is_over = expires_at.is_some_and(|at| at <= date(by + TOLERANCE));
-                is_over || self.doubts.touch(sent.asked_at, by)
+                is_over || self.uncertain_periods.overlaps(sent.asked_at, by)
             }
             // Receivers abandon some.
             FeedbackStatus::DeliveryCountExceeded => true,
@@ -144,7 +153,7 @@ impl<'a> Facts<'a> {
     /// Returns whether a message may vanish silently: its device may have been deleted after the send, possibly by a
     /// late call of unknown outcome. Any message may expire while the cluster's time is uncertain.
     pub(super) fn may_be_gone(&self, sent: &Operation) -> bool {
-        if self.doubts.touch(sent.asked_at, u64::MAX) {
+        if self.uncertain_periods.overlaps(sent.asked_at, u64::MAX) {
             return true;
         }
         let later = |deleted: &Operation| deleted.value().is_none() || !deleted.precedes(sent);
@@ -163,81 +172,81 @@ fn device_of(sent: &Operation) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
-    fn enqueue(story: &Story, message: u64) {
-        story.done(Call::Enqueue {
+    fn enqueue(fixture: &Fixture, message: u64) {
+        fixture.done(Call::Enqueue {
             device: "d".to_owned(),
             message,
             expires_at: None,
         });
     }
 
-    fn deliver(story: &Story, device: &str, epoch: u64, message: u64) {
-        story.done(Call::Deliver {
+    fn deliver(fixture: &Fixture, device: &str, epoch: u64, message: u64) {
+        fixture.done(Call::Deliver {
             device: device.to_owned(),
             epoch: ConnectionEpoch(epoch),
             message,
         });
     }
 
-    fn complete(story: &Story, message: u64) {
+    fn complete(fixture: &Fixture, message: u64) {
         let device = "d".to_owned();
-        story.done(Call::Complete { device, message });
+        fixture.done(Call::Complete { device, message });
     }
 
-    fn admit(story: &Story, access: Access) {
+    fn admit(fixture: &Fixture, access: Access) {
         let device = "d".to_owned();
-        story.done(Call::Admit { device, access });
+        fixture.done(Call::Admit { device, access });
     }
 
     #[test]
     fn a_message_that_was_taken_does_not_vanish() {
-        let story = Story::new();
-        enqueue(&story, 1);
-        assert_eq!(story.breaches(check), 1);
-        story.attach("d", 1);
-        deliver(&story, "d", 1, 1);
-        assert_eq!(story.breaches(check), 0);
-        enqueue(&story, 2);
-        admit(&story, Access::Deleted);
-        assert_eq!(story.breaches(check), 0, "it went with its device");
+        let fixture = Fixture::new();
+        enqueue(&fixture, 1);
+        assert_eq!(fixture.violations(check), 1);
+        fixture.attach("d", 1);
+        deliver(&fixture, "d", 1, 1);
+        assert_eq!(fixture.violations(check), 0);
+        enqueue(&fixture, 2);
+        admit(&fixture, Access::Deleted);
+        assert_eq!(fixture.violations(check), 0, "it went with its device");
     }
 
     #[test]
     fn a_message_is_pushed_to_its_own_device() {
-        let story = Story::new();
-        enqueue(&story, 1);
-        story.attach("e", 1);
-        deliver(&story, "e", 1, 1);
-        assert_eq!(story.breaches(check), 1);
+        let fixture = Fixture::new();
+        enqueue(&fixture, 1);
+        fixture.attach("e", 1);
+        deliver(&fixture, "e", 1, 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
-    fn a_session_is_not_given_what_was_completed_before_it_began() {
-        let story = Story::new();
-        enqueue(&story, 1);
-        story.attach("d", 1);
-        complete(&story, 1);
+    fn a_completed_message_is_not_delivered_to_a_later_session() {
+        let fixture = Fixture::new();
+        enqueue(&fixture, 1);
+        fixture.attach("d", 1);
+        complete(&fixture, 1);
         // It may have been on its way.
-        deliver(&story, "d", 1, 1);
-        assert_eq!(story.breaches(check), 0);
-        story.attach("d", 2);
-        deliver(&story, "d", 2, 1);
-        assert_eq!(story.breaches(check), 1);
+        deliver(&fixture, "d", 1, 1);
+        assert_eq!(fixture.violations(check), 0);
+        fixture.attach("d", 2);
+        deliver(&fixture, "d", 2, 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
-    fn a_device_that_was_registered_anew_does_not_get_messages_of_the_one_before() {
-        let story = Story::new();
-        enqueue(&story, 1);
-        admit(&story, Access::Deleted);
-        admit(&story, Access::Granted);
-        enqueue(&story, 2);
-        story.attach("d", 1);
-        deliver(&story, "d", 1, 2);
-        assert_eq!(story.breaches(check), 0);
-        deliver(&story, "d", 1, 1);
-        assert_eq!(story.breaches(check), 1);
+    fn a_recreated_device_gets_no_earlier_messages() {
+        let fixture = Fixture::new();
+        enqueue(&fixture, 1);
+        admit(&fixture, Access::Deleted);
+        admit(&fixture, Access::Granted);
+        enqueue(&fixture, 2);
+        fixture.attach("d", 1);
+        deliver(&fixture, "d", 1, 2);
+        assert_eq!(fixture.violations(check), 0);
+        deliver(&fixture, "d", 1, 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 }

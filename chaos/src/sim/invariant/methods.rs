@@ -7,7 +7,7 @@ use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation, Value};
 
 pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let mut performed: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
     for operation in operations {
         if let Call::Perform { device, number } = &operation.call {
@@ -15,7 +15,7 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         }
     }
     for (number, devices) in performed.iter().filter(|(_, devices)| devices.len() > 1) {
-        breaches.push(format!("method {number} was performed by {devices:?}"));
+        violations.push(format!("method {number} was performed by {devices:?}"));
     }
     for operation in operations {
         let Call::Invoke { device, number } = &operation.call else {
@@ -23,67 +23,71 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         };
         let by = performed.get(number).and_then(|devices| devices.first());
         if by.is_some_and(|by| by != device) {
-            breaches.push(format!(
+            violations.push(format!(
                 "method {number} is for {device} and not for {by:?}"
             ));
         }
         if let Some(Value::Answer(answer)) = operation.value()
             && (answer != number || by.is_none())
         {
-            breaches.push(format!("method {number} was answered {answer}, by {by:?}"));
+            violations.push(format!("method {number} was answered {answer}, by {by:?}"));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::sim::history::{Open, Outcome};
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
-    fn invoke(story: &Story, number: u64) -> Open {
+    fn invoke(fixture: &Fixture, number: u64) -> Open {
         let device = "d".to_owned();
-        story.begin(Call::Invoke { device, number })
+        fixture.begin(Call::Invoke { device, number })
     }
 
-    fn perform(story: &Story, device: &str, number: u64) {
+    fn perform(fixture: &Fixture, device: &str, number: u64) {
         let device = device.to_owned();
-        story.done(Call::Perform { device, number });
+        fixture.done(Call::Perform { device, number });
     }
 
     #[test]
-    fn a_method_is_performed_once_at_most_whatever_its_caller_hears() {
-        let story = Story::new();
-        invoke(&story, 1).end(Outcome::Unknown);
-        invoke(&story, 2).end(Outcome::Unknown);
-        perform(&story, "d", 2);
-        assert_eq!(story.breaches(check), 0);
-        perform(&story, "d", 2);
-        assert_eq!(story.breaches(check), 1);
+    fn a_method_of_unknown_outcome_runs_at_most_once() {
+        let fixture = Fixture::new();
+        invoke(&fixture, 1).end(Outcome::Unknown);
+        invoke(&fixture, 2).end(Outcome::Unknown);
+        perform(&fixture, "d", 2);
+        assert_eq!(fixture.violations(check), 0);
+        perform(&fixture, "d", 2);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn a_method_is_performed_by_the_device_that_it_is_for() {
-        let story = Story::new();
-        invoke(&story, 1).end(Outcome::Unknown);
-        perform(&story, "e", 1);
-        assert_eq!(story.breaches(check), 1);
+        let fixture = Fixture::new();
+        invoke(&fixture, 1).end(Outcome::Unknown);
+        perform(&fixture, "e", 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn an_answer_is_that_of_the_device() {
         let answer = |answer| Outcome::Done(Value::Answer(answer));
-        let story = Story::new();
-        let call = invoke(&story, 1);
-        perform(&story, "d", 1);
+        let fixture = Fixture::new();
+        let call = invoke(&fixture, 1);
+        perform(&fixture, "d", 1);
         call.end(answer(1));
-        assert_eq!(story.breaches(check), 0);
-        invoke(&story, 2).end(answer(2));
-        assert_eq!(story.breaches(check), 1, "nobody has performed it");
-        let call = invoke(&story, 3);
-        perform(&story, "d", 3);
+        assert_eq!(fixture.violations(check), 0);
+        invoke(&fixture, 2).end(answer(2));
+        assert_eq!(fixture.violations(check), 1, "nobody has performed it");
+        let call = invoke(&fixture, 3);
+        perform(&fixture, "d", 3);
         call.end(answer(1));
-        assert_eq!(story.breaches(check), 2, "it is the answer to another one");
+        assert_eq!(
+            fixture.violations(check),
+            2,
+            "it is the answer to another one"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! A session is told the versions of its desired properties in rising order, none twice.
+//! A session is notified of the versions of its desired properties in rising order, none twice.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation};
 
 pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
-    let mut told = BTreeMap::new();
+    let mut violations = Vec::new();
+    let mut received = BTreeMap::new();
     for operation in operations {
         let Call::Notice {
             device,
@@ -17,15 +17,15 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         else {
             continue;
         };
-        if let Some(before) = told.insert((device, epoch), *version)
+        if let Some(before) = received.insert((device, epoch), *version)
             && before >= *version
         {
-            breaches.push(format!(
+            violations.push(format!(
                 "{device} was told version {version} after version {before} in epoch {epoch}"
             ));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
@@ -33,13 +33,13 @@ mod tests {
     use roost_model::ConnectionEpoch;
 
     use super::*;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
-    fn a_session_hears_of_a_version_once_and_in_order() {
-        let story = Story::new();
+    fn a_session_is_notified_of_each_version_once_and_in_order() {
+        let fixture = Fixture::new();
         let notice = |device: &str, epoch, version| {
-            story.done(Call::Notice {
+            fixture.done(Call::Notice {
                 device: device.to_owned(),
                 epoch: ConnectionEpoch(epoch),
                 version,
@@ -50,10 +50,10 @@ mod tests {
         // Another session, and another device.
         notice("d", 2, 5);
         notice("e", 1, 1);
-        assert_eq!(story.breaches(check), 0);
+        assert_eq!(fixture.violations(check), 0);
         notice("d", 2, 5);
-        assert_eq!(story.breaches(check), 1, "told twice");
+        assert_eq!(fixture.violations(check), 1, "repeated version");
         notice("d", 1, 4);
-        assert_eq!(story.breaches(check), 2, "told backwards");
+        assert_eq!(fixture.violations(check), 2, "older version");
     }
 }

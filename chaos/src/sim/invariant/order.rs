@@ -1,5 +1,5 @@
 //! The events of a session are stored in the order in which it sent them, and those of a device's
-//! later session behind those of its earlier ones.
+//! later session after those of its earlier ones.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::sim::audit::Audit;
 use crate::sim::history::Operation;
 
 pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let mut last = BTreeMap::new();
     for event in audit.events.values() {
         // Numbers rise with every event that is sent, over all sessions of a client.
@@ -15,11 +15,11 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         if let Some((epoch, number)) = last.insert(&event.device, place)
             && (epoch, number) > place
         {
-            breaches.push(format!(
-                "event {} of {} (epoch {}) stands behind event {number} (epoch {epoch})",
+            violations.push(format!(
+                "event {} of {} (epoch {}) is stored after event {number} (epoch {epoch})",
                 event.number, event.device, event.epoch
             ));
         }
     }
-    breaches
+    violations
 }

@@ -1,15 +1,15 @@
 //! Twins and registry entries are linearizable registers with compare-and-set.
 //!
-//! Every write raises a register's version, and every answer tells the version, so the order in
-//! which operations took effect is known and only has to be held against the clients' time. A write of
-//! unknown outcome took effect where somebody saw its value:
+//! Every write raises a register's version, and every response contains the version, so the order in
+//! which operations took effect is known and only has to be checked against real-time order. A write of
+//! unknown outcome took effect at the version where its value was observed:
 //!
 //! * a version has one value, and it is what some write wrote;
 //! * a call that was answered before another one began saw no later version than that one, and an earlier
 //!   one if the other wrote;
-//! * a write with a condition stands right behind the version that it expected;
+//! * a write with a condition directly follows the version that it expected;
 //! * a write is refused for its condition only if another version could be there;
-//! * nothing else is refused: the devices are there all the time.
+//! * nothing else is refused: the devices always exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use crate::sim::history::{Call, Operation, Outcome, Register, Value};
 /// The operations on one register.
 struct Operations<'a> {
     operations: Vec<&'a Operation>,
-    /// The version of every value that somebody saw.
+    /// The version of every observed value.
     versions: BTreeMap<u64, u64>,
 }
 
@@ -37,7 +37,7 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
             registers.entry(key).or_default().push(operation);
         }
     }
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for ((register, device), operations) in registers {
         let operations = Operations::new(operations);
         let found = operations
@@ -46,9 +46,9 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
             .chain(operations.real_time())
             .chain(operations.conditions())
             .chain(operations.refusals());
-        breaches.extend(found.map(|what| format!("{register:?} of {device}: {what}")));
+        violations.extend(found.map(|what| format!("{register:?} of {device}: {what}")));
     }
-    breaches
+    violations
 }
 
 fn seen(operation: &Operation) -> Option<(u64, Option<u64>)> {
@@ -74,7 +74,7 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// Where an operation took effect, if anybody knows.
+    /// Returns the version at which an operation took effect, if known.
     fn version(&self, operation: &Operation) -> Option<u64> {
         match (&operation.outcome, &operation.call) {
             (Outcome::Done(_), _) => seen(operation).map(|(version, _)| version),
@@ -83,9 +83,9 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// One value per version, one version per value, nothing out of thin air.
+    /// One value per version, one version per value, and no value that was never written.
     fn values(&self) -> Vec<String> {
-        let mut breaches = Vec::new();
+        let mut violations = Vec::new();
         let mut attempted = BTreeSet::new();
         for operation in &self.operations {
             if let Call::Write { value, .. } = operation.call
@@ -101,19 +101,19 @@ impl<'a> Operations<'a> {
             };
             let known = *by_version.entry(version).or_insert(value);
             if known != value {
-                breaches.push(format!("version {version} is {known:?} and {value:?}"));
+                violations.push(format!("version {version} is {known:?} and {value:?}"));
             }
             let Some(value) = value else { continue };
             if self.versions.get(&value) != Some(&version) {
-                breaches.push(format!("value {value} has another version than {version}"));
+                violations.push(format!("value {value} has another version than {version}"));
             }
             if !attempted.contains(&value) {
-                breaches.push(format!("value {value} was written by nobody"));
+                violations.push(format!("value {value} was written by nobody"));
             }
             if let Call::Write { value: written, .. } = operation.call
                 && written != value
             {
-                breaches.push(format!("a write of {written} was answered with {value}"));
+                violations.push(format!("a write of {written} was answered with {value}"));
             }
         }
         let mut writes = BTreeSet::new();
@@ -121,14 +121,14 @@ impl<'a> Operations<'a> {
             if let Some(version) = self.version(operation)
                 && !writes.insert(version)
             {
-                breaches.push(format!("two writes got version {version}"));
+                violations.push(format!("two writes got version {version}"));
             }
         }
-        breaches
+        violations
     }
 
     fn real_time(&self) -> Vec<String> {
-        let mut breaches = Vec::new();
+        let mut violations = Vec::new();
         for earlier in &self.operations {
             let Some((before, _)) = seen(earlier) else {
                 continue;
@@ -139,18 +139,18 @@ impl<'a> Operations<'a> {
                     continue;
                 };
                 if after < before || (after == before && is_write(later)) {
-                    breaches.push(format!(
+                    violations.push(format!(
                         "{} at version {after} came after {} at version {before}",
                         later.call, earlier.call
                     ));
                 }
             }
         }
-        breaches
+        violations
     }
 
     fn conditions(&self) -> Vec<String> {
-        let mut breaches = Vec::new();
+        let mut violations = Vec::new();
         for operation in &self.operations {
             let Call::Write {
                 value,
@@ -163,7 +163,7 @@ impl<'a> Operations<'a> {
             if let Some(version) = self.version(operation)
                 && !self.follows(version, expected)
             {
-                breaches.push(format!(
+                violations.push(format!(
                     "the write of {value} expected version {expected} and got {version}"
                 ));
             }
@@ -171,12 +171,12 @@ impl<'a> Operations<'a> {
                 && (!self.can_differ(operation, expected)
                     || self.is_seen_later(operation, expected))
             {
-                breaches.push(format!(
+                violations.push(format!(
                     "the write of {value} was refused although version {expected} was there"
                 ));
             }
         }
-        breaches
+        violations
     }
 
     fn refusals(&self) -> Vec<String> {
@@ -190,13 +190,13 @@ impl<'a> Operations<'a> {
         refused.collect()
     }
 
-    /// Whether somebody who asked after an operation had ended saw a version that is no later than `expected`.
+    /// Whether a call that began after an operation had ended saw a version that is no later than `expected`.
     fn is_seen_later(&self, operation: &Operation, expected: u64) -> bool {
         let mut later = self.operations.iter().filter(|one| operation.precedes(one));
         later.any(|later| seen(later).is_some_and(|(version, _)| version <= expected))
     }
 
-    /// Whether a version can stand right behind another one: it is later, and nobody saw one in between.
+    /// Returns whether `version` can directly follow `expected`: it is later, and none was observed in between.
     fn follows(&self, version: u64, expected: u64) -> bool {
         let mut seen = self.operations.iter().filter_map(|one| seen(one));
         version > expected && !seen.any(|(other, _)| expected < other && other < version)
@@ -230,10 +230,10 @@ impl<'a> Operations<'a> {
 mod tests {
     use super::*;
     use crate::sim::history::Open;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
-    fn write(story: &Story, value: u64, expected: Option<u64>) -> Open {
-        story.begin(Call::Write {
+    fn write(fixture: &Fixture, value: u64, expected: Option<u64>) -> Open {
+        fixture.begin(Call::Write {
             register: Register::Twin,
             device: "d".to_owned(),
             value,
@@ -241,8 +241,8 @@ mod tests {
         })
     }
 
-    fn read(story: &Story) -> Open {
-        story.begin(Call::Read {
+    fn read(fixture: &Fixture) -> Open {
+        fixture.begin(Call::Read {
             register: Register::Twin,
             device: "d".to_owned(),
         })
@@ -257,64 +257,68 @@ mod tests {
 
     #[test]
     fn a_read_is_not_older_than_what_was_acknowledged_before() {
-        let story = Story::new();
-        write(&story, 10, None).end(at(1, 10));
-        write(&story, 11, None).end(at(2, 11));
-        read(&story).end(at(2, 11));
-        assert_eq!(story.breaches(check), 0);
-        read(&story).end(at(1, 10));
+        let fixture = Fixture::new();
+        write(&fixture, 10, None).end(at(1, 10));
+        write(&fixture, 11, None).end(at(2, 11));
+        read(&fixture).end(at(2, 11));
+        assert_eq!(fixture.violations(check), 0);
+        read(&fixture).end(at(1, 10));
         assert_eq!(
-            story.breaches(check),
+            fixture.violations(check),
             2,
             "it came after a write and after a read"
         );
     }
 
     #[test]
-    fn a_write_of_unknown_outcome_is_held_to_its_condition_once_somebody_has_seen_it() {
-        let story = Story::new();
-        write(&story, 10, None).end(at(1, 10));
-        write(&story, 11, None).end(at(2, 11));
-        write(&story, 12, Some(1)).end(Outcome::Unknown);
-        assert_eq!(story.breaches(check), 0, "it may not have been done");
-        read(&story).end(at(3, 12));
-        assert_eq!(story.breaches(check), 1, "version 2 stands in between");
+    fn an_observed_write_of_unknown_outcome_must_meet_its_precondition() {
+        let fixture = Fixture::new();
+        write(&fixture, 10, None).end(at(1, 10));
+        write(&fixture, 11, None).end(at(2, 11));
+        write(&fixture, 12, Some(1)).end(Outcome::Unknown);
+        assert_eq!(fixture.violations(check), 0, "it may not have been done");
+        read(&fixture).end(at(3, 12));
+        assert_eq!(fixture.violations(check), 1, "version 2 stands in between");
     }
 
     #[test]
     fn a_write_of_unknown_outcome_takes_effect_after_it_was_asked_for() {
-        let story = Story::new();
-        let reader = read(&story);
-        write(&story, 10, None).end(at(5, 10));
-        write(&story, 11, None).end(Outcome::Unknown);
-        assert_eq!(story.breaches(check), 0);
+        let fixture = Fixture::new();
+        let reader = read(&fixture);
+        write(&fixture, 10, None).end(at(5, 10));
+        write(&fixture, 11, None).end(Outcome::Unknown);
+        assert_eq!(fixture.violations(check), 0);
         reader.end(at(4, 11));
-        assert_eq!(story.breaches(check), 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn a_device_that_is_there_is_always_found() {
-        let story = Story::new();
-        read(&story).end(Outcome::Refused(ErrorCode::DeviceNotFound));
-        assert_eq!(story.breaches(check), 1);
+        let fixture = Fixture::new();
+        read(&fixture).end(Outcome::Refused(ErrorCode::DeviceNotFound));
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn a_refusal_needs_a_write_that_can_have_come_in_between() {
         let refused = || Outcome::Refused(ErrorCode::PreconditionFailed);
-        let story = Story::new();
-        write(&story, 10, None).end(at(1, 10));
-        write(&story, 11, None).end(at(2, 11));
+        let fixture = Fixture::new();
+        write(&fixture, 10, None).end(at(1, 10));
+        write(&fixture, 11, None).end(at(2, 11));
         // It can only have come before version 2.
-        write(&story, 12, Some(1)).end(Outcome::Unknown);
-        write(&story, 13, Some(2)).end(refused());
-        assert_eq!(story.breaches(check), 1);
-        let story = Story::new();
-        write(&story, 10, None).end(at(1, 10));
-        write(&story, 11, None).end(Outcome::Unknown);
-        write(&story, 12, Some(1)).end(refused());
-        assert_eq!(story.breaches(check), 0);
-        read(&story).end(at(1, 10));
-        assert_eq!(story.breaches(check), 1, "nobody had written in between");
+        write(&fixture, 12, Some(1)).end(Outcome::Unknown);
+        write(&fixture, 13, Some(2)).end(refused());
+        assert_eq!(fixture.violations(check), 1);
+        let fixture = Fixture::new();
+        write(&fixture, 10, None).end(at(1, 10));
+        write(&fixture, 11, None).end(Outcome::Unknown);
+        write(&fixture, 12, Some(1)).end(refused());
+        assert_eq!(fixture.violations(check), 0);
+        read(&fixture).end(at(1, 10));
+        assert_eq!(
+            fixture.violations(check),
+            1,
+            "nobody had written in between"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Replicas that have applied the same entries hold the same rows, and each row makes sense.
+//! Replicas that have applied the same entries hold the same rows, and each row is valid.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use roost_partition::invariant;
 use crate::sim::plan::NODES;
 use crate::sim::world::World;
 
-/// Compares a hub's replicas on all running nodes, as far as they have applied the same. With
-/// `thorough` every row of each is looked at as well.
+/// Compares a hub's replicas on all running nodes, if they are at the same log position. With
+/// `thorough` every row of each is validated as well.
 pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let mut known: BTreeMap<_, (NodeId, u64)> = BTreeMap::new();
     for node in world.nodes.values() {
         for handle in node.replicas(hub) {
@@ -19,14 +19,14 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
             let partition = handle.id();
             let place = (partition, reader.position());
             match reader.fingerprint() {
-                Err(error) => breaches.push(format!(
+                Err(error) => violations.push(format!(
                     "partition {partition} of node {} is unreadable: {error}",
                     node.id()
                 )),
-                Ok(print) => {
-                    let (other, known) = *known.entry(place).or_insert((node.id(), print));
-                    if known != print {
-                        breaches.push(format!(
+                Ok(fingerprint) => {
+                    let (other, known) = *known.entry(place).or_insert((node.id(), fingerprint));
+                    if known != fingerprint {
+                        violations.push(format!(
                             "partition {partition} differs at nodes {other} and {} at {:?}",
                             node.id(),
                             place.1
@@ -36,20 +36,20 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
             }
             if thorough {
                 match invariant::check(reader) {
-                    Ok(found) => breaches.extend(found.iter().map(|violation| {
+                    Ok(found) => violations.extend(found.iter().map(|violation| {
                         format!("partition {partition} at node {}: {violation}", node.id())
                     })),
-                    Err(error) => breaches.push(format!("partition {partition}: {error}")),
+                    Err(error) => violations.push(format!("partition {partition}: {error}")),
                 }
             }
         }
     }
-    breaches
+    violations
 }
 
-/// Whether every partition has as many replicas as it should have, all of one have applied the same,
+/// Whether every partition has as many replicas as it should have, all at the same log position,
 /// and there are none where none should be.
-pub(in crate::sim) fn are_level(world: &World, hub: UnitId, partitions: u16) -> bool {
+pub(in crate::sim) fn are_in_sync(world: &World, hub: UnitId, partitions: u16) -> bool {
     let mut places = BTreeMap::new();
     let mut replicas = 0;
     for node in world.nodes.values() {

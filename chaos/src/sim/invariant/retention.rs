@@ -14,24 +14,24 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             _ => None,
         });
     let sent: BTreeMap<u64, &Operation> = sent.collect();
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for event in audit.events.values() {
         let (Some(gone_at), Some(sent)) = (event.gone_at, sent.get(&event.number)) else {
             continue;
         };
-        if audit.may_come_old(sent) {
+        if audit.may_expire_on_arrival(sent) {
             continue;
         }
         let age = gone_at.saturating_sub(sent.asked_at);
-        // It may have been dated too early, and looked at too late.
+        // Both the event's timestamp and the retention check may be off by the tolerance.
         if u128::from(age + 2 * TOLERANCE) < audit.retention.as_millis() {
-            breaches.push(format!(
+            violations.push(format!(
                 "event {} went at {gone_at}, {age} ms after it was sent; events are kept for {:?}",
                 event.number, audit.retention
             ));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
@@ -39,20 +39,20 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
-    fn an_event_does_not_go_before_its_time() {
-        let story = Story::new();
-        story.send("d", 1);
-        let mut audit = story.stored(1);
+    fn an_event_deleted_within_its_retention_is_reported() {
+        let fixture = Fixture::new();
+        fixture.send("d", 1);
+        let mut audit = fixture.stored(1);
         audit.retention = Duration::from_secs(60);
         let mut go = |at| {
             audit
                 .events
                 .values_mut()
                 .for_each(|event| event.gone_at = at);
-            check(&story.operations(), &audit).len()
+            check(&fixture.operations(), &audit).len()
         };
         assert_eq!(go(None), 0);
         assert_eq!(go(Some(59_000)), 0);

@@ -1,5 +1,5 @@
 //! Once a device was disabled or deleted and that was acknowledged, it can neither connect nor have
-//! anything acknowledged, until it is let in again.
+//! anything acknowledged, until access is granted again.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
                 .push((*access, operation));
         }
     }
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for operation in operations.iter().filter(|one| one.value().is_some()) {
         let (Call::Attach { device, .. } | Call::Send { device, .. }) = &operation.call else {
             continue;
@@ -26,32 +26,32 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         let Some(admissions) = admissions.get(device.as_str()) else {
             continue;
         };
-        let shut = admissions.iter().find(|(access, out)| {
+        let revoked = admissions.iter().find(|(access, revocation)| {
             *access != Access::Granted
-                && out.value().is_some()
-                && out.precedes(operation)
-                && !is_let_in_between(admissions, out, operation)
+                && revocation.value().is_some()
+                && revocation.precedes(operation)
+                && !may_be_readmitted(admissions, revocation, operation)
         });
-        if let Some((access, out)) = shut {
-            breaches.push(format!(
+        if let Some((access, revocation)) = revoked {
+            violations.push(format!(
                 "{} was acknowledged although {} was {access:?} ({})",
-                operation.call, device, out.invoked
+                operation.call, device, revocation.invoked
             ));
         }
     }
-    breaches
+    violations
 }
 
-/// Whether the device may have been let in after it was turned away, and before an operation ended. What has
-/// an unknown outcome may still be done at any time.
-fn is_let_in_between(
+/// Whether the device may have been readmitted after `revocation`, and before an operation ended. A call of unknown
+/// outcome may take effect at any time.
+fn may_be_readmitted(
     admissions: &[(Access, &Operation)],
-    out: &Operation,
+    revocation: &Operation,
     operation: &Operation,
 ) -> bool {
     admissions.iter().any(|(access, admitted)| {
         let begun = operation.returned.is_none_or(|end| admitted.invoked < end);
-        let over = admitted.precedes(out) && !matches!(admitted.outcome, Outcome::Unknown);
+        let over = admitted.precedes(revocation) && !matches!(admitted.outcome, Outcome::Unknown);
         *access == Access::Granted && begun && !over
     })
 }
@@ -60,11 +60,11 @@ fn is_let_in_between(
 mod tests {
     use super::*;
     use crate::sim::history::Open;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
-    fn admit(story: &Story, access: Access) -> Open {
+    fn admit(fixture: &Fixture, access: Access) -> Open {
         let device = "d".to_owned();
-        story.begin(Call::Admit { device, access })
+        fixture.begin(Call::Admit { device, access })
     }
 
     fn done() -> Outcome {
@@ -74,48 +74,52 @@ mod tests {
     #[test]
     fn a_disabled_or_deleted_device_cannot_connect_until_readmitted() {
         for access in [Access::Disabled, Access::Deleted] {
-            let story = Story::new();
-            story.attach("d", 1);
-            admit(&story, access).end(done());
-            story.attach("e", 1);
-            assert_eq!(story.breaches(check), 0);
-            story.attach("d", 2);
-            assert_eq!(story.breaches(check), 1);
-            admit(&story, Access::Granted).end(done());
-            story.attach("d", 3);
-            assert_eq!(story.breaches(check), 1);
+            let fixture = Fixture::new();
+            fixture.attach("d", 1);
+            admit(&fixture, access).end(done());
+            fixture.attach("e", 1);
+            assert_eq!(fixture.violations(check), 0);
+            fixture.attach("d", 2);
+            assert_eq!(fixture.violations(check), 1);
+            admit(&fixture, Access::Granted).end(done());
+            fixture.attach("d", 3);
+            assert_eq!(fixture.violations(check), 1);
         }
     }
 
     #[test]
-    fn what_a_session_sends_after_its_device_was_disabled_is_not_acknowledged() {
-        let story = Story::new();
+    fn events_sent_after_disabling_are_not_acknowledged() {
+        let fixture = Fixture::new();
         let send = |number| {
-            story.begin(Call::Send {
+            fixture.begin(Call::Send {
                 device: "d".to_owned(),
                 epoch: roost_model::ConnectionEpoch(1),
                 number,
             })
         };
-        let under_way = send(1);
-        admit(&story, Access::Disabled).end(done());
-        under_way.end(done());
-        assert_eq!(story.breaches(check), 0, "it may have come before");
+        let in_flight = send(1);
+        admit(&fixture, Access::Disabled).end(done());
+        in_flight.end(done());
+        assert_eq!(fixture.violations(check), 0, "it may have come before");
         send(2).end(done());
-        assert_eq!(story.breaches(check), 1);
+        assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
     fn a_possibly_readmitted_device_may_connect() {
-        let story = Story::new();
-        // Nobody knows whether this is done, or when.
-        admit(&story, Access::Granted).end(Outcome::Unknown);
-        admit(&story, Access::Disabled).end(done());
-        story.attach("d", 1);
-        assert_eq!(story.breaches(check), 0);
-        let story = Story::new();
-        admit(&story, Access::Disabled).end(Outcome::Unknown);
-        story.attach("d", 1);
-        assert_eq!(story.breaches(check), 0, "he may not have been disabled");
+        let fixture = Fixture::new();
+        // This call may take effect at any later time.
+        admit(&fixture, Access::Granted).end(Outcome::Unknown);
+        admit(&fixture, Access::Disabled).end(done());
+        fixture.attach("d", 1);
+        assert_eq!(fixture.violations(check), 0);
+        let fixture = Fixture::new();
+        admit(&fixture, Access::Disabled).end(Outcome::Unknown);
+        fixture.attach("d", 1);
+        assert_eq!(
+            fixture.violations(check),
+            0,
+            "it may not have been disabled"
+        );
     }
 }

@@ -1,5 +1,5 @@
 //! Each stored event reaches the route's endpoint under its own id, or is a dead letter that the endpoint has refused.
-//! Events that it never refused first arrive in the order of their partition. Retention excuses what it has taken.
+//! Events that it never refused first arrive in the order of their partition. Events deleted by retention are exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +10,14 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     let Some(routed) = &audit.routed else {
         return Vec::new();
     };
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let refused = &routed.received.refused;
     let mut arrived = BTreeSet::new();
     let mut newest = BTreeMap::new();
     for (place @ (partition, sequence), number) in &routed.received.taken {
         let stored = audit.events.get(place);
         if stored.is_some_and(|event| event.number != *number) {
-            breaches.push(format!(
+            violations.push(format!(
                 "event {number} has arrived as {partition}-{sequence}, which is another's id"
             ));
         }
@@ -25,7 +25,7 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         if arrived.insert(place) && is_kept && !refused.contains(number) {
             let before = newest.insert(partition, sequence);
             if before > Some(sequence) {
-                breaches.push(format!("event {number} has arrived after a later one"));
+                violations.push(format!("event {number} has arrived after a later one"));
             }
         }
     }
@@ -34,18 +34,18 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         let is_refused = refused.contains(&event.number);
         let is_dead = routed.dead_letters.contains(&event.place);
         if is_dead && !is_refused {
-            breaches.push(format!(
+            violations.push(format!(
                 "event {number} is a dead letter, and was never refused"
             ));
         }
-        let is_excused = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
-        if !is_dead && !is_excused && !arrived.contains(&event.place) {
-            breaches.push(format!(
+        let is_exempt = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
+        if !is_dead && !is_exempt && !arrived.contains(&event.place) {
+            violations.push(format!(
                 "event {number} has not arrived, and is no dead letter"
             ));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
@@ -54,13 +54,13 @@ mod tests {
 
     use super::*;
     use crate::sim::audit::Routed;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
     fn a_lost_an_overtaken_and_a_wrongly_dead_lettered_event_are_found() {
         let place = |number: &u64| (PartitionId(0), SequenceNumber(*number));
-        let breaches = |taken: &[u64], refused: &[u64], dead: &[u64]| {
-            let mut audit = Story::new().stored(3);
+        let violations = |taken: &[u64], refused: &[u64], dead: &[u64]| {
+            let mut audit = Fixture::new().stored(3);
             let mut routed = Routed::default();
             routed.received.taken = taken.iter().map(|one| (place(one), *one)).collect();
             routed.received.refused.extend(refused);
@@ -68,11 +68,11 @@ mod tests {
             audit.routed = Some(routed);
             check(&[], &audit).len()
         };
-        assert_eq!(breaches(&[1, 2, 1, 2, 3], &[], &[]), 0);
-        assert_eq!(breaches(&[1, 3], &[2], &[2]), 0);
-        assert_eq!(breaches(&[1, 3, 2], &[2], &[]), 0);
-        assert_eq!(breaches(&[1, 3], &[2], &[]), 1);
-        assert_eq!(breaches(&[1, 3], &[], &[2]), 1);
-        assert_eq!(breaches(&[1, 3, 2], &[], &[]), 1);
+        assert_eq!(violations(&[1, 2, 1, 2, 3], &[], &[]), 0);
+        assert_eq!(violations(&[1, 3], &[2], &[2]), 0);
+        assert_eq!(violations(&[1, 3, 2], &[2], &[]), 0);
+        assert_eq!(violations(&[1, 3], &[2], &[]), 1);
+        assert_eq!(violations(&[1, 3], &[], &[2]), 1);
+        assert_eq!(violations(&[1, 3, 2], &[], &[]), 1);
     }
 }

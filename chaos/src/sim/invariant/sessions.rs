@@ -8,7 +8,7 @@ use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation, Value};
 
 pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     let mut attached: BTreeMap<&str, Vec<(ConnectionEpoch, &Operation)>> = BTreeMap::new();
     for operation in operations {
         let (Call::Attach { device, .. }, Some(Value::Session(epoch))) =
@@ -19,9 +19,9 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         let sessions = attached.entry(device).or_default();
         for (other, session) in sessions.iter() {
             if other == epoch {
-                breaches.push(format!("{device} has two sessions of epoch {epoch}"));
+                violations.push(format!("{device} has two sessions of epoch {epoch}"));
             } else if session.precedes(operation) && other > epoch {
-                breaches.push(format!(
+                violations.push(format!(
                     "{device} got epoch {epoch} after it had got {other}"
                 ));
             }
@@ -42,10 +42,10 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
             .iter()
             .find(|(other, session)| other > epoch && session.precedes(operation));
         if let (Some((newer, _)), Some(_)) = (newer, operation.value()) {
-            breaches.push(format!(
+            violations.push(format!(
                 "event {number} of {device} in epoch {epoch} was acknowledged after epoch {newer} began"
             ));
         }
     }
-    breaches
+    violations
 }

@@ -9,11 +9,11 @@ use crate::sim::event::StoredEvent;
 use crate::sim::history::{Call, History, Open, Operation, Outcome, Value};
 
 /// A history that a test writes step by step.
-pub(super) struct Story(History);
+pub(super) struct Fixture(History);
 
-impl Story {
-    pub(super) fn new() -> Story {
-        Story(History::new(WorldTime::default(), false))
+impl Fixture {
+    pub(super) fn new() -> Fixture {
+        Fixture(History::new(WorldTime::default(), false))
     }
 
     pub(super) fn begin(&self, call: Call) -> Open {
@@ -43,8 +43,8 @@ impl Story {
         });
     }
 
-    /// Time passes, in milliseconds.
-    pub(super) fn pass(&self, milliseconds: u64) {
+    /// Advances the simulated time.
+    pub(super) fn advance_time(&self, milliseconds: u64) {
         for _ in 0..milliseconds {
             self.0.time().step();
         }
@@ -73,7 +73,7 @@ impl Story {
     }
 
     /// How many violations a check finds so far, when nothing is left in the hub.
-    pub(super) fn breaches(&self, check: Check) -> usize {
+    pub(super) fn violations(&self, check: Check) -> usize {
         check(&self.0.operations(), &Audit::default()).len()
     }
 }

@@ -13,42 +13,42 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         .iter()
         .filter(is_finish)
         .filter(|operation| operation.value().is_some());
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for finished in finished {
         let end = finished.returned.unwrap_or(u64::MAX);
         let served = old.iter().find(|old| {
             old.invoked < finished.invoked && old.returned.is_none_or(|returned| returned > end)
         });
         if let Some(old) = served {
-            breaches.push(format!(
+            violations.push(format!(
                 "it was finished at {} while node {} ran the release before",
                 finished.answered_at, old.node
             ));
         }
     }
-    breaches
+    violations
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariant::testing::Story;
+    use crate::sim::invariant::testing::Fixture;
 
     #[test]
     fn nobody_finishes_an_upgrade_while_an_old_node_serves() {
-        let story = Story::new();
-        let old = story.begin(Call::Serve {
+        let fixture = Fixture::new();
+        let old = fixture.begin(Call::Serve {
             level: Level::FIRST,
         });
-        let early = story.begin(Call::FinishUpgrade);
+        let early = fixture.begin(Call::FinishUpgrade);
         old.end(crate::sim::history::Outcome::Unknown);
         early.end(crate::sim::history::Outcome::Unknown);
-        story.done(Call::FinishUpgrade);
-        assert_eq!(story.breaches(check), 0);
-        let _old = story.begin(Call::Serve {
+        fixture.done(Call::FinishUpgrade);
+        assert_eq!(fixture.violations(check), 0);
+        let _old = fixture.begin(Call::Serve {
             level: Level::FIRST,
         });
-        story.done(Call::FinishUpgrade);
-        assert_eq!(story.breaches(check), 1);
+        fixture.done(Call::FinishUpgrade);
+        assert_eq!(fixture.violations(check), 1);
     }
 }

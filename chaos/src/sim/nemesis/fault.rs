@@ -5,7 +5,7 @@ use std::fmt;
 use roost_model::NodeId;
 
 use crate::sim::disk::{Database, Loss};
-use crate::sim::node::{SimNode, Standstill};
+use crate::sim::node::{PauseKind, SimNode};
 use crate::sim::world::World;
 
 /// A temporary fault.
@@ -24,7 +24,7 @@ pub(in crate::sim) enum Fault {
     /// A node is removed for good and another one takes its place.
     Replace { node: NodeId },
     /// A process or its machine is paused.
-    Pause { node: NodeId, still: Standstill },
+    Pause { node: NodeId, pause: PauseKind },
     /// Nothing gets to a node or comes from it.
     Isolate { node: NodeId },
     /// Nothing gets from one node to another; the other direction works.
@@ -35,7 +35,7 @@ pub(in crate::sim) enum Fault {
         to: NodeId,
         longest: u64,
     },
-    /// The connections break that one node has made to another.
+    /// The connections that `from` opened to `to` are reset.
     BreakLink { from: NodeId, to: NodeId },
     /// A node's writes and flushes take up to `longest` milliseconds.
     SlowDisk { node: NodeId, longest: u64 },
@@ -43,7 +43,7 @@ pub(in crate::sim) enum Fault {
     HungDisk { node: NodeId },
     /// A node's next write to one of its databases fails.
     FailDisk { node: NodeId, database: Database },
-    /// Nothing more fits on a node's disk.
+    /// A node's disk is full.
     FullDisk { node: NodeId },
     /// A node's clock is ahead by this many milliseconds, or behind.
     WrongClock { node: NodeId, ahead: i64 },
@@ -69,7 +69,7 @@ impl Fault {
                 world.leave(node);
                 world.join()?;
             }
-            Fault::BreakLink { from, to } => world.network.break_off(from, to),
+            Fault::BreakLink { from, to } => world.network.reset_connection(from, to),
             Fault::Restart { node } => at(world, node, SimNode::stop),
             Fault::FailDisk { node, database } => {
                 at(world, node, |node| node.disk().fail(database));
@@ -143,8 +143,8 @@ impl Fault {
                     world.network.block(*other, node, holds);
                 }
             }
-            Fault::Pause { node, still } => {
-                at(world, node, |node| node.hold(holds.then_some(still)));
+            Fault::Pause { node, pause } => {
+                at(world, node, |node| node.hold(holds.then_some(pause)));
             }
             Fault::OneWay { from, to } => world.network.block(from, to, holds),
             Fault::SlowPath { from, to, longest } => {
@@ -186,11 +186,11 @@ impl fmt::Display for Fault {
             Fault::Join => f.write_str("one more node"),
             Fault::Leave { node } => write!(f, "removal of n{node}"),
             Fault::Replace { node } => write!(f, "replacement of n{node}"),
-            Fault::Pause { node, still } => write!(f, "pause of n{node}: {still}"),
+            Fault::Pause { node, pause } => write!(f, "pause of n{node}: {pause}"),
             Fault::Isolate { node } => write!(f, "isolation of n{node}"),
-            Fault::OneWay { from, to } => write!(f, "no way from n{from} to n{to}"),
+            Fault::OneWay { from, to } => write!(f, "blocked path from n{from} to n{to}"),
             Fault::SlowPath { from, to, longest } => {
-                write!(f, "slow way from n{from} to n{to}, {longest} ms")
+                write!(f, "slow path from n{from} to n{to}, {longest} ms")
             }
             Fault::BreakLink { from, to } => write!(f, "broken link from n{from} to n{to}"),
             Fault::SlowDisk { node, longest } => write!(f, "slow disk at n{node}, {longest} ms"),

@@ -1,4 +1,4 @@
-//! One connection: two ends, and what is on its way between them.
+//! One connection: two ends, and the data in flight between them.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,7 +19,7 @@ const CAPACITY: usize = 64 * 1024;
 /// A connection. End 0 belongs to the dialer, end 1 to the acceptor.
 pub(super) struct Wire {
     nodes: [NodeId; 2],
-    /// By the end that sends.
+    /// Indexed by the sending end.
     directions: Mutex<[Direction; 2]>,
 }
 
@@ -31,13 +31,13 @@ pub(super) struct End {
 
 #[derive(Default)]
 struct Direction {
-    /// Since the network looked last.
+    /// Segments written since the last delivery step.
     written: VecDeque<Segment>,
-    /// With the time at which they are due, ascending.
-    flying: VecDeque<(u64, Segment)>,
+    /// Segments in transit, ordered by arrival time.
+    scheduled: VecDeque<(u64, Segment)>,
     arrived: VecDeque<Bytes>,
-    /// Bytes in all three.
-    under_way: usize,
+    /// The total bytes in the three queues.
+    in_flight: usize,
     ended: bool,
     /// The receiver's end is gone: nobody will read.
     unread: bool,
@@ -83,7 +83,7 @@ impl Wire {
     }
 
     /// Both ends get an error from now on.
-    pub(super) fn break_off(&self) {
+    pub(super) fn reset_connection(&self) {
         for direction in &mut *self.directions.lock() {
             direction.broken = true;
             direction.wake();
@@ -103,8 +103,8 @@ impl Wire {
             let to = self.nodes[1 - side];
             while let Some(segment) = direction.written.pop_front() {
                 let due = now + paths.delay(from, to);
-                let last = direction.flying.back().map_or(0, |(due, _)| *due);
-                direction.flying.push_back((due.max(last), segment));
+                let last = direction.scheduled.back().map_or(0, |(due, _)| *due);
+                direction.scheduled.push_back((due.max(last), segment));
             }
             if !direction.silent && !paths.are_blocked(from, to) {
                 direction.land(now);
@@ -118,9 +118,9 @@ impl Wire {
 impl Direction {
     fn land(&mut self, now: u64) {
         let mut landed = false;
-        while self.flying.front().is_some_and(|(due, _)| *due <= now) {
+        while self.scheduled.front().is_some_and(|(due, _)| *due <= now) {
             landed = true;
-            match self.flying.pop_front() {
+            match self.scheduled.pop_front() {
                 Some((_, Segment::Bytes(bytes))) => self.arrived.push_back(bytes),
                 Some((_, Segment::End)) => self.ended = true,
                 None => {}
@@ -153,7 +153,7 @@ impl Direction {
         if first.is_empty() {
             self.arrived.pop_front();
         }
-        self.under_way -= count;
+        self.in_flight -= count;
         if let Some(writer) = self.writer.take() {
             writer.wake();
         }
@@ -164,7 +164,7 @@ impl Direction {
         if self.broken || self.unread {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let room = CAPACITY.saturating_sub(self.under_way);
+        let room = CAPACITY.saturating_sub(self.in_flight);
         if room == 0 {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;
@@ -172,7 +172,7 @@ impl Direction {
         let count = bytes.len().min(room);
         let segment = Segment::Bytes(Bytes::copy_from_slice(&bytes[..count]));
         self.written.push_back(segment);
-        self.under_way += count;
+        self.in_flight += count;
         Poll::Ready(Ok(count))
     }
 }

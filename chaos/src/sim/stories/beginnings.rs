@@ -23,19 +23,19 @@ fn kill_first_candidate(world: &mut World) -> (NodeId, Vec<NodeId>) {
     let voters = only_voted(world);
     let candidate = *world.nodes.keys().find(|id| !voters.contains(id)).unwrap();
     world.crash(candidate, Loss::Nothing).unwrap();
-    pass(world, 20);
-    assert_eq!(only_voted(world), voters, "an entry was under way");
+    advance_time(world, 20);
+    assert_eq!(only_voted(world), voters, "an entry was in flight");
     (candidate, voters)
 }
 
 #[test]
 fn a_new_cluster_forms_only_when_its_first_leader_is_back() {
     let _in_place = InPlace::enter();
-    let mut world = unstarted((1..=NODES).collect(), Conditions::usual(), 1, "unformed");
+    let mut world = unstarted((1..=NODES).collect(), Conditions::defaults(), 1, "unformed");
     world.start_all().unwrap();
     let (candidate, voters) = kill_first_candidate(&mut world);
-    pass(&mut world, 10_000);
-    // The others know no voters; docs/operations/install.md tells of it.
+    advance_time(&mut world, 10_000);
+    // The others have no membership entry; see docs/operations/install.md.
     assert!(!meta(&world, voters[0].get()).is_formed());
     world.start(candidate).unwrap();
     assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
@@ -45,7 +45,7 @@ fn a_new_cluster_forms_only_when_its_first_leader_is_back() {
 fn a_new_partition_elects_another_leader_when_its_first_dies_before_the_first_entry() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "stranded");
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     command(&mut world, 1, |cluster| async move {
         cluster.set_cluster_key(new_cluster_key()).await.unwrap();
     });

@@ -13,8 +13,8 @@ fn a_node_whose_history_a_majority_contradicts_leaves_and_the_others_go_on() {
     for seed in 1..=6 {
         let mut world = formed(seed, &format!("rollback-{seed}"));
         assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
-        let breaches = rollback::run(&mut world, &mut Random::new(seed, "rollback"));
-        assert_eq!(breaches.unwrap(), [""; 0], "seed {seed}");
+        let violations = rollback::run(&mut world, &mut Random::new(seed, "rollback"));
+        assert_eq!(violations.unwrap(), [""; 0], "seed {seed}");
     }
 }
 
@@ -38,7 +38,7 @@ fn rows_that_differ_are_named_in_the_status_until_they_agree_again() {
     };
     let await_problems = |world: &mut World, expected: &[&str]| {
         let are_named = (0..40).any(|_| {
-            pass(world, 2_000);
+            advance_time(world, 2_000);
             command(world, 3, |cluster| async move {
                 cluster.first_hub().survey().await
             })
@@ -57,7 +57,7 @@ fn rows_that_differ_are_named_in_the_status_until_they_agree_again() {
     world.nodes.get_mut(&leader).unwrap().stop();
     assert!(
         world
-            .run_until(LIMIT, |world| starts(world, leader) == Some(2)
+            .run_until(LIMIT, |world| start_count(world, leader) == Some(2)
                 && world.is_ready())
             .unwrap()
     );

@@ -7,7 +7,7 @@ use roost_model::{Event, MessageSource, SequenceNumber};
 use super::*;
 
 /// The telemetry of a partition, as a node's replica has it.
-fn said(world: &World, node: NodeId, partition: PartitionId) -> Vec<Bytes> {
+fn stored_bodies(world: &World, node: NodeId, partition: PartitionId) -> Vec<Bytes> {
     let services = world.nodes[&node].services().unwrap();
     let handle = services.system.unit().partition(partition).unwrap();
     let batches = handle.reader().events(SequenceNumber(0), 1000, usize::MAX);
@@ -26,9 +26,9 @@ fn telemetry_sent_before_a_disconnect_survives_a_leaderless_period() {
     let partition = partition_of(&device().device, PARTITIONS);
     world.crash(leader, Loss::Nothing).unwrap();
     let last: Vec<Bytes> = ["a", "b", "c"].map(Bytes::from).into();
-    let words = last.clone();
+    let bodies = last.clone();
     let left = done(&world.nodes[&edge], async move {
-        for body in words {
+        for body in bodies {
             let event = Event {
                 body,
                 ..Event::default()
@@ -38,25 +38,25 @@ fn telemetry_sent_before_a_disconnect_survives_a_leaderless_period() {
         session.detach(Departure::Clean).await;
     });
     assert!(world.run_until(LIMIT, |_| left.lock().is_some()).unwrap());
-    let is_said = |world: &mut World| said(world, edge, partition) == last;
-    assert!(world.run_until(LIMIT, is_said).unwrap());
+    let is_stored = |world: &mut World| stored_bodies(world, edge, partition) == last;
+    assert!(world.run_until(LIMIT, is_stored).unwrap());
 }
 
 #[test]
-fn a_session_that_its_edge_never_heard_of_does_not_stay() {
+fn the_session_of_a_cancelled_attach_is_removed() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "unheard");
+    let (mut world, workload) = world_with_devices(1, "unheard");
     let (leader, edge) = leader_and_edge(&world);
     let options = options(device(), workload.credential(0));
     let node = &world.nodes[&edge];
     let devices = node.services().unwrap().system.devices();
     node.spawn(async move {
-        // Too short for an answer, and long enough to ask.
-        let patience = Duration::from_millis(1);
-        let attached = tokio::time::timeout(patience, devices.attach(options)).await;
+        // Long enough to send the request, but too short for the response.
+        let timeout = Duration::from_millis(1);
+        let attached = tokio::time::timeout(timeout, devices.attach(options)).await;
         assert!(attached.is_err());
     });
-    let is_held = |world: &World| held(world, leader, &device()).is_some();
+    let is_held = |world: &World| session_epoch(world, leader, &device()).is_some();
     assert!(world.run_until(LIMIT, |world| is_held(world)).unwrap());
     assert!(world.run_until(LIMIT, |world| !is_held(world)).unwrap());
 }

@@ -32,26 +32,26 @@ fn is_spread(voters: &[u64]) -> bool {
 
 #[track_caller]
 fn until_voters(world: &mut World, holds: impl Fn(&[u64]) -> bool) {
-    let is_so = |world: &mut World| {
+    let condition = |world: &mut World| {
         world.time.now().is_multiple_of(100)
             && settled_voters(world).is_some_and(|all| all.iter().all(|voters| holds(voters)))
     };
-    let has_come = world.run_until(LIMIT, is_so).unwrap();
-    assert!(has_come, "{:?}", settled_voters(world));
+    let reached = world.run_until(LIMIT, condition).unwrap();
+    assert!(reached, "{:?}", settled_voters(world));
 }
 
 /// Clients work at all nodes.
 fn in_three_zones(name: &str) -> (World, SimHubs) {
     let conditions = Conditions {
         zones: true,
-        ..Conditions::usual()
+        ..Conditions::defaults()
     };
     let mut world = started(unstarted((1..=6).collect(), conditions, 1, name));
     until_voters(&mut world, is_spread);
     let mut hubs = SimHubs::new(1, &world, None).unwrap();
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
     hubs.follow(&world);
-    pass(&mut world, 2_000);
+    advance_time(&mut world, 2_000);
     (world, hubs)
 }
 
@@ -75,10 +75,10 @@ fn the_loss_of_any_zone_stops_no_partition() {
         let all_led = |world: &mut World| (0..PARTITIONS).all(|id| is_led(world, PartitionId(id)));
         assert!(world.run_until(Duration::from_secs(5), all_led).unwrap());
         set_delay(&mut world, survivor, Duration::from_secs(600 + survivor));
-        pass(&mut world, 2_000);
+        advance_time(&mut world, 2_000);
         world = started(world);
         hubs.follow(&world);
-        pass(&mut world, 2_000);
+        advance_time(&mut world, 2_000);
     }
     assert_all_promises_hold(&mut world, &mut hubs);
 }
@@ -89,7 +89,7 @@ fn lose_node(world: &mut World) -> (NodeId, u64) {
     let victim = meta(world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
     let witness = victim.get() % 6 + 1;
     world.crash(victim, Loss::Unsynced).unwrap();
-    pass(world, HEALING_DELAY.as_millis() as u64 - 1_000);
+    advance_time(world, HEALING_DELAY.as_millis() as u64 - 1_000);
     let replicas = meta(world, witness);
     let replicas = replicas.replicas(FIRST_UNIT, PartitionId(0));
     assert!(replicas.contains(&victim), "healed before the delay");
@@ -100,7 +100,7 @@ fn lose_node(world: &mut World) -> (NodeId, u64) {
 }
 
 #[test]
-fn the_replicas_of_a_node_that_is_gone_for_good_are_made_anew_in_its_zone() {
+fn the_replicas_of_a_lost_node_are_rebuilt_in_its_zone() {
     let _in_place = InPlace::enter();
     let (mut world, mut hubs) = in_three_zones("healing");
     let (victim, _) = lose_node(&mut world);
@@ -121,13 +121,13 @@ fn an_evacuated_node_that_comes_and_goes_gets_no_replicas_until_it_stays() {
     };
     for _ in 0..3 {
         world.start(victim).unwrap();
-        pass(&mut world, HEALING_DELAY.as_millis() as u64 - 2_000);
+        advance_time(&mut world, HEALING_DELAY.as_millis() as u64 - 2_000);
         assert!(!holds_replicas(&world));
         let left = invariant::leftovers(&world.nodes[&victim], FIRST_UNIT);
         let is_stale = |left: &String| left == "rows in table identity";
         assert!(!left.iter().any(is_stale), "{left:?}");
         world.crash(victim, Loss::Nothing).unwrap();
-        pass(&mut world, 1_000);
+        advance_time(&mut world, 1_000);
     }
     world.start(victim).unwrap();
     assert!(
@@ -145,10 +145,10 @@ fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
     let conditions = Conditions {
         initial_level: Level::ROUTES,
         zones: true,
-        ..Conditions::usual()
+        ..Conditions::defaults()
     };
     let mut world = started(unstarted((1..=6).collect(), conditions, 1, "opt-in"));
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     world.heal().unwrap();
     assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
     until_voters(&mut world, is_spread);
@@ -159,7 +159,7 @@ fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
     let victim = meta(&world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];
     let witness = victim.get() % 6 + 1;
     world.crash(victim, Loss::Nothing).unwrap();
-    pass(&mut world, 2 * HEALING_DELAY.as_millis() as u64);
+    advance_time(&mut world, 2 * HEALING_DELAY.as_millis() as u64);
     let placement = meta(&world, witness);
     assert!(
         placement

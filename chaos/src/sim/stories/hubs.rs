@@ -36,7 +36,7 @@ fn a_session_outlives_the_connection_of_its_namesake_and_the_deletion_of_that_hu
         sessions.extend(session.lock().take());
     }
     let closed = || [0, 1].map(|hub| sessions[hub].closed().now_or_never().is_some());
-    pass(&mut world, 1_000);
+    advance_time(&mut world, 1_000);
     assert_eq!(closed(), [false, false]);
     hubs.delete(&world, second);
     assert!(

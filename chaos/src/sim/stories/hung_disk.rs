@@ -14,13 +14,13 @@ fn is_ready(world: &World, node: NodeId) -> bool {
 #[test]
 fn a_leader_with_a_hung_disk_is_replaced_within_15_seconds_and_rejoins_or_exits() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "hung-leader");
+    let (mut world, workload) = world_with_devices(1, "hung-leader");
     let (leader, edge) = leader_and_edge(&world);
     let others = Vec::from_iter((1..=NODES).map(NodeId).filter(|node| *node != leader));
     let hang = |world: &mut World| {
         freeze(world, leader, true);
         workload.attach(&world.nodes[&edge], 0);
-        pass(world, 15_000);
+        advance_time(world, 15_000);
         assert!(!is_ready(world, leader));
         assert!((0..PARTITIONS).all(|id| leader_among(world, &others, PartitionId(id)).is_some()));
     };
@@ -28,12 +28,12 @@ fn a_leader_with_a_hung_disk_is_replaced_within_15_seconds_and_rejoins_or_exits(
     hang(&mut world);
     freeze(&mut world, leader, false);
     assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
-    assert_eq!(starts(&world, leader), Some(1));
+    assert_eq!(start_count(&world, leader), Some(1));
 
     hang(&mut world);
     assert!(
         world
-            .run_until(LIMIT, |world| starts(world, leader) != Some(1))
+            .run_until(LIMIT, |world| start_count(world, leader) != Some(1))
             .unwrap()
     );
 }
@@ -41,18 +41,18 @@ fn a_leader_with_a_hung_disk_is_replaced_within_15_seconds_and_rejoins_or_exits(
 #[test]
 fn neither_a_slow_disk_nor_a_stall_of_all_disks_takes_a_node_out_of_service() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "stalled-disks");
+    let (mut world, workload) = world_with_devices(1, "stalled-disks");
     let (leader, edge) = leader_and_edge(&world);
     let nodes = Vec::from_iter((1..=NODES).map(NodeId));
     let links = cluster(&world, edge.get()).network().link_events();
     let write_for = |world: &mut World, seconds| {
         for _ in 0..seconds / 2 {
             workload.attach(&world.nodes[&edge], 0);
-            pass(world, 2_000);
+            advance_time(world, 2_000);
             assert!(
                 nodes
                     .iter()
-                    .all(|node| is_ready(world, *node) && starts(world, *node) == Some(1))
+                    .all(|node| is_ready(world, *node) && start_count(world, *node) == Some(1))
             );
         }
     };
@@ -65,7 +65,7 @@ fn neither_a_slow_disk_nor_a_stall_of_all_disks_takes_a_node_out_of_service() {
         .slow_down(Some(5_000));
     write_for(&mut world, 30);
     world.nodes.get_mut(&leader).unwrap().disk().slow_down(None);
-    pass(&mut world, 6_000);
+    advance_time(&mut world, 6_000);
     for (is_frozen, seconds) in [(true, 80), (false, 4)] {
         nodes
             .iter()

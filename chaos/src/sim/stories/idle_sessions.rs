@@ -80,9 +80,9 @@ fn connect_fleet(
 }
 
 #[test]
-fn a_new_leader_is_told_only_of_the_sessions_that_differ() {
+fn a_new_leader_receives_only_the_sessions_that_differ() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "idle-sessions");
+    let (mut world, workload) = world_with_devices(1, "idle-sessions");
     let (leader, edge) = leader_and_edge(&world);
     let partition = partition_of(&device().device, PARTITIONS);
     let mut sessions = connect_fleet(&mut world, &workload, edge, partition);
@@ -118,7 +118,7 @@ fn a_new_leader_is_told_only_of_the_sessions_that_differ() {
     metrics::with_local_recorder(&work, || {
         world.crash(leader, Loss::Nothing).unwrap();
         // Longer than the session grace period.
-        pass(&mut world, 20_000);
+        advance_time(&mut world, 20_000);
     });
 
     assert_eq!(
@@ -133,7 +133,7 @@ fn a_new_leader_is_told_only_of_the_sessions_that_differ() {
     for session in &sessions {
         assert_eq!(session.closed().now_or_never(), None);
         assert_eq!(
-            held(&world, edge, session.identity()),
+            session_epoch(&world, edge, session.identity()),
             Some(session.epoch())
         );
     }

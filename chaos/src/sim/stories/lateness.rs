@@ -1,13 +1,13 @@
 //! Paused nodes.
 
 use super::*;
-use crate::sim::node::Standstill;
+use crate::sim::node::PauseKind;
 
 #[test]
 fn nodes_that_were_late_together_lose_no_link_and_hold_no_election() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "late");
-    pass(&mut world, 10_000);
+    advance_time(&mut world, 10_000);
     let terms = |world: &World| {
         let partitions = cluster(world, 1).first_hub().status().partitions;
         Vec::from_iter(partitions.iter().map(|one| (one.leader, one.term)))
@@ -17,15 +17,15 @@ fn nodes_that_were_late_together_lose_no_link_and_hold_no_election() {
     let events = Vec::from_iter(events);
 
     for node in world.nodes.values_mut() {
-        node.hold(Some(Standstill::Process));
+        node.hold(Some(PauseKind::Process));
     }
-    pass(&mut world, 5_000);
-    // Each finds the others silent when it goes on.
+    advance_time(&mut world, 5_000);
+    // Each node resumes without recent heartbeats from the others.
     for node in 1..=NODES {
         world.nodes.get_mut(&NodeId(node)).unwrap().hold(None);
-        pass(&mut world, 400);
+        advance_time(&mut world, 400);
     }
-    pass(&mut world, 5_000);
+    advance_time(&mut world, 5_000);
 
     assert!(events.iter().all(|events| events.is_empty()));
     assert_eq!(terms(&world), before);

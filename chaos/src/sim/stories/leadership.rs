@@ -9,12 +9,12 @@ use crate::sim::plan;
 
 /// Time for leadership to settle.
 const SETTLED: u64 = 10_000;
-/// The longest fsync, in milliseconds: votes take their time, and elections overlap that need not.
+/// The longest fsync, in milliseconds: slow votes make elections overlap.
 const LONGEST_SYNC: u64 = 100;
 /// The same, for a node that takes seconds to stop.
 const SLOW_STOP: u64 = 1_000;
 
-/// Goes on until leaders have settled, and returns the longest time in milliseconds for which a partition was without
+/// Runs until leaders have settled, and returns the longest time in milliseconds for which a partition was without
 /// one.
 fn longest_without_leader(world: &mut World) -> u64 {
     let end = world.time.now() + SETTLED;
@@ -34,20 +34,20 @@ fn longest_without_leader(world: &mut World) -> u64 {
 }
 
 /// Takes each leader down in turn and brings it back. No partition may be leaderless for `limit` milliseconds.
-fn leaders_go(name: &str, limit: u64, go: impl Fn(&mut World, NodeId)) {
+fn check_failover(name: &str, limit: u64, take_down: impl Fn(&mut World, NodeId)) {
     let _in_place = InPlace::enter();
     for seed in 1..=5 {
         let mut world = formed(seed, &format!("{name}-{seed}"));
-        pass(&mut world, SETTLED);
+        advance_time(&mut world, SETTLED);
         for node in world.nodes.values_mut() {
             node.disk().slow_down(Some(LONGEST_SYNC));
         }
         for node in [1, 2].map(NodeId) {
-            go(&mut world, node);
+            take_down(&mut world, node);
             let longest = longest_without_leader(&mut world);
             assert!(longest < limit, "seed {seed}, node {node}: {longest} ms");
             world.start_all().unwrap();
-            pass(&mut world, SETTLED);
+            advance_time(&mut world, SETTLED);
         }
     }
 }
@@ -55,7 +55,7 @@ fn leaders_go(name: &str, limit: u64, go: impl Fn(&mut World, NodeId)) {
 #[test]
 fn the_successor_of_a_stopping_leader_stays_leader() {
     // Five fsyncs.
-    leaders_go("heir", 500, |world, node| {
+    check_failover("heir", 500, |world, node| {
         world.nodes.get_mut(&node).unwrap().stop();
     });
 }
@@ -77,39 +77,42 @@ pub(super) fn leader_among(
 }
 
 #[test]
-fn a_node_that_stops_is_handed_nothing_back() {
+fn a_stopping_node_does_not_regain_leadership() {
     let _in_place = InPlace::enter();
     let stopping = NodeId(1);
     let others = [2, 3].map(NodeId);
     for seed in 1..=3 {
         let mut world = formed(seed, &format!("back-{seed}"));
-        pass(&mut world, SETTLED);
+        advance_time(&mut world, SETTLED);
         let led = |partition: &PartitionId| leader_among(&world, &[stopping], *partition).is_some();
         let led: Vec<PartitionId> = (0..PARTITIONS).map(PartitionId).filter(led).collect();
         assert!(!led.is_empty());
         let node = world.nodes.get_mut(&stopping).unwrap();
-        // Longer than the others wait until they look who should lead.
+        // The stop must outlast the interval of leader rebalancing.
         node.disk().slow_down(Some(SLOW_STOP));
         node.stop();
-        let mut heirs = vec![None; led.len()];
-        while starts(&world, stopping) == Some(1) {
-            for (partition, heir) in led.iter().zip(&mut heirs) {
+        let mut successors = vec![None; led.len()];
+        while start_count(&world, stopping) == Some(1) {
+            for (partition, successor) in led.iter().zip(&mut successors) {
                 let leader = leader_among(&world, &others, *partition);
-                if heir.is_some() {
-                    assert_eq!(leader, *heir, "seed {seed}: {partition} went on");
+                if successor.is_some() {
+                    assert_eq!(leader, *successor, "seed {seed}: {partition} moved again");
                 }
-                *heir = leader;
+                *successor = leader;
             }
             world.step().unwrap();
         }
-        assert!(heirs.iter().all(Option::is_some), "seed {seed}: {heirs:?}");
+        assert!(
+            successors.iter().all(Option::is_some),
+            "seed {seed}: {successors:?}"
+        );
     }
 }
 
 #[test]
 fn voters_whose_leader_died_do_not_depose_the_next_one() {
     // Raft's own timeouts take longer, so a group that gets by with less has not waited for them.
-    leaders_go("orphans", 900, |world, node| {
+    check_failover("orphans", 900, |world, node| {
         world.crash(node, Loss::Unsynced).unwrap();
     });
 }
@@ -117,9 +120,9 @@ fn voters_whose_leader_died_do_not_depose_the_next_one() {
 /// Entries that a log has at least.
 const LONG_LOG: usize = 1_000;
 /// The longest delay between nodes, in milliseconds.
-const LONGEST_WAY: u64 = 40;
+const MAX_LINK_DELAY: u64 = 40;
 
-/// Worlds whose nodes keep their logs as usual.
+/// Returns the seeds that use the default log retention.
 pub(super) fn seeds_of_long_logs() -> impl Iterator<Item = u64> {
     (1..).filter(|seed| {
         let plan = plan::draw(*seed, 1, &[1]).unwrap();
@@ -128,19 +131,19 @@ pub(super) fn seeds_of_long_logs() -> impl Iterator<Item = u64> {
 }
 
 /// Has the leader of a partition write this many entries, one after the other, which change nothing.
-pub(super) fn lengthen(world: &mut World, partition: PartitionId, entries: usize) -> NodeId {
+pub(super) fn append_entries(world: &mut World, partition: PartitionId, entries: usize) -> NodeId {
     let nodes: Vec<NodeId> = world.nodes.keys().copied().collect();
     let (leader, term) = leader_among(world, &nodes, partition).unwrap();
     let services = world.nodes[&leader].services().unwrap();
     let handle = services.system.unit().partition(partition).unwrap();
     let written = done(&world.nodes[&leader], async move {
         for _ in 0..entries {
-            let nobody = Command::Detach(Detach {
+            let no_op = Command::Detach(Detach {
                 identity: device(),
                 epoch: ConnectionEpoch(1),
                 why: DetachReason::GraceExpired,
             });
-            handle.propose(term, nobody).await.unwrap();
+            handle.propose(term, no_op).await.unwrap();
         }
     });
     let all = |_: &mut World| written.lock().is_some();
@@ -151,12 +154,12 @@ pub(super) fn lengthen(world: &mut World, partition: PartitionId, entries: usize
 /// For how long a partition is without a leader when its leader dies, where links are slow.
 fn without_leader(seed: u64, entries: usize) -> u64 {
     let mut world = formed(seed, &format!("long-{seed}-{entries}"));
-    pass(&mut world, SETTLED);
+    advance_time(&mut world, SETTLED);
     let partition = partition_of(&device().device, PARTITIONS);
-    let leader = lengthen(&mut world, partition, entries);
+    let leader = append_entries(&mut world, partition, entries);
     for from in [1, 2, 3].map(NodeId) {
         for to in [1, 2, 3].map(NodeId) {
-            world.network.slow_down(from, to, Some(LONGEST_WAY));
+            world.network.slow_down(from, to, Some(MAX_LINK_DELAY));
         }
     }
     world.crash(leader, Loss::Unsynced).unwrap();
@@ -174,7 +177,7 @@ fn a_new_leader_does_not_search_for_the_end_of_a_long_log() {
     // To halve a log of a thousand entries until eight are left takes seven round trips.
     let before: u64 = short.iter().sum();
     let now: u64 = long.iter().sum();
-    let rounds = LONGEST_WAY * seeds.len() as u64;
+    let rounds = MAX_LINK_DELAY * seeds.len() as u64;
     assert!(now < before + 3 * rounds, "{short:?}, and then {long:?}");
 }
 
@@ -183,7 +186,7 @@ fn a_node_that_loses_its_quorum_is_not_ready_within_two_seconds() {
     let _in_place = InPlace::enter();
     for (survivor, peers_crash) in [(1, true), (2, false)] {
         let mut world = formed(survivor, &format!("quorum-{survivor}"));
-        pass(&mut world, SETTLED);
+        advance_time(&mut world, SETTLED);
         if peers_crash {
             for peer in (1..=NODES).filter(|peer| *peer != survivor) {
                 world.crash(NodeId(peer), Loss::Unsynced).unwrap();
@@ -192,7 +195,7 @@ fn a_node_that_loses_its_quorum_is_not_ready_within_two_seconds() {
             let node = NodeId(survivor);
             Fault::Isolate { node }.install(&mut world).unwrap();
         }
-        pass(&mut world, 2_000);
+        advance_time(&mut world, 2_000);
         assert!(
             !cluster(&world, survivor).readiness().is_ready(),
             "node {survivor}"

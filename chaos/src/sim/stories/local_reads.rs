@@ -20,7 +20,7 @@ fn can_read_locally(world: &mut World, node: u64, hub: UnitId) -> bool {
 fn each_of_five_replicas_reads_locally_while_its_leader_has_a_majority() {
     let _in_place = InPlace::enter();
     let mut world = formed_by((1..=5).collect(), 1, "five");
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     let hub = command(&mut world, 1, |cluster| async move {
         cluster.set_cluster_key(new_cluster_key()).await.unwrap();
         let unit = NewUnit {
@@ -29,7 +29,7 @@ fn each_of_five_replicas_reads_locally_while_its_leader_has_a_majority() {
         };
         cluster.create_hub(unit).await.unwrap()
     });
-    pass(&mut world, 5_000);
+    advance_time(&mut world, 5_000);
     for node in 1..=5 {
         assert!(can_read_locally(&mut world, node, hub), "node {node}");
     }
@@ -44,7 +44,7 @@ fn each_of_five_replicas_reads_locally_while_its_leader_has_a_majority() {
 fn a_learner_reads_locally() {
     let _in_place = InPlace::enter();
     let mut world = formed_by((1..=6).collect(), 1, "learner");
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     let voters = meta(&world, 1).replicas(FIRST_UNIT, PARTITION).to_vec();
     let others = Vec::from_iter((1..=6).map(NodeId).filter(|node| !voters.contains(node)));
     let to = others.iter().copied().collect();
@@ -54,7 +54,7 @@ fn a_learner_reads_locally() {
     begun.unwrap();
     // Without this node the copy cannot end, so the others stay learners.
     world.crash(others[2], Loss::Nothing).unwrap();
-    pass(&mut world, 5_000);
+    advance_time(&mut world, 5_000);
     let learner = others[0].get();
     let status = cluster(&world, learner).first_hub().status();
     assert!(!status.partitions[0].voters.contains(&learner));

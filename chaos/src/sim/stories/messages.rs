@@ -27,17 +27,18 @@ fn enqueue(world: &mut World, at: NodeId, text: &'static str) {
 }
 
 #[test]
-fn a_message_whose_lock_lapses_on_its_way_is_not_overtaken() {
+fn a_message_whose_lock_expires_in_transit_is_not_overtaken() {
     let _in_place = InPlace::enter();
     // The session grace period outlasts message locks.
-    let usual = Timings::default().session_grace;
-    let usual = |seed: &u64| plan::draw(*seed, 1, &[1]).unwrap().timings.session_grace == usual;
-    let seed = (1..).find(usual).unwrap();
+    let defaults = Timings::default().session_grace;
+    let defaults =
+        |seed: &u64| plan::draw(*seed, 1, &[1]).unwrap().timings.session_grace == defaults;
+    let seed = (1..).find(defaults).unwrap();
     let (mut world, leader, edge, session) = connected(seed, "lapse");
     let session = Arc::new(session);
-    let asking = Arc::clone(&session);
+    let subscriber = Arc::clone(&session);
     let subscribed = done(&world.nodes[&edge], async move {
-        let wanted = asking.subscribe(|channels| channels.with(Channel::DeviceBound));
+        let wanted = subscriber.subscribe(|channels| channels.with(Channel::DeviceBound));
         wanted.await.unwrap();
     });
     assert!(
@@ -48,13 +49,13 @@ fn a_message_whose_lock_lapses_on_its_way_is_not_overtaken() {
 
     world.network.block(leader, edge, true);
     enqueue(&mut world, leader, "first");
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     enqueue(&mut world, leader, "second");
     // A lock lasts for five seconds here.
-    pass(&mut world, 2_500);
+    advance_time(&mut world, 2_500);
     world.network.block(leader, edge, false);
 
-    let came = done(&world.nodes[&edge], async move {
+    let delivered = done(&world.nodes[&edge], async move {
         let mut bodies = Vec::new();
         while bodies.len() < 2 {
             if let Delivery::Message(message) = session.next_delivery().await {
@@ -63,17 +64,21 @@ fn a_message_whose_lock_lapses_on_its_way_is_not_overtaken() {
         }
         bodies
     });
-    assert!(world.run_until(LIMIT, |_| came.lock().is_some()).unwrap());
+    assert!(
+        world
+            .run_until(LIMIT, |_| delivered.lock().is_some())
+            .unwrap()
+    );
     assert_eq!(
-        *came.lock(),
+        *delivered.lock(),
         Some(vec![Bytes::from("first"), Bytes::from("second")])
     );
 }
 
 #[test]
-fn what_a_device_held_without_a_session_comes_to_its_session_when_it_is_let_go() {
+fn a_polled_message_is_pushed_to_the_session_after_its_lock_expires() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "held");
+    let (mut world, workload) = world_with_devices(1, "held");
     let (leader, edge) = leader_and_edge(&world);
     enqueue(&mut world, leader, "held");
     enqueue(&mut world, leader, "free");
@@ -97,7 +102,7 @@ fn what_a_device_held_without_a_session_comes_to_its_session_when_it_is_let_go()
             .unwrap()
     );
     let session = session.lock().take().unwrap();
-    let came = done(&world.nodes[&edge], async move {
+    let delivered = done(&world.nodes[&edge], async move {
         let wanted = session.subscribe(|channels| channels.with(Channel::DeviceBound));
         wanted.await.unwrap();
         let mut bodies = Vec::new();
@@ -109,9 +114,13 @@ fn what_a_device_held_without_a_session_comes_to_its_session_when_it_is_let_go()
         }
         bodies
     });
-    assert!(world.run_until(LIMIT, |_| came.lock().is_some()).unwrap());
+    assert!(
+        world
+            .run_until(LIMIT, |_| delivered.lock().is_some())
+            .unwrap()
+    );
     assert_eq!(
-        *came.lock(),
+        *delivered.lock(),
         Some(vec![Bytes::from("free"), Bytes::from("held")])
     );
 }

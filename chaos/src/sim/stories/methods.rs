@@ -1,4 +1,4 @@
-//! Direct methods for devices that are not there yet.
+//! Direct methods for devices that are not connected yet.
 
 use roost_actors::{HubClient, HubError, MethodAnswer, MethodCall};
 use roost_edge::{Delivery, Departure};
@@ -6,7 +6,7 @@ use roost_model::{ErrorCode, Limits};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::sim::node::Standstill;
+use crate::sim::node::PauseKind;
 
 /// Invokes a method, waiting up to `seconds` for the device to connect.
 async fn call(hub: HubClient, seconds: u64) -> Result<MethodAnswer, HubError> {
@@ -20,9 +20,9 @@ async fn call(hub: HubClient, seconds: u64) -> Result<MethodAnswer, HubError> {
 }
 
 #[test]
-fn a_call_reaches_a_device_whose_edge_hears_of_the_call_before_it_hears_of_the_session() {
+fn a_call_that_overtakes_the_attach_response_reaches_the_device() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "early-call");
+    let (mut world, workload) = world_with_devices(1, "early-call");
     let (leader, edge) = leader_and_edge(&world);
     let mut others = (1..=3).map(NodeId);
     let other = others.find(|node| *node != leader && *node != edge);
@@ -41,40 +41,44 @@ fn a_call_reaches_a_device_whose_edge_hears_of_the_call_before_it_hears_of_the_s
     assert!(world.run_until(LIMIT, |_| left.lock().is_some()).unwrap());
 
     let hub = world.nodes[&other].services().unwrap().system.hub();
-    let answer = done(&world.nodes[&other], call(hub, 30));
-    pass(&mut world, 100);
+    let response = done(&world.nodes[&other], call(hub, 30));
+    advance_time(&mut world, 100);
 
     // The device reconnects. Its edge pauses once the leader has the session, then receives the leader's response and
     // the call together.
     let session = workload.attach(&world.nodes[&edge], 0);
-    let is_held = |world: &mut World| held(world, leader, &device()).is_some();
+    let is_held = |world: &mut World| session_epoch(world, leader, &device()).is_some();
     assert!(world.run_until(LIMIT, is_held).unwrap());
     world
         .nodes
         .get_mut(&edge)
         .unwrap()
-        .hold(Some(Standstill::Process));
-    pass(&mut world, 300);
+        .hold(Some(PauseKind::Process));
+    advance_time(&mut world, 300);
     world.nodes.get_mut(&edge).unwrap().hold(None);
     let attached = |_: &mut World| session.lock().is_some();
     assert!(world.run_until(LIMIT, attached).unwrap());
     let second = session.lock().take().unwrap();
     world.nodes[&edge].spawn(async move {
         let Delivery::Method(request) = second.next_delivery().await else {
-            panic!("something else than a method");
+            panic!("expected a method call");
         };
         request.reply.send(200, Vec::new());
         second.closed().await;
     });
-    assert!(world.run_until(LIMIT, |_| answer.lock().is_some()).unwrap());
-    let answer = answer.lock().take().unwrap();
-    assert_eq!(answer.map(|answer| answer.status), Ok(200));
+    assert!(
+        world
+            .run_until(LIMIT, |_| response.lock().is_some())
+            .unwrap()
+    );
+    let response = response.lock().take().unwrap();
+    assert_eq!(response.map(|response| response.status), Ok(200));
 }
 
 #[test]
 fn waiting_calls_are_limited_and_dropped_with_their_caller() {
     let _in_place = InPlace::enter();
-    let (mut world, _workload) = inhabited(1, "patient-callers");
+    let (mut world, _workload) = world_with_devices(1, "patient-callers");
     let (_, node) = leader_and_edge(&world);
     let hub = world.nodes[&node].services().unwrap().system.hub();
     let refusals = done(&world.nodes[&node], async move {

@@ -7,7 +7,7 @@ use roost_engine::{Batch, TableId};
 
 use super::*;
 use crate::sim::lan::ADDRESS;
-use crate::sim::node::Standstill;
+use crate::sim::node::PauseKind;
 use crate::sim::{invariant, plan};
 
 const OLD: [u64; 3] = [1, 2, 3];
@@ -63,7 +63,7 @@ fn at_home(name: &str) -> (World, SimHubs) {
     let mut hubs = SimHubs::new(1, &world, None).unwrap();
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
     start_keepers(&world);
-    pass(&mut world, 100);
+    advance_time(&mut world, 100);
     command(&mut world, 1, |cluster| async move {
         cluster.add_address(FIRST_UNIT, ADDRESS).await
     })
@@ -100,7 +100,7 @@ fn a_move_outlives_the_death_of_a_node_in_each_phase() {
         world.start(victim).unwrap();
         assert!(
             world
-                .run_until(LIMIT, |world| starts(world, victim).is_some())
+                .run_until(LIMIT, |world| start_count(world, victim).is_some())
                 .unwrap()
         );
         start_keepers(&world);
@@ -138,11 +138,11 @@ fn an_aborted_move_leaves_nothing_at_the_new_nodes() {
     assert_all_promises_hold(&mut world, &mut hubs);
 }
 
-/// Three nodes whose probes find nobody. The holder's clock is 5 % slow, and the others' are 5 % fast.
+/// Three nodes whose probes get no response. The holder's clock is 5 % slow, and the others' are 5 % fast.
 fn with_slow_holder(name: &str) -> (World, NodeId) {
     let conditions = Conditions {
-        deaf_probes: true,
-        ..Conditions::usual()
+        drops_probes: true,
+        ..Conditions::defaults()
     };
     let world = unstarted((1..=NODES).collect(), conditions, 1, name);
     for node in world.nodes.values() {
@@ -154,12 +154,12 @@ fn with_slow_holder(name: &str) -> (World, NodeId) {
     }
     let mut world = started(world);
     start_keepers(&world);
-    pass(&mut world, 1_000);
+    advance_time(&mut world, 1_000);
     command(&mut world, 2, |cluster| async move {
         cluster.add_address(FIRST_UNIT, ADDRESS).await
     })
     .unwrap();
-    pass(&mut world, 1_000);
+    advance_time(&mut world, 1_000);
     assert_eq!(world.lan.owners(), [NodeId(1)]);
     (world, NodeId(1))
 }
@@ -168,7 +168,7 @@ fn assert_another_node_takes_over(world: &mut World, former: NodeId) {
     let is_replaced =
         |world: &mut World| matches!(world.lan.owners()[..], [only] if only != former);
     assert!(world.run_until(LIMIT, is_replaced).unwrap());
-    assert_eq!(world.lan.breach(), None);
+    assert_eq!(world.lan.violation(), None);
 }
 
 #[test]
@@ -180,10 +180,7 @@ fn an_isolated_holder_releases_the_address_within_its_lease_despite_drift() {
         world.network.block(other, holder, true);
     }
     assert_another_node_takes_over(&mut world, holder);
-    assert!(
-        world.lan.longest_overlap() > 0,
-        "the story needs two owners"
-    );
+    assert!(world.lan.longest_overlap() > 0, "the test needs two owners");
 }
 
 #[test]
@@ -194,10 +191,10 @@ fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
         .nodes
         .get_mut(&holder)
         .unwrap()
-        .hold(Some(Standstill::VirtualMachine));
-    pass(&mut world, 10_000);
+        .hold(Some(PauseKind::VirtualMachine));
+    advance_time(&mut world, 10_000);
     world.nodes.get_mut(&holder).unwrap().hold(None);
-    pass(&mut world, 1);
+    advance_time(&mut world, 1);
     assert_eq!(
         world.lan.owners().len(),
         2,
@@ -210,7 +207,7 @@ fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
 #[test]
 fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
     let _in_place = InPlace::enter();
-    let (mut world, _workload) = inhabited(1, "unopened");
+    let (mut world, _workload) = world_with_devices(1, "unopened");
     let node = NodeId(1);
     let tables = roost_partition::tables();
     let table = TableId(
@@ -231,7 +228,7 @@ fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
     world.start(node).unwrap();
     let gives_up = |world: &mut World| {
         world.nodes[&node]
-            .has_given_up()
+            .exit_reason()
             .is_some_and(|why| why.contains("cannot open"))
     };
     assert!(world.run_until(LIMIT, gives_up).unwrap());
@@ -246,7 +243,7 @@ fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
 fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "unborn");
-    pass(&mut world, 3_000);
+    advance_time(&mut world, 3_000);
     world.crash(NodeId(2), Loss::Nothing).unwrap();
     let hub = command(&mut world, 1, |cluster| async move {
         cluster.set_cluster_key(new_cluster_key()).await.unwrap();

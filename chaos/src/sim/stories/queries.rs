@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// One page of a query at a node: the rows, and how to go on.
+/// One page of a query at a node: the rows, and the continuation token.
 fn page(
     world: &mut World,
     node: NodeId,
@@ -31,7 +31,7 @@ fn leader_and_other(world: &mut World) -> (NodeId, NodeId) {
 #[test]
 fn pages_go_on_at_another_node_when_a_leader_is_killed_between_them() {
     let _in_place = InPlace::enter();
-    let (mut world, _workload) = inhabited(1, "pages");
+    let (mut world, _workload) = world_with_devices(1, "pages");
     let names = (0..8).map(|number| format!("d{number}"));
     let row = |name: String| format!(r#"{{"deviceId":"{name}"}}"#);
     let ascending: Vec<String> = names.clone().map(row).collect();

@@ -4,9 +4,9 @@ use super::leadership::leader_among;
 use super::*;
 
 #[test]
-fn a_node_that_was_cut_off_refuses_nobody_for_good() {
+fn an_isolated_node_refuses_unknown_devices_with_a_transient_error() {
     let _in_place = InPlace::enter();
-    let (mut world, workload) = inhabited(1, "refusals");
+    let (mut world, workload) = world_with_devices(1, "refusals");
     let (deposed, edge) = leader_and_edge(&world);
     let partition = partition_of(&device().device, PARTITIONS);
     let mut others: Vec<NodeId> = world.nodes.keys().copied().collect();
@@ -35,12 +35,16 @@ fn a_node_that_was_cut_off_refuses_nobody_for_good() {
         let node = &world.nodes[&deposed];
         let devices = node.services().unwrap().system.devices();
         let options = options(late.clone(), workload.credential(number));
-        let answer = done(node, async move { devices.attach(options).await });
-        assert!(world.run_until(LIMIT, |_| answer.lock().is_some()).unwrap());
-        answer.lock().take().unwrap()
+        let response = done(node, async move { devices.attach(options).await });
+        assert!(
+            world
+                .run_until(LIMIT, |_| response.lock().is_some())
+                .unwrap()
+        );
+        response.lock().take().unwrap()
     };
     let leads = leader_among(&world, &[deposed], partition);
-    assert!(leads.is_some(), "it knows that it leads no more");
+    assert!(leads.is_some(), "the isolated leader stepped down");
     let refused = connect(&mut world).unwrap_err();
     assert!(refused.is_transient(), "{refused}");
     world.network.heal();

@@ -1,13 +1,13 @@
 //! A replica that comes back to a node which has removed its data.
 
-use super::leadership::{leader_among, lengthen, seeds_of_long_logs};
+use super::leadership::{append_entries, leader_among, seeds_of_long_logs};
 use super::*;
 
-/// It gives a replica away when there are four nodes: it has the highest number.
+/// The node that gives up a replica when there are four nodes: it has the highest number.
 const FOUNDER: NodeId = NodeId(9);
 /// The partition whose replica it gives away.
 const PARTITION: PartitionId = PartitionId(0);
-/// Written while it is alone, and more than a leader sends at once.
+/// Entries written before other nodes join; more than a leader sends at once.
 const ALONE: usize = 1_000;
 /// The longest fsync, in milliseconds: so that its log grows slowly.
 const LONGEST_SYNC: u64 = 100;
@@ -26,7 +26,7 @@ fn a_replica_that_comes_back_leads_nothing_before_it_has_its_log_again() {
         let mut world = formed_by(vec![FOUNDER.get()], seed, &format!("return-{seed}"));
         let is_led = |world: &mut World| is_led(world, PARTITION);
         assert!(world.run_until(LIMIT, is_led).unwrap());
-        lengthen(&mut world, PARTITION, ALONE);
+        append_entries(&mut world, PARTITION, ALONE);
         for _ in 0..NODES {
             world.join().unwrap();
         }
@@ -47,7 +47,7 @@ fn a_replica_that_comes_back_leads_nothing_before_it_has_its_log_again() {
             let leads = leader_among(world, &[FOUNDER], PARTITION).is_some();
             assert!(
                 is_whole || !leads,
-                "seed {seed}: it leads without what was acknowledged"
+                "seed {seed}: it leads without the acknowledged entries"
             );
             is_whole
         };

@@ -14,16 +14,16 @@ use crate::sim::random::Random;
 const RECOVERY: Duration = Duration::from_secs(120);
 
 /// One device, at a node that does not lead its partition, and one route for all of its messages.
-struct Story {
+struct Scenario {
     world: World,
     leader: NodeId,
     edge: NodeId,
     session: Arc<Session>,
 }
 
-impl Story {
+impl Scenario {
     fn begin(seed: u64, name: &str) -> Self {
-        let (mut world, workload) = inhabited(seed, name);
+        let (mut world, workload) = world_with_devices(seed, name);
         let (leader, edge) = leader_and_edge(&world);
         let session = workload.attach(&world.nodes[&edge], 0);
         assert!(
@@ -32,15 +32,15 @@ impl Story {
                 .unwrap()
         );
         let session = Arc::new(session.lock().take().unwrap());
-        let mut story = Self {
+        let mut scenario = Self {
             world,
             leader,
             edge,
             session,
         };
-        let hub = story.hub();
-        story.run(async move { save_routing(&hub).await.unwrap() });
-        story
+        let hub = scenario.hub();
+        scenario.run(async move { save_routing(&hub).await.unwrap() });
+        scenario
     }
 
     fn hub(&self) -> roost_actors::HubClient {
@@ -92,7 +92,7 @@ impl Story {
         })
     }
 
-    /// Mends the endpoint, waits for the backlog, and returns what the endpoint has taken.
+    /// Restores the endpoint, drains the backlog, and returns the accepted messages.
     fn recover(&mut self, sent: u64) -> Vec<u64> {
         self.world.endpoint.behave(Behaviour::Works);
         let received = Arc::clone(&self.world.endpoint.received);
@@ -102,7 +102,7 @@ impl Story {
                 .run_until(RECOVERY, |_| taken().contains(&(sent - 1)))
                 .unwrap()
         );
-        pass(&mut self.world, 2_000);
+        advance_time(&mut self.world, 2_000);
         let invalid = (0..sent).filter(|number| is_invalid(*number)).count();
         assert_eq!(self.state(), (Health::Degraded, 0, invalid));
         taken()
@@ -116,21 +116,21 @@ fn valid(sent: u64) -> Vec<u64> {
 #[test]
 fn messages_wait_for_an_endpoint_that_refuses_all_and_then_arrive_once_and_in_order() {
     let _in_place = InPlace::enter();
-    let mut story = Story::begin(1, "refusing");
-    story.send(0..4);
-    pass(&mut story.world, 1_000);
-    story.world.endpoint.behave(Behaviour::RefusesAll);
-    story.send(4..250);
-    pass(&mut story.world, 20_000);
-    assert_eq!(story.state(), (Health::Unhealthy, 246, 0));
-    assert_eq!(story.recover(250), valid(250));
+    let mut scenario = Scenario::begin(1, "refusing");
+    scenario.send(0..4);
+    advance_time(&mut scenario.world, 1_000);
+    scenario.world.endpoint.behave(Behaviour::RefusesAll);
+    scenario.send(4..250);
+    advance_time(&mut scenario.world, 20_000);
+    assert_eq!(scenario.state(), (Health::Unhealthy, 246, 0));
+    assert_eq!(scenario.recover(250), valid(250));
 }
 
 #[test]
 fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_leader() {
     let _in_place = InPlace::enter();
     for seed in 1..=3 {
-        let mut story = Story::begin(seed, "routes");
+        let mut scenario = Scenario::begin(seed, "routes");
         let mut random = Random::new(seed, "endpoint");
         for round in 0..10 {
             let all = [
@@ -140,15 +140,18 @@ fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_l
                 Behaviour::Throttles,
                 Behaviour::Throttles,
             ];
-            story.world.endpoint.behave(*random.pick(&all));
-            story.send(round * 20..round * 20 + 20);
-            pass(&mut story.world, random.between(100, 3_000));
+            scenario.world.endpoint.behave(*random.pick(&all));
+            scenario.send(round * 20..round * 20 + 20);
+            advance_time(&mut scenario.world, random.between(100, 3_000));
             if round == 3 + seed {
-                story.world.crash(story.leader, Loss::Unsynced).unwrap();
-                story.world.start(story.leader).unwrap();
+                scenario
+                    .world
+                    .crash(scenario.leader, Loss::Unsynced)
+                    .unwrap();
+                scenario.world.start(scenario.leader).unwrap();
             }
         }
-        let mut taken = story.recover(200);
+        let mut taken = scenario.recover(200);
         let mut seen = BTreeSet::new();
         taken.retain(|number| seen.insert(*number));
         assert_eq!(taken, valid(200), "seed {seed}");

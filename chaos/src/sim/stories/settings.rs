@@ -6,7 +6,7 @@ use super::*;
 fn a_consumer_group_that_was_made_is_known_at_every_node() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "groups");
-    // Two of three nodes are a majority; the third one hears of it later.
+    // Two of three nodes are a majority; the third one applies the change later.
     world.network.slow_down(NodeId(1), NodeId(3), Some(200));
     world.network.slow_down(NodeId(2), NodeId(3), Some(200));
     let hub = |world: &World, node| world.nodes[&node].services().unwrap().system.hub();

@@ -10,14 +10,15 @@ fn a_node_that_missed_the_first_start_of_an_old_one_does_not_finish_the_upgrade(
     let _in_place = InPlace::enter();
     let conditions = Conditions {
         initial_level: Level::ROUTES,
-        ..Conditions::usual()
+        ..Conditions::defaults()
     };
     let mut world = unstarted((1..=NODES).collect(), conditions, 1, "outdated");
     let [outdated, witness, old] = [1, 2, 3].map(NodeId);
     world.start(outdated).unwrap();
     world.start(witness).unwrap();
     let is_raised = |world: &mut World| {
-        starts(world, outdated).is_some() && all_know(world, |meta| meta.level == Level::ROUTES)
+        start_count(world, outdated).is_some()
+            && all_nodes_match(world, |meta| meta.level == Level::ROUTES)
     };
     assert!(world.run_until(LIMIT, is_raised).unwrap());
     assert_eq!(meta(&world, outdated.get()).level, Level::ROUTES);
@@ -32,7 +33,7 @@ fn a_node_that_missed_the_first_start_of_an_old_one_does_not_finish_the_upgrade(
         node.install(Level::NEWEST);
         node.start().unwrap();
     }
-    let is_up = |world: &mut World| starts(world, outdated).is_some();
+    let is_up = |world: &mut World| start_count(world, outdated).is_some();
     assert!(world.run_until(LIMIT, is_up).unwrap());
 
     let finished = command(&mut world, outdated.get(), |cluster| async move {

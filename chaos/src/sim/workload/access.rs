@@ -1,4 +1,4 @@
-//! An operator who disables, deletes, registers and enables devices again.
+//! An operator that disables, deletes, registers and enables devices again.
 
 use roost_actors::IdentityDraft;
 use roost_model::{Precondition, Status};
@@ -6,7 +6,7 @@ use roost_model::{Precondition, Status};
 use super::Client;
 use crate::sim::history::{Access, Call, Outcome, Value};
 
-/// Has the guests come and go.
+/// Changes the access of random guests.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_guest();

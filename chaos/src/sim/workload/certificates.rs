@@ -8,7 +8,7 @@ use roost_model::{Authentication, CertificateChain, DeviceId, Identity, Thumbpri
 
 use super::{Client, telemetry};
 
-/// Name, certificate, and when that ends.
+/// Name, certificate, and expiry.
 const DEVICES: [(&str, &[u8], Timestamp); 2] = [
     (
         "valid",

@@ -6,18 +6,18 @@ use roost_edge::{Delivery, Departure, Session};
 use roost_model::{Channel, Settlement};
 
 use super::messages::number;
-use super::telemetry::attach_somehow;
+use super::telemetry::attach_with_random_expiry;
 use super::{Client, Device};
 use crate::sim::history::{Call, Outcome, Value};
 
-/// How long a session is given things at most, in milliseconds.
+/// The maximum duration of a session, in milliseconds.
 const LONGEST_SESSION: u64 = 4_000;
 
 /// Connects a random device and processes its deliveries.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
-        if let Some(session) = attach_somehow(&mut client, &device).await {
+        if let Some(session) = attach_with_random_expiry(&mut client, &device).await {
             let subscribed = session.subscribe(|channels| {
                 let wanted = [
                     Channel::DeviceBound,
@@ -80,7 +80,7 @@ async fn handle_deliveries(client: &mut Client, device: &Device, session: &Sessi
                 };
                 client.begin(deliver).end(Outcome::Done(Value::Nothing));
                 client.idle(50).await;
-                // Nobody hears what becomes of this, so the operation stays open.
+                // Settling has no response, so the operation stays open.
                 drop(client.begin(Call::Complete {
                     device: name(),
                     message: number(&message.content),

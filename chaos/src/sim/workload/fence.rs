@@ -7,7 +7,7 @@ use roost_partition::{Command, DeleteCheckpoint};
 use super::Client;
 use crate::sim::history::{Call, Outcome, Value};
 
-/// Proposes where this node leads, in the term before.
+/// Proposes commands for the previous term in partitions that this node leads.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         client.idle(1_000).await;
@@ -18,7 +18,7 @@ pub(super) async fn run(mut client: Client) {
             partition: partition.id(),
             term: term - 1,
         });
-        // There is no such group: what is written changes nothing.
+        // There is no such group: the command is a no-op.
         let group = "fence".to_owned();
         let command = Command::DeleteCheckpoint(DeleteCheckpoint { group });
         let written = partition.propose(term - 1, command).await;

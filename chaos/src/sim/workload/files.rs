@@ -34,8 +34,8 @@ pub(super) async fn run(mut client: Client) {
                 }
             }
             client.shared.uploads.acknowledge(&name, version);
-            let breach = check(&hub, &client.shared, &name).await?;
-            client.shared.file_breaches.lock().extend(breach);
+            let violation = check(&hub, &client.shared, &name).await?;
+            client.shared.file_violations.lock().extend(violation);
             anyhow::Ok(())
         };
         let outcome = tokio::select! {
@@ -103,9 +103,9 @@ async fn check(hub: &HubClient, shared: &Shared, name: &str) -> anyhow::Result<O
 pub(super) async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
     let incomplete = hub.file_status().await?.incomplete;
     ensure!(incomplete.is_empty(), "replicas lack files: {incomplete:?}");
-    let mut breaches = shared.file_breaches.lock().clone();
+    let mut violations = shared.file_violations.lock().clone();
     for name in shared.uploads.names() {
-        breaches.extend(check(hub, shared, &name).await?);
+        violations.extend(check(hub, shared, &name).await?);
     }
-    Ok(breaches)
+    Ok(violations)
 }

@@ -10,11 +10,11 @@ use crate::sim::history::{Call, Outcome, Value};
 /// A device that all hubs register, and that never connects to the first one.
 const RESIDENT: &str = "resident";
 
-/// Connects devices with the keys of their namesakes in other hubs, deleted ones included.
+/// Connects devices with the keys of the same device ids in other hubs, deleted ones included.
 pub(super) async fn try_foreign_keys(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_device();
-        // Never the key of a successor: that one is right as soon as the name has passed on.
+        // Skip the key of a later hub, which becomes valid once that hub takes over the name.
         let key_of = match client.shared.hub {
             FIRST_UNIT => u64::from(FIRST_UNIT.0) + client.random.between(1, 2),
             UnitId(own) => client

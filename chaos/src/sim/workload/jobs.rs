@@ -135,7 +135,7 @@ pub(super) async fn audit(
     // A job that ended while the time was that far behind is rightly taken for old, and removed.
     let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let fleets = shared.fleets.lock().clone();
-    let mut breaches = Vec::new();
+    let mut violations = Vec::new();
     for (number, fleet) in fleets {
         let mut completed = Vec::new();
         let mut removed = Vec::new();
@@ -144,7 +144,7 @@ pub(super) async fn audit(
                 if may_be_removed {
                     removed.push(job);
                 } else if is_acknowledged {
-                    breaches.push(format!("job {job} is gone"));
+                    violations.push(format!("job {job} is gone"));
                 }
                 continue;
             };
@@ -155,10 +155,10 @@ pub(super) async fn audit(
             let done = rows(hub, &done).await?;
             let counts = view.job.counts;
             // A clock that is wrong may end a job early.
-            let is_whole = counts.succeeded == fleet.devices.len() as u64
+            let is_complete = counts.succeeded == fleet.devices.len() as u64
                 || view.job.ended_at >= Some(view.spec.end_at());
-            if counts.succeeded != done.len() as u64 || !is_whole {
-                breaches.push(format!(
+            if counts.succeeded != done.len() as u64 || !is_complete {
+                violations.push(format!(
                     "job {job} has {counts:?}, and the completed records {done:?}"
                 ));
             }
@@ -179,11 +179,11 @@ pub(super) async fn audit(
             if desired["$version"] != own.len() + unrecorded + 1
                 || own.iter().any(|job| desired[format!("j{job}")] != 1)
             {
-                breaches.push(format!("the jobs {own:?} have completed for {twin}"));
+                violations.push(format!("the jobs {own:?} have completed for {twin}"));
             }
         }
     }
-    Ok(breaches)
+    Ok(violations)
 }
 
 async fn rows(hub: &HubClient, query: &str) -> anyhow::Result<Vec<Value>> {

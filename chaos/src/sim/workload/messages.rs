@@ -1,4 +1,4 @@
-//! Cloud-to-device messages: a back end that sends, and devices that ask.
+//! Cloud-to-device messages: a back end that sends, and devices that poll.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use roost_model::{Acknowledge, Event, Settlement, SystemProperty};
 use super::{Client, Device, FAR_FUTURE};
 use crate::sim::history::{Call, End, Outcome, Value};
 
-/// How long a message waits that expires, in milliseconds.
+/// The time to live of expiring messages, in milliseconds.
 const SHORTEST_LIFE: u64 = 100;
 const LONGEST_LIFE: u64 = 4_000;
 
@@ -44,7 +44,7 @@ pub(super) async fn send(mut client: Client) {
     }
 }
 
-/// Reads what became of messages, until the clients are to end, or to the end of the process.
+/// Reads feedback until the clients stop, or with `to_the_end` until the process exits.
 pub(super) async fn read_feedback(mut client: Client, to_the_end: bool) {
     while to_the_end || !client.is_stopping() {
         read_feedback_once(&mut client).await;

@@ -7,7 +7,7 @@ use roost_actors::MethodCall;
 use super::Client;
 use crate::sim::history::{Call, Outcome, Value};
 
-/// Calls any device; those that take deliveries do what they are asked.
+/// Invokes methods on random devices. Subscribed devices execute them.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_device();
@@ -23,9 +23,9 @@ pub(super) async fn run(mut client: Client) {
             response_timeout: Duration::from_millis(client.random.between(100, 2_000)),
         };
         let hub = client.services.system.hub();
-        let answer = hub.invoke_method(&device.identity, call).await;
-        open.end(match answer {
-            Ok(answer) => Outcome::Done(Value::Answer(answer.status as u64)),
+        let response = hub.invoke_method(&device.identity, call).await;
+        open.end(match response {
+            Ok(response) => Outcome::Done(Value::Answer(response.status as u64)),
             // Whatever the error: the device may have done it.
             Err(_) => Outcome::Unknown,
         });

@@ -1,4 +1,4 @@
-//! Asks a healed cluster what has become of the clients' files and jobs.
+//! Audits the clients' files and jobs in a healed cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use roost_actors::HubClient;
 use super::{Shared, Workload, files, jobs};
 use crate::sim::world::World;
 
-/// For replicas to be repaired, and for jobs to end.
+/// Timeout for replicas to be repaired, and for jobs to end.
 const TIMEOUT: Duration = Duration::from_secs(90);
 const BACKOFF: Duration = Duration::from_millis(500);
 
@@ -22,8 +22,8 @@ impl Workload {
         let (Some(node), Some(services)) = (node, services) else {
             return Ok(vec!["no node serves the hub".to_owned()]);
         };
-        let last = Arc::new(Mutex::new(Err("no answer".to_owned())));
-        let filled = Arc::clone(&last);
+        let last = Arc::new(Mutex::new(Err("no response".to_owned())));
+        let result_slot = Arc::clone(&last);
         let shared = Arc::clone(&self.shared);
         // Where clocks may be wrong together, jobs are kept for ever.
         let time_error = if world.conditions.clocks_together {
@@ -32,9 +32,9 @@ impl Workload {
             world.timekeeping.largest_error()
         };
         node.spawn(async move {
-            while filled.lock().is_err() {
+            while result_slot.lock().is_err() {
                 let found = audit(&services.system.hub(), &shared, time_error).await;
-                *filled.lock() =
+                *result_slot.lock() =
                     found.map_err(|error| format!("files and jobs cannot be read: {error:#}"));
                 tokio::time::sleep(BACKOFF).await;
             }

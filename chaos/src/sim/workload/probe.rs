@@ -12,11 +12,11 @@ use super::{Client, DEVICES, Device, Shared, registers, telemetry};
 use crate::sim::history::{Call, Outcome, Register, Value};
 use crate::sim::world::World;
 
-/// One proof per node.
+/// One liveness probe per node.
 #[derive(Debug)]
 pub(in crate::sim) struct Probes {
     shared: Arc<Shared>,
-    /// The processes that were asked: a node that fails late is asked again.
+    /// The processes with a started probe: a node that restarts is probed again.
     begun: BTreeMap<NodeId, Incarnation>,
     /// The step that each unfinished node is at.
     missing: Arc<Mutex<BTreeMap<NodeId, String>>>,
@@ -34,8 +34,8 @@ impl Probes {
     }
 
     /// Starts probes on newly started nodes, and returns whether all probes have succeeded.
-    pub(in crate::sim) fn are_over(&mut self, world: &World) -> bool {
-        // A node that was removed has nothing to show.
+    pub(in crate::sim) fn have_succeeded(&mut self, world: &World) -> bool {
+        // A node that was removed needs no probe.
         let there = |node: &NodeId| world.nodes.contains_key(node);
         self.missing.lock().retain(|node, _| there(node));
         for node in world.nodes.values() {

@@ -12,10 +12,10 @@ use roost_model::{ETag, Precondition};
 use super::{Client, Device};
 use crate::sim::history::{Call, Outcome, Register, Value};
 
-/// The property, and what a value looks like in free text.
+/// The desired property that holds the value.
 const KEY: &str = "value";
 /// How long a reader waits for an answer before it asks for another value.
-const PATIENCE: Duration = Duration::from_millis(300);
+const WAIT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Reads and writes one kind of register of any device.
 pub(super) async fn run(mut client: Client, register: Register) {
@@ -45,14 +45,14 @@ pub(super) async fn watch(mut client: Client) {
             let register = *client.random.pick(&[Register::Twin, Register::Identity]);
             (register, client.pick_device())
         };
-        let asked = [pick(), pick(), pick(), pick()];
-        let reads = asked
+        let targets = [pick(), pick(), pick(), pick()];
+        let reads = targets
             .iter()
             .map(|(register, device)| read(&client, *register, device));
         // A read at a node that was cut off takes until its deadline; others do not wait for it.
         tokio::select! {
             _ = join_all(reads) => {}
-            () = tokio::time::sleep(PATIENCE) => {}
+            () = tokio::time::sleep(WAIT_TIMEOUT) => {}
         }
         client.idle(240).await;
     }

@@ -1,4 +1,4 @@
-//! An owner who saves the hub's routing now and then, and an endpoint whose behaviour changes.
+//! A client that saves the hub's routing now and then, and an endpoint whose behaviour changes.
 
 use super::Client;
 use crate::sim::endpoint::{Behaviour, SimEndpoint, save_routing};

@@ -21,13 +21,13 @@ const WINDOW: usize = 8;
 /// The padding of a large event, in bytes.
 const PADDING: usize = 6_000;
 /// How long a session waits for the acknowledgements of its last events.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connects devices, any of them, and has each send for a while.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
-        match attach_somehow(&mut client, &device).await {
+        match attach_with_random_expiry(&mut client, &device).await {
             Some(session) => send(&mut client, &device, session).await,
             None => client.idle(200).await,
         }
@@ -41,8 +41,11 @@ pub(super) async fn attach(client: &Client, device: &Device) -> Option<Session> 
     attach_until(client, device, expires_at).await
 }
 
-/// Connects with a token that is good for a while, or has run out.
-pub(super) async fn attach_somehow(client: &mut Client, device: &Device) -> Option<Session> {
+/// Connects with a token that is valid for a random time, or has expired.
+pub(super) async fn attach_with_random_expiry(
+    client: &mut Client,
+    device: &Device,
+) -> Option<Session> {
     let now = client.now();
     let by = Duration::from_millis(client.random.magnitude(SHORTEST_TOKEN, LONGEST_TOKEN));
     let expires_at = if client.random.chance(95) {
@@ -117,7 +120,7 @@ fn event(number: u64, is_large: bool) -> Event {
 }
 
 async fn send(client: &mut Client, device: &Device, session: Session) {
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     for _ in 0..client.random.between(1, LONGEST_SESSION) {
         if client.is_stopping() {
             break;
@@ -132,9 +135,9 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
         let open = client.begin(call);
         match session.send(event).await {
             Ok(receipt) => {
-                under_way.spawn(async move {
+                in_flight.spawn(async move {
                     let stored = receipt.await.map(|()| Value::Nothing);
-                    // A session that is over says nothing about what was in progress.
+                    // Events in flight when a session ends have an unknown outcome.
                     open.end(stored.map_or(Outcome::Unknown, Outcome::Done));
                 });
             }
@@ -143,17 +146,17 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
                 break;
             }
         }
-        while under_way.len() >= WINDOW {
-            under_way.join_next().await;
+        while in_flight.len() >= WINDOW {
+            in_flight.join_next().await;
         }
         // Events come in bursts: one entry of the log has several, and some are always in progress.
         if client.random.chance(20) {
             client.idle(300).await;
         }
     }
-    let all = async { while under_way.join_next().await.is_some() {} };
+    let all = async { while in_flight.join_next().await.is_some() {} };
     // Events that are not acknowledged by then have an unknown outcome.
-    let _ = tokio::time::timeout(PATIENCE, all).await;
+    let _ = tokio::time::timeout(WAIT_TIMEOUT, all).await;
     let how = *client.random.pick(&[Departure::Clean, Departure::Lost]);
     session.detach(how).await;
 }

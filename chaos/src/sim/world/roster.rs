@@ -1,4 +1,4 @@
-//! Nodes that come to a simulated cluster, and nodes that leave it.
+//! Membership changes of a simulated cluster.
 
 use std::collections::BTreeSet;
 
@@ -41,13 +41,13 @@ impl World {
         self.nodes.len() as u64 > NODES && self.nodes.keys().all(|node| self.stays(*node))
     }
 
-    /// Whether a node may lose its data: one in a run, and while nobody comes or goes.
+    /// Whether a node may lose its data: one in a run, and only without membership changes.
     pub(in crate::sim) fn may_lose_data(&self) -> bool {
         let mut nodes = self.nodes.values();
         self.newcomers.is_empty() && nodes.all(|node| !node.is_damaged())
     }
 
-    /// Whether nobody wants to remove this node.
+    /// Returns whether the node is not scheduled for removal.
     pub(in crate::sim) fn stays(&self, node: NodeId) -> bool {
         !self.leaving.contains(&node)
     }

@@ -1,8 +1,8 @@
-//! Where the writes of a database stand in its write-ahead log and in its manifest (`db/log_format.h` of RocksDB).
+//! Locates a database's writes in its write-ahead log and in its manifest (`db/log_format.h` of RocksDB).
 
 use std::ops::Range;
 
-/// Records do not cross the borders of blocks: what is longer goes on in the next one.
+/// Records do not cross block boundaries: a longer write continues in the next block.
 const BLOCK: usize = 32 << 10;
 /// Checksum, length, kind.
 const HEADER: usize = 7;
@@ -15,7 +15,7 @@ const LAST: u8 = 4;
 /// The polynomial of CRC-32C, the lowest bit first.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The bytes of each write, headers included, in their order. What is not whole is left out.
+/// The bytes of each write, headers included, in their order. Incomplete writes are omitted.
 pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
     let mut writes = Vec::new();
     let mut begin = None;

@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
 
 use crate::harness::{DeviceCredential, python, until};
-use crate::nemesis::moves::site::{PATIENCE, Site};
+use crate::nemesis::moves::site::{Site, WAIT_TIMEOUT};
 
 const PROGRAM: &str = include_str!("../../../mixed/sdk.py");
 
@@ -46,11 +46,11 @@ impl SdkDevice {
             .context("cannot start Python")?;
         let mut lines = BufReader::new(process.stdout.take().context("no output")?).lines();
         let acked = Arc::<Mutex<Vec<u64>>>::default();
-        let noted = Arc::clone(&acked);
+        let recorded = Arc::clone(&acked);
         tokio::spawn(async move {
             while let Ok(Some(line)) = lines.next_line().await {
                 let line: Value = serde_json::from_str(&line).unwrap_or_default();
-                noted
+                recorded
                     .lock()
                     .extend(line["sent"].as_u64().filter(|_| line["why"] == ""));
             }
@@ -58,7 +58,7 @@ impl SdkDevice {
         Ok(SdkDevice { process, acked })
     }
 
-    pub(super) async fn goes_on(&self) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_progress(&self) -> anyhow::Result<()> {
         let before = self.acked.lock().len();
         let has_more = async || {
             (self.acked.lock().len() > before)
@@ -67,7 +67,7 @@ impl SdkDevice {
         };
         until(
             "an acknowledgement for the SDK's device",
-            PATIENCE,
+            WAIT_TIMEOUT,
             has_more,
         )
         .await

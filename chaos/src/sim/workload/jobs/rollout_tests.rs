@@ -18,7 +18,7 @@ use super::{id, rows};
 use crate::sim::disk::Loss;
 use crate::sim::plan::PARTITIONS;
 use crate::sim::random::Random;
-use crate::sim::stories::{LIMIT, done, formed, pass};
+use crate::sim::stories::{LIMIT, advance_time, done, formed};
 use crate::sim::workload::{Device, Workload, telemetry};
 use crate::sim::world::World;
 
@@ -72,7 +72,7 @@ impl Fixture {
         let mut world = formed(seed, name);
         assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
         // Time for leadership to settle.
-        pass(&mut world, 10_000);
+        advance_time(&mut world, 10_000);
         let leaders = leaders(&world);
         let edge = *world
             .nodes
@@ -114,7 +114,7 @@ impl Fixture {
         read: impl Fn(&mut Self) -> T,
     ) {
         for _ in 0..MAX_POLLS {
-            pass(&mut self.world, POLL_MILLIS);
+            advance_time(&mut self.world, POLL_MILLIS);
             if read(self) == expected {
                 return;
             }
@@ -164,7 +164,7 @@ impl Fixture {
         for node in leaders(&self.world) {
             assert_ne!(node, self.edge);
             self.world.crash(node, Loss::Unsynced).unwrap();
-            pass(&mut self.world, 2_000);
+            advance_time(&mut self.world, 2_000);
             self.world.start(node).unwrap();
             assert!(
                 self.world
@@ -245,7 +245,7 @@ fn a_first_wave_that_rolls_back_in_its_soak_spares_the_other_990_devices() {
         fixture.report(*canary, &json!({"fw": 1}));
     }
     fixture.crash_leaders();
-    pass(&mut fixture.world, 3_000);
+    advance_time(&mut fixture.world, 3_000);
     fixture.wait_for(RolloutState::Paused, |fixture| {
         fixture.job(2).rollout_state()
     });
@@ -339,7 +339,7 @@ fn a_state_left_from_an_earlier_rollout_is_no_success_but_a_version_is() {
         fixture.create_job(version, &json!({"fw": version}), rollout);
         fixture.wait_for(1, |fixture| fixture.job(version).counts.running);
         fixture.report(0, &json!({"rssi": -60}));
-        pass(&mut fixture.world, 500);
+        advance_time(&mut fixture.world, 500);
         assert_eq!(fixture.job(version).counts.running, 1, "{condition}");
         fixture.report(0, &report);
         fixture.wait_for(1, |fixture| fixture.job(version).counts.succeeded);
