@@ -6,7 +6,7 @@
 //! readers: feedback, and in the end every change of every twin ────────────┘
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
 //! archive: a continuous backup, which must restore the hub's final rows
-//! nemesis: find the busiest node, kill -9, wait until work goes on, start it again, wait until even
+//! nemesis: find the busiest node, kill -9, wait for progress, restart it, wait for balanced leaders
 //! ```
 //!
 //! Each client makes sequential attempts and records their outcomes. After all nodes are up and the workload has

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 1 is upgraded ─► 2 and 1 are killed in turn, and need snapshots from the other release ─► 1 goes back
-//!      ─► all are upgraded ─► all go back ─► all are upgraded, for good ─► rollback is refused
+//!      ─► all are upgraded ─► all go back ─► all are upgraded, permanently ─► rollback is refused
 //! ```
 //!
 //! After each step the cluster must recover with equal replicas. At the end the invariants are checked against the

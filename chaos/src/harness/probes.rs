@@ -40,7 +40,7 @@ impl Probes {
     /// Whether the node serves.
     ///
     /// # Errors
-    /// The listener does not answer.
+    /// The request fails.
     pub async fn readiness(&self) -> anyhow::Result<Readiness> {
         let url = format!("{}/readyz", self.base);
         Ok(self.http.get(url).send().await?.json().await?)

@@ -152,7 +152,7 @@ fn agreed_leader(id: u16, reporters: &BTreeMap<u64, &PartitionStatus>) -> Result
         let planned: BTreeSet<u64> = status.replicas.iter().copied().collect();
         if voters != holders || planned != holders {
             return Err(format!(
-                "node {reporter} says that {voters:?} of {planned:?} vote in partition {id}"
+                "node {reporter} reports that {voters:?} of {planned:?} vote in partition {id}"
             ));
         }
         leaders.insert(status.leader);

@@ -147,7 +147,7 @@ impl SdkDevices {
             };
             ledger.telemetry.note(number, started_at, outcome);
         } else if let Some(id) = line.message {
-            // The SDK does not tell one connection from the next.
+            // The SDK does not expose which connection delivered a message.
             let delivery = Delivery { id, connection: 0 };
             ledger.sent.lock().messages.push(delivery);
         } else if let Some(id) = line.method {

@@ -39,12 +39,12 @@ struct Holding {
     number: u64,
     process: u32,
     until: Duration,
-    answers: bool,
+    responds: bool,
 }
 
 /// The address daemon of one process.
 #[derive(Debug)]
-struct SimKeeper {
+struct SimAddressDaemon {
     lan: SimLan,
     node: NodeId,
     process: u32,
@@ -62,8 +62,8 @@ impl SimLan {
     }
 
     /// Returns an address daemon for the node's current process.
-    pub(super) fn keeper(&self, node: &SimNode) -> Arc<dyn AddressKeeper> {
-        Arc::new(SimKeeper {
+    pub(super) fn daemon(&self, node: &SimNode) -> Arc<dyn AddressKeeper> {
+        Arc::new(SimAddressDaemon {
             lan: self.clone(),
             node: node.id(),
             process: node.process(),
@@ -81,12 +81,12 @@ impl SimLan {
             else {
                 return false;
             };
-            holding.answers = !node.is_machine_paused();
-            !holding.answers || node.clock().uptime() < holding.until
+            holding.responds = !node.is_machine_paused();
+            !holding.responds || node.clock().uptime() < holding.until
         });
-        let answering = link.holdings.values().filter(|holding| holding.answers);
-        for one in answering.clone() {
-            for other in answering.clone().filter(|other| other.number < one.number) {
+        let responding = link.holdings.values().filter(|holding| holding.responds);
+        for one in responding.clone() {
+            for other in responding.clone().filter(|other| other.number < one.number) {
                 *link.overlaps.entry((other.number, one.number)).or_default() += 1;
             }
         }
@@ -97,7 +97,7 @@ impl SimLan {
         let link = self.0.lock();
         link.holdings
             .iter()
-            .filter(|(_, holding)| holding.answers)
+            .filter(|(_, holding)| holding.responds)
             .map(|(node, _)| *node)
             .collect()
     }
@@ -114,9 +114,9 @@ impl SimLan {
     }
 }
 
-// === impl SimKeeper ===
+// === impl SimAddressDaemon ===
 
-impl AddressKeeper for SimKeeper {
+impl AddressKeeper for SimAddressDaemon {
     fn check(&self, _: IpAddr) -> Kept<'_, ()> {
         ok(()).boxed()
     }
@@ -149,7 +149,7 @@ impl AddressKeeper for SimKeeper {
                 number: link.takeovers,
                 process: self.process,
                 until,
-                answers: false,
+                responds: false,
             }
         });
         holding.until = until;

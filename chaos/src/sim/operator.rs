@@ -91,9 +91,9 @@ pub(super) fn keep_moving(
         return;
     };
     let cluster = services.system.cluster().clone();
-    let keeper = lan.keeper(at);
+    let daemon = lan.daemon(at);
     at.spawn(async move {
-        cluster.hold_addresses(keeper);
+        cluster.hold_addresses(daemon);
         while is_wanted.load(Ordering::Relaxed) {
             let meta = cluster.meta().borrow().clone();
             let mut nodes: Vec<NodeId> = meta.nodes.keys().copied().collect();

@@ -52,8 +52,8 @@ impl Webhook for Allocator {
         _: usize,
         _: Option<Confinement>,
     ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        let answer = json!({"iotHubHostName": *self.0.lock()});
-        Box::pin(async move { Ok(answer.to_string().into_bytes()) })
+        let response = json!({"iotHubHostName": *self.0.lock()});
+        Box::pin(async move { Ok(response.to_string().into_bytes()) })
     }
 }
 

@@ -1,5 +1,5 @@
 //! A machine is rolled back, and forms a majority with a node that was away. The third node has applied entries that
-//! this majority then replaces: it must leave, and the two must go on with equal replicas.
+//! this majority then replaces: it must leave, and the two must continue with equal replicas.
 //!
 //! Writes acknowledged between the image and the rollback are lost by design, so this comes after a run's audit.
 
@@ -26,7 +26,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Either history gets up to this many entries in each partition, so that either can be the longer one.
 const MAX_ENTRIES: u64 = 12;
 
-/// Where the entries of one [`write`] stand in a partition's log.
+/// The positions of the entries of one [`write`] in a partition's log.
 #[derive(Debug, Clone, Copy)]
 struct Written {
     first: Position,

@@ -178,7 +178,7 @@ impl Timekeeping {
                 "a clock was wrong while no time source was reachable",
             )),
             _ if nodes().any(|node| node.clock().has_missed(MAX_SKEW_MILLIS)) => {
-                Some(Exemption::Behind("a virtual machine stood still"))
+                Some(Exemption::Behind("a virtual machine was paused"))
             }
             _ => None,
         }

@@ -54,7 +54,7 @@ pub(super) struct World {
     scheduled_crashes: Vec<(u64, NodeId, Loss)>,
     /// Nodes that joined later, or are to.
     newcomers: BTreeSet<NodeId>,
-    /// Nodes that are removed for good, or are to be.
+    /// Nodes that are removed permanently, or are to be.
     leaving: BTreeSet<NodeId>,
     /// The operator commands already started in each process.
     orders: BTreeSet<Order>,

@@ -119,7 +119,7 @@ pub enum Value {
     Session(ConnectionEpoch),
     /// A register's value, and the version in its ETag.
     Versioned { version: u64, value: Option<u64> },
-    /// A device's answer to a method.
+    /// A device's response to a method.
     Answer(u64),
     /// A message, or that there is none.
     Message(Option<u64>),
@@ -139,8 +139,8 @@ pub struct End {
 
 impl Outcome {
     /// The outcome that a result stands for.
-    pub fn of<E: Into<Outcome>>(answer: Result<Value, E>) -> Outcome {
-        answer.map_or_else(Into::into, Outcome::Done)
+    pub fn of<E: Into<Outcome>>(response: Result<Value, E>) -> Outcome {
+        response.map_or_else(Into::into, Outcome::Done)
     }
 
     fn failed(code: ErrorCode, transient: bool) -> Outcome {
@@ -180,7 +180,7 @@ impl fmt::Display for Value {
             Value::Nothing => f.write_str("done"),
             Value::Session(epoch) => write!(f, "epoch {epoch}"),
             Value::Versioned { version, value } => write!(f, "version {version}: {value:?}"),
-            Value::Answer(answer) => write!(f, "answer {answer}"),
+            Value::Answer(response) => write!(f, "answer {response}"),
             Value::Message(None) => f.write_str("no message"),
             Value::Message(Some(message)) => write!(f, "message {message}"),
             Value::Feedback(ends) => {

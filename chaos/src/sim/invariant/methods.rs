@@ -1,4 +1,4 @@
-//! A method is performed once at most, by the device that it is for, and its caller gets the answer
+//! A method is performed once at most, by the device that it is for, and its caller gets the response
 //! that this device gave.
 
 use std::collections::BTreeMap;
@@ -27,10 +27,12 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
                 "method {number} is for {device} and not for {by:?}"
             ));
         }
-        if let Some(Value::Answer(answer)) = operation.value()
-            && (answer != number || by.is_none())
+        if let Some(Value::Answer(response)) = operation.value()
+            && (response != number || by.is_none())
         {
-            violations.push(format!("method {number} was answered {answer}, by {by:?}"));
+            violations.push(format!(
+                "method {number} was answered {response}, by {by:?}"
+            ));
         }
     }
     violations
@@ -73,21 +75,21 @@ mod tests {
 
     #[test]
     fn an_answer_is_that_of_the_device() {
-        let answer = |answer| Outcome::Done(Value::Answer(answer));
+        let response = |response| Outcome::Done(Value::Answer(response));
         let fixture = Fixture::new();
         let call = invoke(&fixture, 1);
         perform(&fixture, "d", 1);
-        call.end(answer(1));
+        call.end(response(1));
         assert_eq!(fixture.violations(check), 0);
-        invoke(&fixture, 2).end(answer(2));
+        invoke(&fixture, 2).end(response(2));
         assert_eq!(fixture.violations(check), 1, "nobody has performed it");
         let call = invoke(&fixture, 3);
         perform(&fixture, "d", 3);
-        call.end(answer(1));
+        call.end(response(1));
         assert_eq!(
             fixture.violations(check),
             2,
-            "it is the answer to another one"
+            "it is another call's response"
         );
     }
 }

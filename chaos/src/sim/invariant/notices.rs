@@ -21,7 +21,7 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
             && before >= *version
         {
             violations.push(format!(
-                "{device} was told version {version} after version {before} in epoch {epoch}"
+                "{device} received version {version} after version {before} in epoch {epoch}"
             ));
         }
     }

@@ -278,7 +278,7 @@ mod tests {
         write(&fixture, 12, Some(1)).end(Outcome::Unknown);
         assert_eq!(fixture.violations(check), 0, "it may not have been done");
         read(&fixture).end(at(3, 12));
-        assert_eq!(fixture.violations(check), 1, "version 2 stands in between");
+        assert_eq!(fixture.violations(check), 1, "version 2 is in between");
     }
 
     #[test]

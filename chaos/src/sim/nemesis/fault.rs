@@ -19,9 +19,9 @@ pub(in crate::sim) enum Fault {
     Restart { node: NodeId },
     /// One more node joins.
     Join,
-    /// A node is removed for good.
+    /// A node is removed permanently.
     Leave { node: NodeId },
-    /// A node is removed for good and another one takes its place.
+    /// A node is removed permanently and another one takes its place.
     Replace { node: NodeId },
     /// A process or its machine is paused.
     Pause { node: NodeId, pause: PauseKind },

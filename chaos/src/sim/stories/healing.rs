@@ -1,4 +1,4 @@
-//! Six nodes in three zones lose a zone, or a node for good.
+//! Six nodes in three zones lose a zone, or a node permanently.
 
 use std::collections::BTreeSet;
 

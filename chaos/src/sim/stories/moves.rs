@@ -13,11 +13,11 @@ use crate::sim::{invariant, plan};
 const OLD: [u64; 3] = [1, 2, 3];
 const NEW: [u64; 3] = [4, 5, 6];
 
-fn start_keepers(world: &World) {
+fn start_daemons(world: &World) {
     for node in world.nodes.values() {
         let cluster = cluster(world, node.id().get());
-        let keeper = world.lan.keeper(node);
-        node.spawn(async move { cluster.hold_addresses(keeper) });
+        let daemon = world.lan.daemon(node);
+        node.spawn(async move { cluster.hold_addresses(daemon) });
     }
 }
 
@@ -62,7 +62,7 @@ fn at_home(name: &str) -> (World, SimHubs) {
     let mut world = formed_by((1..=6).collect(), 1, name);
     let mut hubs = SimHubs::new(1, &world, None).unwrap();
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
-    start_keepers(&world);
+    start_daemons(&world);
     advance_time(&mut world, 100);
     command(&mut world, 1, |cluster| async move {
         cluster.add_address(FIRST_UNIT, ADDRESS).await
@@ -103,7 +103,7 @@ fn a_move_outlives_the_death_of_a_node_in_each_phase() {
                 .run_until(LIMIT, |world| start_count(world, victim).is_some())
                 .unwrap()
         );
-        start_keepers(&world);
+        start_daemons(&world);
         hubs.follow(&world);
     }
     assert_arrives(&mut world, NEW);
@@ -153,7 +153,7 @@ fn with_slow_holder(name: &str) -> (World, NodeId) {
         });
     }
     let mut world = started(world);
-    start_keepers(&world);
+    start_daemons(&world);
     advance_time(&mut world, 1_000);
     command(&mut world, 2, |cluster| async move {
         cluster.add_address(FIRST_UNIT, ADDRESS).await
@@ -195,11 +195,7 @@ fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
     advance_time(&mut world, 10_000);
     world.nodes.get_mut(&holder).unwrap().hold(None);
     advance_time(&mut world, 1);
-    assert_eq!(
-        world.lan.owners().len(),
-        2,
-        "its clocks have stood still, too"
-    );
+    assert_eq!(world.lan.owners().len(), 2, "its clocks were paused, too");
     assert_another_node_takes_over(&mut world, holder);
     println!("two owners for {} ms", world.lan.longest_overlap());
 }

@@ -14,7 +14,7 @@ use crate::sim::history::{Call, Outcome, Register, Value};
 
 /// The desired property that holds the value.
 const KEY: &str = "value";
-/// How long a reader waits for an answer before it asks for another value.
+/// How long a reader waits for a response before it reads another value.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Reads and writes one kind of register of any device.
@@ -38,7 +38,7 @@ pub(super) async fn run(mut client: Client, register: Register) {
     }
 }
 
-/// Reads all registers of all devices, more often than anybody writes.
+/// Reads all registers of all devices, more often than they are written.
 pub(super) async fn watch(mut client: Client) {
     while !client.is_stopping() {
         let mut pick = || {

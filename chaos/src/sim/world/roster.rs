@@ -63,7 +63,7 @@ impl World {
         self.start(new)
     }
 
-    /// Has a node leave for good, once there are enough others.
+    /// Has a node leave permanently, once there are enough others.
     pub(in crate::sim) fn leave(&mut self, old: NodeId) {
         self.leaving.insert(old);
         if let Some(node) = self.nodes.get_mut(&old) {
@@ -126,7 +126,8 @@ impl World {
             .map(SimNode::id)
             .collect();
         for node in gone {
-            self.history.note(format_args!("n{node} is gone for good"));
+            self.history
+                .note(format_args!("n{node} is gone permanently"));
             self.nodes.remove(&node);
             self.ended.remove(&node);
         }

@@ -264,11 +264,11 @@ fn a_failure_counts_although_the_next_report_overwrites_it() {
     fixture.wait_for(1, |fixture| fixture.job(2).counts.succeeded);
     // One device is soaking, and the other still running.
     for (_, session) in std::mem::take(&mut fixture.sessions) {
-        let answers = fixture.run(async move {
+        let responses = fixture.run(async move {
             let patches = [r#"{"state":"failed"}"#, r#"{"fw":2,"state":"ok"}"#];
             join_all(patches.map(|patch| session.report(patch.as_bytes(), None))).await
         });
-        assert!(answers.iter().all(Result::is_ok));
+        assert!(responses.iter().all(Result::is_ok));
     }
     fixture.wait_for(2, |fixture| fixture.job(2).counts.failed);
 }
