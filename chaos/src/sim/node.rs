@@ -101,7 +101,7 @@ struct RunningProcess {
     service: Option<Open>,
 }
 
-// === impl Standstill ===
+// === impl PauseKind ===
 
 impl fmt::Display for PauseKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -63,7 +63,7 @@ enum Exemption {
     Behind(&'static str),
 }
 
-// === impl Doubts ===
+// === impl UncertainPeriods ===
 
 impl UncertainPeriods {
     /// Returns whether any period overlaps `from..=to`.
