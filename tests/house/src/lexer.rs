@@ -1,7 +1,7 @@
 //! Just enough of Rust's lexical grammar to find braces: comments, strings and characters are blanked.
 
 /// The text with everything inside comments, string and character literals replaced by spaces. Line
-/// breaks stay, so line numbers hold.
+/// breaks stay, so line numbers are unchanged.
 pub fn blank(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
@@ -38,7 +38,7 @@ pub fn comments(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// Where the comment or literal that starts at `at` ends; `at` when none starts there.
+/// Returns the end of the comment or literal that starts at `at`, or `at` if none does.
 fn literal_end(bytes: &[u8], at: usize) -> usize {
     let rest = &bytes[at..];
     if rest.starts_with(b"//") {
@@ -76,7 +76,7 @@ fn block_comment_end(bytes: &[u8], at: usize) -> usize {
     bytes.len()
 }
 
-/// End of `r"…"`, `r#"…"#`, `br"…"` and their like.
+/// End of `r"…"`, `r#"…"#`, `br"…"` and similar literals.
 fn raw_string_end(bytes: &[u8], at: usize) -> Option<usize> {
     let inside_word = at > 0 && (bytes[at - 1].is_ascii_alphanumeric() || bytes[at - 1] == b'_');
     let start = at + usize::from(matches!(bytes[at], b'b' | b'c'));

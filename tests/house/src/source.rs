@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::function::{self, Function};
 use super::{lexer, tree};
 
-/// One file below some crate's `src/`, tests apart.
+/// One file below some crate's `src/`, excluding tests.
 #[derive(Debug)]
 pub struct Source {
     /// Path relative to the root.
@@ -45,14 +45,14 @@ impl Source {
 
 /// A file's product code and its test code; comments and literals are blank in both.
 #[derive(Debug)]
-pub struct Halves {
+pub struct SplitSource {
     /// Path relative to the root.
     pub path: PathBuf,
     pub product: String,
     pub tests: String,
 }
 
-impl Halves {
+impl SplitSource {
     /// Returns every Rust file. All of `chaos` counts as test code.
     pub fn all() -> Vec<Self> {
         let mut files = Self::all_with_chaos_as_product();
@@ -74,7 +74,7 @@ impl Halves {
         tree::rust_files().into_iter().map(of).collect()
     }
 
-    /// The modules that the file declares as `#[cfg(test)] mod name;`, as paths without an ending.
+    /// The modules that the file declares as `#[cfg(test)] mod name;`, as paths without an extension.
     pub fn test_modules(&self) -> impl Iterator<Item = PathBuf> {
         let folder = if self.path.ends_with("lib.rs") {
             self.path.with_file_name("")
@@ -112,12 +112,12 @@ pub fn names(text: &str, word: &str) -> bool {
     let is_part = |char: char| char.is_alphanumeric() || char == '_';
     text.match_indices(word).any(|(at, _)| {
         let before = text[..at].chars().next_back();
-        let behind = text[at + word.len()..].chars().next();
-        !before.is_some_and(is_part) && !behind.is_some_and(is_part)
+        let after = text[at + word.len()..].chars().next();
+        !before.is_some_and(is_part) && !after.is_some_and(is_part)
     })
 }
 
-/// Test code lives in `tests/` folders and in `tests.rs` beside or below what it tests.
+/// Test code lives in `tests/` folders and in `tests.rs` files.
 fn is_test(path: &Path) -> bool {
     let in_tests_folder = path.iter().skip(1).any(|part| part == "tests");
     in_tests_folder || path.file_name().is_some_and(|name| name == "tests.rs")
@@ -147,8 +147,8 @@ fn without_inline_tests(blanked: &str) -> (String, usize) {
 /// The end of the item at `from`: its semicolon or its block. `None` for a field or a variant.
 fn item_end(blanked: &str, from: usize) -> Option<usize> {
     let mut depth = 0;
-    for (offset, sign) in blanked[from..].char_indices() {
-        match sign {
+    for (offset, character) in blanked[from..].char_indices() {
+        match character {
             '(' | '[' => depth += 1,
             ')' | ']' => depth -= 1,
             ';' if depth == 0 => return Some(from + offset + 1),
@@ -169,10 +169,10 @@ fn inline_tests_count_neither_as_lines_nor_as_functions() {
 }
 
 #[test]
-fn inline_tests_are_the_other_half() {
+fn inline_tests_are_split_from_product_code() {
     let product = names("fn kept() { MAX }", "MAX") && !names("fn kept() { MAXIMUM }", "MAX");
     assert!(product);
-    let halves = Halves::all();
+    let halves = SplitSource::all();
     let limits = halves
         .iter()
         .find(|halves| halves.path.ends_with("storage/model/src/limits.rs"))
@@ -185,7 +185,7 @@ fn inline_tests_are_the_other_half() {
 fn a_module_that_is_declared_for_tests_only_is_found() {
     let text = "mod kept;\n#[cfg(test)]\nmod samples;\n#[cfg(test)]\nmod tests {}";
     for (file, module) in [("src/lib.rs", "src/samples"), ("src/a.rs", "src/a/samples")] {
-        let found = Vec::from_iter(Halves::of(file.into(), text).test_modules());
+        let found = Vec::from_iter(SplitSource::of(file.into(), text).test_modules());
         assert_eq!(found, [Path::new(module)]);
     }
 }

@@ -22,4 +22,4 @@ mod silence;
 mod twin;
 mod witness;
 
-use witness::Witness;
+use witness::Canary;

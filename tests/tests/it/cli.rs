@@ -29,10 +29,10 @@ use tokio::process::Command;
 use crate::fixture::{file, scratch};
 
 /// Builds a `roost` command that finds the cluster through its folder, as it would through `roost-data`.
-fn command(words: &[&str]) -> Command {
+fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(roost_binary().unwrap());
     command
-        .args(words)
+        .args(arguments)
         .env("ROOST_DATA", file().ca.parent().unwrap())
         .env_remove("ROOST_CONNECTION_STRING")
         .env_remove("ROOST_CA")
@@ -43,9 +43,9 @@ fn command(words: &[&str]) -> Command {
     command
 }
 
-/// Runs a command to its end with this on its standard input.
-async fn run(words: &[&str], input: &[u8]) -> Output {
-    let mut process = command(words).spawn().unwrap();
+/// Runs a command to completion with `input` on its standard input.
+async fn run(arguments: &[&str], input: &[u8]) -> Output {
+    let mut process = command(arguments).spawn().unwrap();
     let mut stdin = process.stdin.take().unwrap();
     // Most commands exit without reading standard input.
     let _ = stdin.write_all(input).await;
@@ -54,24 +54,24 @@ async fn run(words: &[&str], input: &[u8]) -> Output {
 }
 
 /// Runs a command, asserts success and returns its output.
-pub(crate) async fn roost(words: &[&str]) -> String {
-    roost_given(words, b"").await
+pub(crate) async fn roost(arguments: &[&str]) -> String {
+    roost_with_input(arguments, b"").await
 }
 
-async fn roost_given(words: &[&str], input: &[u8]) -> String {
-    let output = run(words, input).await;
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{words:?}: {trouble}");
+async fn roost_with_input(arguments: &[&str], input: &[u8]) -> String {
+    let output = run(arguments, input).await;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{arguments:?}: {stderr}");
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Asserts that the command fails with the error `why` and an empty standard output.
-async fn assert_refused(words: &[&str], why: &str) {
-    let output = run(words, b"").await;
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success(), "{words:?}");
-    assert!(trouble.contains(why), "{words:?}: {trouble}");
-    assert!(output.stdout.is_empty(), "{words:?}: {output:?}");
+/// Asserts that the command fails with the error `cause` and an empty standard output.
+async fn assert_refused(arguments: &[&str], cause: &str) {
+    let output = run(arguments, b"").await;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success(), "{arguments:?}");
+    assert!(stderr.contains(cause), "{arguments:?}: {stderr}");
+    assert!(output.stdout.is_empty(), "{arguments:?}: {output:?}");
 }
 
 /// An empty folder for the files of one test.
@@ -85,6 +85,6 @@ fn folder(name: &str) -> PathBuf {
 }
 
 /// Returns the path of `name` in `folder` as a command argument.
-fn within(folder: &Path, name: &str) -> String {
+fn path_in(folder: &Path, name: &str) -> String {
     folder.join(name).to_str().unwrap().to_owned()
 }

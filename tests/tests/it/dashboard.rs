@@ -1,4 +1,4 @@
-//! The dashboard in Chromium. The stories are in `tests/tests/browser/stories.js`; they start a cluster of their own
+//! The dashboard in Chromium. The scenarios are in `tests/tests/browser/stories.js`; they start a cluster of their own
 //! at 127.0.84.1, because they kill a node. Those of `single_sign_on.js` have theirs at 127.0.84.11.
 
 use std::path::Path;
@@ -12,13 +12,13 @@ use crate::fixture::scratch;
 fn node_modules(root: &Path, package: &str) -> String {
     let mut script = Command::new(root.join("scripts/node-env.sh"));
     let output = script.arg(package).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "scripts/node-env.sh: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "scripts/node-env.sh: {stderr}");
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// Runs a file of `tests/tests/browser`, and asserts that it passes and reaches the test named `last`.
-fn run_stories(script: &str, folder: &str, arguments: &[String], last: &str) {
+fn run_scenarios(script: &str, folder: &str, arguments: &[String], last: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let modules = ["api/http/ui", "tests/tests/node"].map(|package| node_modules(&root, package));
     let output = Command::new("node")
@@ -31,15 +31,15 @@ fn run_stories(script: &str, folder: &str, arguments: &[String], last: &str) {
         .env("NODE_PATH", modules.join(":"))
         .output()
         .unwrap();
-    let [stories, errors] =
+    let [stdout, errors] =
         [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    assert!(output.status.success(), "{stories}\n{errors}");
-    assert!(stories.contains(&format!("✔ {last}")), "{stories}");
+    assert!(output.status.success(), "{stdout}\n{errors}");
+    assert!(stdout.contains(&format!("✔ {last}")), "{stdout}");
 }
 
 #[test]
 fn people_run_a_fleet_from_the_browser() {
-    run_stories("stories.js", "it-dashboard", &[], "a failover is seen");
+    run_scenarios("stories.js", "it-dashboard", &[], "a failover is seen");
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn people_and_back_ends_use_single_sign_on() {
     let output = Command::new(script).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let python = String::from_utf8(output.stdout).unwrap().trim().to_owned();
-    run_stories(
+    run_scenarios(
         "single_sign_on.js",
         "it-single-sign-on",
         &[python],

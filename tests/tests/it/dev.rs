@@ -99,7 +99,7 @@ impl DevCommand {
     }
 
     async fn until_shown(&self, line: &str, part: &str) {
-        let look = || async move {
+        let poll = || async move {
             let shown = self.run(line).await;
             if shown.contains(part) {
                 Ok(())
@@ -107,7 +107,7 @@ impl DevCommand {
                 Err(shown)
             }
         };
-        until(part, Patience::seconds(120), look).await.unwrap();
+        until(part, Patience::seconds(120), poll).await.unwrap();
     }
 
     async fn assert_refused(&self, options: &str, cause: &str) {

@@ -20,8 +20,8 @@ async fn wait_for(
     expected: impl Into<Value>,
 ) -> Value {
     let expected = expected.into();
-    let what = format!("{pointer} of {path}");
-    let found = until(&what, TIMEOUT, async || {
+    let description = format!("{pointer} of {path}");
+    let found = until(&description, TIMEOUT, async || {
         match hub.owner().call::<Value>(Method::GET, path, None).await {
             Ok(found) if found.pointer(pointer).unwrap_or_default() == &expected => Ok(found),
             found => Err(format!("{found:?}")),

@@ -6,111 +6,111 @@ mod trouble;
 
 use roost_model::ErrorCode;
 
-use crate::house::source::{Halves, names};
+use crate::house::source::{SplitSource, names};
 use crate::house::tree;
 
 /// How an error code reaches clients, if at all.
 #[derive(Debug, Clone, Copy)]
-enum Fate {
+enum Coverage {
     /// A real client receives it in this test file, relative to `tests/tests`.
-    Told(&'static str),
+    TestedIn(&'static str),
     /// Clients get it only as a code of their own protocol.
     Translated(&'static str),
     /// The product never returns it.
     Never(&'static str),
     /// Caused only by corruption or an internal bug, which no client can trigger.
-    Inside(&'static str),
+    Internal(&'static str),
 }
-use Fate::{Inside, Never, Told, Translated};
+use Coverage::{Internal, Never, TestedIn, Translated};
 
-fn fate(code: ErrorCode) -> Fate {
+fn coverage(code: ErrorCode) -> Coverage {
     match code {
         ErrorCode::InvalidProtocolVersion => Never(
-            "any api-version is the present one, and MQTT answers another level with CONNACK 1",
+            "every api-version is treated as the current one, and MQTT answers another level with CONNACK 1",
         ),
-        ErrorCode::InvalidOperation => Told("it/security/policies.rs"),
-        ErrorCode::ArgumentInvalid => Told("it/limits/identities.rs"),
-        ErrorCode::ArgumentNull => Told("it/http/refused.rs"),
+        ErrorCode::InvalidOperation => TestedIn("it/security/policies.rs"),
+        ErrorCode::ArgumentInvalid => TestedIn("it/limits/identities.rs"),
+        ErrorCode::ArgumentNull => TestedIn("it/http/refused.rs"),
         ErrorCode::IotHubFormatError => Translated("plain MQTT refuses the client id in CONNACK"),
         ErrorCode::InvalidSchemaVersion => Never("import lines have no version"),
-        ErrorCode::DeviceDefinedMultipleTimes => Told("it/registry/bulk.rs"),
-        ErrorCode::DeserializationError => Told("it/http/refused.rs"),
-        ErrorCode::BulkRegistryOperationFailure => Told("it/registry/bulk.rs"),
+        ErrorCode::DeviceDefinedMultipleTimes => TestedIn("it/registry/bulk.rs"),
+        ErrorCode::DeserializationError => TestedIn("it/http/refused.rs"),
+        ErrorCode::BulkRegistryOperationFailure => TestedIn("it/registry/bulk.rs"),
         ErrorCode::DefaultStorageEndpointNotConfigured => {
-            Inside("actors that were started without a folder of files")
+            Internal("actors that were started without a folder of files")
         }
         ErrorCode::InvalidFileUploadCorrelationId
-        | ErrorCode::DeviceMaximumActiveFileUploadLimitExceeded => Told("it/files/refused.rs"),
-        ErrorCode::ExpiredFileUploadCorrelationId => Told("it/files/limits.rs"),
-        ErrorCode::RequestCanceled => Never("who cancels a request does not read the answer"),
-        ErrorCode::EtagDoesNotMatch => Never("412001 is what clients know it as"),
-        ErrorCode::RequestTimedOut => Told("it/limits/timeouts.rs"),
-        ErrorCode::NullMessage => Never("a message without a body is a message"),
-        ErrorCode::ConnectionForcefullyClosedOnNewConnection => Told("it/errors/links.rs"),
-        ErrorCode::InvalidDeviceScope => Told("it/registry/scopes.rs"),
-        ErrorCode::InvalidPolicyKey => Told("it/registry/keys.rs"),
-        ErrorCode::BulkRegenerateDeviceKeyOperationFailure => Told("it/registry/keys.rs"),
+        | ErrorCode::DeviceMaximumActiveFileUploadLimitExceeded => TestedIn("it/files/refused.rs"),
+        ErrorCode::ExpiredFileUploadCorrelationId => TestedIn("it/files/limits.rs"),
+        ErrorCode::RequestCanceled => Never("a client that cancels reads no response"),
+        ErrorCode::EtagDoesNotMatch => Never("clients expect 412001 instead"),
+        ErrorCode::RequestTimedOut => TestedIn("it/limits/timeouts.rs"),
+        ErrorCode::NullMessage => Never("a message without a body is valid"),
+        ErrorCode::ConnectionForcefullyClosedOnNewConnection => TestedIn("it/errors/links.rs"),
+        ErrorCode::InvalidDeviceScope => TestedIn("it/registry/scopes.rs"),
+        ErrorCode::InvalidPolicyKey => TestedIn("it/registry/keys.rs"),
+        ErrorCode::BulkRegenerateDeviceKeyOperationFailure => TestedIn("it/registry/keys.rs"),
         ErrorCode::CannotRegisterModuleToModule => Never("no path names a module of a module"),
-        ErrorCode::IotHubNotFound => Told("it/errors/names.rs"),
-        ErrorCode::IotHubUnauthorizedAccess => Told("it/c2d/refused.rs"),
-        ErrorCode::IotHubUnauthorized => Told("it/c2d/refused.rs"),
-        ErrorCode::IotHubSuspended => Never("nobody pays for this hub"),
-        ErrorCode::IotHubQuotaExceeded => Told("it/limits/groups.rs"),
+        ErrorCode::IotHubNotFound => TestedIn("it/errors/names.rs"),
+        ErrorCode::IotHubUnauthorizedAccess => TestedIn("it/c2d/refused.rs"),
+        ErrorCode::IotHubUnauthorized => TestedIn("it/c2d/refused.rs"),
+        ErrorCode::IotHubSuspended => Never("there is no billing"),
+        ErrorCode::IotHubQuotaExceeded => TestedIn("it/limits/groups.rs"),
         ErrorCode::JobQuotaExceeded
         | ErrorCode::JobNotFound
         | ErrorCode::JobAlreadyExists
-        | ErrorCode::ThrottlingMaxActiveJobCountExceeded => Told("it/jobs/refused.rs"),
-        ErrorCode::DeviceMaximumQueueDepthExceeded => Told("it/limits/queues.rs"),
-        ErrorCode::IotHubMaxCbsTokenExceeded => Told("it/limits/timeouts.rs"),
-        ErrorCode::InvalidMessageExpiryTime => Told("it/c2d/limits.rs"),
-        ErrorCode::OperationNotAvailableInCurrentTier => Told("it/errors/links.rs"),
-        ErrorCode::DeviceDisabled => Told("it/c2d/refused.rs"),
-        ErrorCode::DeviceMaximumInFlightMethodsExceeded => Told("it/mqtt/methods.rs"),
-        ErrorCode::DeviceNotFound => Told("it/http/refused.rs"),
-        ErrorCode::AmqpAddressNotFound => Told("it/errors/links.rs"),
-        ErrorCode::CertificateNotFound => Told("it/security/authorities.rs"),
-        ErrorCode::ModuleNotFound => Told("it/limits/identities.rs"),
-        ErrorCode::DeviceNotOnline => Told("it/limits/methods.rs"),
+        | ErrorCode::ThrottlingMaxActiveJobCountExceeded => TestedIn("it/jobs/refused.rs"),
+        ErrorCode::DeviceMaximumQueueDepthExceeded => TestedIn("it/limits/queues.rs"),
+        ErrorCode::IotHubMaxCbsTokenExceeded => TestedIn("it/limits/timeouts.rs"),
+        ErrorCode::InvalidMessageExpiryTime => TestedIn("it/c2d/limits.rs"),
+        ErrorCode::OperationNotAvailableInCurrentTier => TestedIn("it/errors/links.rs"),
+        ErrorCode::DeviceDisabled => TestedIn("it/c2d/refused.rs"),
+        ErrorCode::DeviceMaximumInFlightMethodsExceeded => TestedIn("it/mqtt/methods.rs"),
+        ErrorCode::DeviceNotFound => TestedIn("it/http/refused.rs"),
+        ErrorCode::AmqpAddressNotFound => TestedIn("it/errors/links.rs"),
+        ErrorCode::CertificateNotFound => TestedIn("it/security/authorities.rs"),
+        ErrorCode::ModuleNotFound => TestedIn("it/limits/identities.rs"),
+        ErrorCode::DeviceNotOnline => TestedIn("it/limits/methods.rs"),
         ErrorCode::DeviceConnectionClosedRemotely => {
-            Never("a method whose device goes away meanwhile is 504101: it may have been done")
+            Never("a disconnect during a method call returns 504101: the method may have run")
         }
         ErrorCode::ConfigurationNotFound | ErrorCode::ConfigurationAlreadyExists => {
-            Told("it/jobs/refused.rs")
+            TestedIn("it/jobs/refused.rs")
         }
         ErrorCode::CustomAllocationFailed
         | ErrorCode::CustomAllocationIotHubNotSpecified
-        | ErrorCode::CustomAllocationUnauthorizedAccess => Told("python/provisioning_hubs.py"),
-        ErrorCode::EnrollmentNotFound => Told("python/provisioning_rules.py"),
-        ErrorCode::GenericNotFound => Told("it/security/policies.rs"),
-        ErrorCode::GenericConflict => Told("it/hubs/commands.rs"),
-        ErrorCode::DeviceAlreadyExists => Told("it/http/refused.rs"),
-        ErrorCode::LinkCreationConflict => Told("it/errors/links.rs"),
-        ErrorCode::ModuleAlreadyExistsOnDevice => Told("it/limits/identities.rs"),
-        ErrorCode::PreconditionFailed => Told("it/http/refused.rs"),
-        ErrorCode::DeviceMessageLockLost => Told("it/c2d/refused.rs"),
-        ErrorCode::MessageTooLarge => Told("it/limits/telemetry.rs"),
-        ErrorCode::TooManyDevices => Told("it/limits/registry.rs"),
-        ErrorCode::TooManyModulesOnDevice => Told("it/limits/identities.rs"),
-        ErrorCode::GenericUnsupportedMediaType => Told("it/registry/transfer.rs"),
-        ErrorCode::ThrottlingException => Told("it/hubs/streams.rs"),
-        ErrorCode::DeviceThrottlingLimitExceeded => Told("it/monitor/throttling.rs"),
+        | ErrorCode::CustomAllocationUnauthorizedAccess => TestedIn("python/provisioning_hubs.py"),
+        ErrorCode::EnrollmentNotFound => TestedIn("python/provisioning_rules.py"),
+        ErrorCode::GenericNotFound => TestedIn("it/security/policies.rs"),
+        ErrorCode::GenericConflict => TestedIn("it/hubs/commands.rs"),
+        ErrorCode::DeviceAlreadyExists => TestedIn("it/http/refused.rs"),
+        ErrorCode::LinkCreationConflict => TestedIn("it/errors/links.rs"),
+        ErrorCode::ModuleAlreadyExistsOnDevice => TestedIn("it/limits/identities.rs"),
+        ErrorCode::PreconditionFailed => TestedIn("it/http/refused.rs"),
+        ErrorCode::DeviceMessageLockLost => TestedIn("it/c2d/refused.rs"),
+        ErrorCode::MessageTooLarge => TestedIn("it/limits/telemetry.rs"),
+        ErrorCode::TooManyDevices => TestedIn("it/limits/registry.rs"),
+        ErrorCode::TooManyModulesOnDevice => TestedIn("it/limits/identities.rs"),
+        ErrorCode::GenericUnsupportedMediaType => TestedIn("it/registry/transfer.rs"),
+        ErrorCode::ThrottlingException => TestedIn("it/hubs/streams.rs"),
+        ErrorCode::DeviceThrottlingLimitExceeded => TestedIn("it/monitor/throttling.rs"),
         ErrorCode::GenericTooManyRequests
         | ErrorCode::ThrottleBacklogLimitExceeded
         | ErrorCode::ThrottlingBacklogTimeout
         | ErrorCode::ReceiveLinkOpensThrottled => {
             Never("429001 and 429005 stand for every rate limit")
         }
-        ErrorCode::ClientClosedRequest => Never("who has left does not read the answer"),
-        ErrorCode::ServerError => Inside("damaged rows, answers of another kind than asked for"),
+        ErrorCode::ClientClosedRequest => Never("a disconnected client reads no response"),
+        ErrorCode::ServerError => Internal("corrupt rows, responses of an unexpected type"),
         ErrorCode::GenericTimeout => {
             Never("503001 when a partition cannot answer, 504101 when a device does not")
         }
-        ErrorCode::GenericBadGateway => Told("it/limits/methods.rs"),
-        ErrorCode::ServiceUnavailable => Told("it/errors/trouble.rs"),
-        ErrorCode::PartitionNotFound => Told("it/errors/links.rs"),
-        ErrorCode::ServerBusy => Told("it/errors/trouble.rs"),
+        ErrorCode::GenericBadGateway => TestedIn("it/limits/methods.rs"),
+        ErrorCode::ServiceUnavailable => TestedIn("it/errors/trouble.rs"),
+        ErrorCode::PartitionNotFound => TestedIn("it/errors/links.rs"),
+        ErrorCode::ServerBusy => TestedIn("it/errors/trouble.rs"),
         ErrorCode::IotHubRestoring => Never("a hub that restores is not reachable yet"),
-        ErrorCode::GatewayTimeout => Told("it/mqtt/methods.rs"),
+        ErrorCode::GatewayTimeout => TestedIn("it/mqtt/methods.rs"),
     }
 }
 
@@ -121,8 +121,8 @@ fn every_error_code_is_tested_or_never_returned() {
     for &code in ErrorCode::ALL {
         let name = code.name();
         let is_used = product.iter().any(|text| uses(text, name));
-        match fate(code) {
-            Told(file) => {
+        match coverage(code) {
+            TestedIn(file) => {
                 let path = tree::root().join("tests/tests").join(file);
                 let text = std::fs::read_to_string(&path).unwrap_or_default();
                 let digits = code.number() % 1000;
@@ -132,19 +132,23 @@ fn every_error_code_is_tested_or_never_returned() {
                     && !text.contains(&written)
                     && !text.contains(&code.number().to_string())
                 {
-                    wrong.push(format!("{file} knows nothing of {code}"));
+                    wrong.push(format!("{file} does not mention {code}"));
                 }
                 if !is_used {
-                    wrong.push(format!("{code} is told and nothing answers it"));
+                    wrong.push(format!("{code} is listed as tested, but never returned"));
                 }
             }
-            Inside(why) | Translated(why) if !is_used => {
-                wrong.push(format!("nothing answers {code}, and here it says: {why}"));
+            Internal(cause) | Translated(cause) if !is_used => {
+                wrong.push(format!(
+                    "{code} is never returned, but is listed as: {cause}"
+                ));
             }
-            Never(why) if is_used => {
-                wrong.push(format!("{code} is answered, and here it says: {why}"));
+            Never(cause) if is_used => {
+                wrong.push(format!(
+                    "{code} is returned, but is listed as unused: {cause}"
+                ));
             }
-            Inside(_) | Translated(_) | Never(_) => {}
+            Internal(_) | Translated(_) | Never(_) => {}
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -152,9 +156,9 @@ fn every_error_code_is_tested_or_never_returned() {
 
 /// Returns the product's sources, except the file that lists the codes.
 fn product() -> Vec<String> {
-    let halves = Halves::all().into_iter();
-    let product = halves.filter(|halves| !halves.path.ends_with("model/src/error_code.rs"));
-    product.map(|halves| halves.product).collect()
+    let sources = SplitSource::all().into_iter();
+    let product = sources.filter(|sources| !sources.path.ends_with("model/src/error_code.rs"));
+    product.map(|sources| sources.product).collect()
 }
 
 /// Whether the code is named: by itself, or in a list of imports.

@@ -12,7 +12,7 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::fixture::{SOON, TestCluster, TestDevice, file, owner, scratch};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT, file, owner, scratch};
 use crate::house::tree;
 
 /// Interpreters start slowly on a loaded machine.
@@ -30,7 +30,7 @@ impl Example {
         let mut command = Command::new("sh");
         command.args(["-ec", r#". examples/env.sh; exec "$@""#, "sh"]);
         if script.starts_with("node/") {
-            let modules = printed_by("scripts/node-env.sh").await;
+            let modules = path_from_script("scripts/node-env.sh").await;
             command
                 .args(["node", "--no-deprecation"])
                 .env("NODE_PATH", modules);
@@ -79,7 +79,7 @@ async fn interpreter() -> PathBuf {
     spawn_blocking(python).await.unwrap().unwrap()
 }
 
-async fn printed_by(script: &str) -> PathBuf {
+async fn path_from_script(script: &str) -> PathBuf {
     let output = Command::new(tree::root().join(script))
         .output()
         .await
@@ -89,7 +89,11 @@ async fn printed_by(script: &str) -> PathBuf {
 }
 
 /// Runs a device and a back end, and returns the device, which still runs.
-async fn converse(device: &TestDevice, device_script: &str, backend_script: &str) -> Example {
+async fn run_device_and_back_end(
+    device: &TestDevice,
+    device_script: &str,
+    backend_script: &str,
+) -> Example {
     let mut running = Example::start(device_script, device).await;
     let mut backend = Example::start(backend_script, device).await;
     for line in ["desired interval 2", "queued heat", "reboot returned 200"] {
@@ -102,7 +106,7 @@ async fn converse(device: &TestDevice, device_script: &str, backend_script: &str
     let body: Value = serde_json::from_slice(&event.body().unwrap()).unwrap();
     assert_eq!(body, json!({"temperature": 21.5}));
     assert_eq!(event.property("room"), Some("kitchen"));
-    let reported = until("the report", SOON, async || {
+    let reported = until("the report", WAIT_TIMEOUT, async || {
         let request = owner(0).authorized(Method::GET, &format!("/twins/{}", device.id));
         let twin: Value = request.send().await.unwrap().json().await.unwrap();
         let interval = &twin["properties"]["reported"]["interval"];
@@ -126,14 +130,14 @@ async fn read(device: &TestDevice, script: &str) {
 #[tokio::test]
 async fn the_node_device_back_end_and_reader_work_together() {
     let device = TestDevice::create("example-node").await;
-    let _running = converse(&device, "node/device.js", "node/backend.js").await;
+    let _running = run_device_and_back_end(&device, "node/device.js", "node/backend.js").await;
     read(&device, "node/read-events.js").await;
 }
 
 #[tokio::test]
 async fn the_device_with_plain_mqtt_works_with_a_back_end() {
     let device = TestDevice::create("example-mqtt").await;
-    converse(&device, "mqtt/device.py", "node/backend.js").await;
+    run_device_and_back_end(&device, "mqtt/device.py", "node/backend.js").await;
 }
 
 #[tokio::test]
@@ -159,7 +163,7 @@ async fn the_quickstart_and_the_guides_run_in_order_on_one_hub() {
         .arg(tree::root().join("tests/tests/python/guides.py"))
         .arg(roost_binary().unwrap())
         .arg(&folder)
-        .env("NODE_PATH", printed_by("scripts/node-env.sh").await)
+        .env("NODE_PATH", path_from_script("scripts/node-env.sh").await)
         .kill_on_drop(true)
         .output()
         .await
@@ -182,7 +186,9 @@ async fn the_pytest_fixture_starts_a_hub_with_fixed_connection_strings() {
         .current_dir(tree::root())
         .env(
             "PYTHONPATH",
-            printed_by("scripts/tools-env.sh").await.join("python"),
+            path_from_script("scripts/tools-env.sh")
+                .await
+                .join("python"),
         )
         .env("ROOST_BINARY", roost_binary().unwrap())
         .env_remove("HUB_HOST")
@@ -205,12 +211,12 @@ fn the_examples_ask_for_the_sdk_versions_that_they_are_tested_with() {
             "{line}"
         );
     }
-    let [asked, tested] = [
+    let [requested, tested] = [
         "examples/node/package.json",
         "tests/tests/node/package.json",
     ]
     .map(|file| serde_json::from_str::<Value>(&read(file)).unwrap()["dependencies"].take());
-    for (package, version) in asked.as_object().unwrap() {
+    for (package, version) in requested.as_object().unwrap() {
         assert_eq!(&tested[package], version, "{package}");
     }
 }

@@ -23,7 +23,7 @@ struct Upload {
     hub: ServiceClient,
     /// The hub's response to the start request.
     info: Value,
-    /// The path of its URL, which a test may spell otherwise.
+    /// The path of its URL, which a test may encode differently.
     path: String,
 }
 
@@ -49,31 +49,31 @@ fn data(length: usize) -> Vec<u8> {
 }
 
 async fn expect(request: RequestBuilder, status: u16) -> Response {
-    let answer = request.send().await.unwrap();
-    if answer.status() != status {
+    let response = request.send().await.unwrap();
+    if response.status() != status {
         panic!(
             "expected {status}: {} {}",
-            answer.status(),
-            answer.text().await.unwrap()
+            response.status(),
+            response.text().await.unwrap()
         );
     }
-    answer
+    response
 }
 
-fn header<'a>(answer: &'a Response, name: &str) -> &'a str {
-    let value = answer.headers().get(name);
+fn header<'a>(response: &'a Response, name: &str) -> &'a str {
+    let value = response.headers().get(name);
     value
-        .unwrap_or_else(|| panic!("no {name} in {answer:?}"))
+        .unwrap_or_else(|| panic!("no {name} in {response:?}"))
         .to_str()
         .unwrap()
 }
 
 /// Asserts an error of the Blob protocol, and returns its body.
 async fn blob_error(request: RequestBuilder, status: u16, code: &str) -> String {
-    let answer = expect(request, status).await;
-    assert_eq!(header(&answer, "x-ms-error-code"), code);
-    assert_eq!(header(&answer, "content-type"), "application/xml");
-    let body = answer.text().await.unwrap();
+    let response = expect(request, status).await;
+    assert_eq!(header(&response, "x-ms-error-code"), code);
+    assert_eq!(header(&response, "content-type"), "application/xml");
+    let body = response.text().await.unwrap();
     assert!(
         body.contains(&format!("<Error><Code>{code}</Code><Message>")),
         "{body}"
@@ -83,13 +83,13 @@ async fn blob_error(request: RequestBuilder, status: u16, code: &str) -> String 
 
 /// Asserts that a back end reads these bytes under this name.
 async fn assert_stored(hub: &ServiceClient, name: &str, expected: &[u8]) {
-    let mut answer = expect(
+    let mut response = expect(
         hub.authorized(Method::GET, &path_of("/admin/files", name)),
         200,
     )
     .await;
     let mut rest = expected;
-    while let Some(bytes) = answer.chunk().await.unwrap() {
+    while let Some(bytes) = response.chunk().await.unwrap() {
         rest = rest
             .strip_prefix(&bytes[..])
             .unwrap_or_else(|| panic!("{name} has other bytes"));

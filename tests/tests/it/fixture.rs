@@ -21,13 +21,15 @@ use roost_chaos::harness::{
 };
 
 pub(crate) use dev_cluster::TestHub;
-pub(crate) use device::{ACCEPTED, NOT_AUTHORIZED, TestDevice, ask, ask_with, connack};
+pub(crate) use device::{
+    ACCEPTED, NOT_AUTHORIZED, TestDevice, connack, mqtt_connect, mqtt_connect_with,
+};
 pub(crate) use packet::{Connect, Publish};
-pub(crate) use pki::{TestAuthority, TestCertificate};
-pub(crate) use places::{Places, leader_of};
+pub(crate) use pki::{TestCa, TestCertificate};
+pub(crate) use places::{NodeRoles, leader_of};
 pub(crate) use raw_amqp::{
-    RawAmqp, TELEMETRY, accepted, ask_without_listening, assert_closed, assert_farewell,
-    event_stream, group_at, leave, rejection, telemetry_of,
+    RawAmqp, TELEMETRY, assert_closed, assert_ended_with, create_consumer_group, detach_link,
+    event_stream, rejection, send_telemetry, send_without_reading, telemetry_address,
 };
 pub(crate) use raw_mqtt::{Packet, RawMqtt};
 pub(crate) use refusal::{assert_error, assert_error_body, assert_refusal, refused};
@@ -39,7 +41,7 @@ const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 10, 1);
 const NODES: usize = 3;
 
 /// Guards against a hang. It stays below the 60 s of a message lock, whose expiry could hide a missed delivery.
-pub(crate) const SOON: Patience = Patience::seconds(50);
+pub(crate) const WAIT_TIMEOUT: Patience = Patience::seconds(50);
 
 /// Serializes tests that read feedback, because a hub has one feedback queue.
 pub(crate) static FEEDBACK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -97,6 +99,6 @@ pub(crate) fn owner(index: usize) -> ServiceClient {
 }
 
 pub(crate) fn trust() -> Trust {
-    let text = file().trust().expect("the CA's file is there");
-    Trust::from_pem(&text).expect("the CA's certificate is one")
+    let text = file().trust().expect("the CA file exists");
+    Trust::from_pem(&text).expect("the CA certificate is valid")
 }

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use crate::fixture::scratch;
 
 const PARTITIONS: u16 = 4;
-const PATIENCE: Patience = Patience::seconds(180);
+const TIMEOUT: Patience = Patience::seconds(180);
 const ZONES: [&str; 6] = ["north", "north", "east", "east", "west", "west"];
 
-/// One node for each name of a zone.
+/// Starts one node for each entry of `zones`.
 async fn start(name: &str, zones: &[&str]) -> Fleet {
     let nodes = zones.len() as u64;
     let mut fleet = Fleet::prepare(FleetPlan {
@@ -37,20 +37,24 @@ async fn start(name: &str, zones: &[&str]) -> Fleet {
 async fn until_json(
     hub: &ServiceClient,
     path: &str,
-    what: &str,
-    holds: impl Fn(&Value) -> bool,
+    description: &str,
+    condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    let found = until(what, PATIENCE, async || {
+    let found = until(description, TIMEOUT, async || {
         match hub.call::<Value>(Method::GET, path, None).await {
-            Ok(document) if holds(&document) => Ok(document),
+            Ok(document) if condition(&document) => Ok(document),
             other => Err(format!("{other:?}")),
         }
     });
     found.await.unwrap()
 }
 
-async fn until_status(hub: &ServiceClient, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-    until_json(hub, "/admin/cluster", what, holds).await
+async fn until_status(
+    hub: &ServiceClient,
+    description: &str,
+    condition: impl Fn(&Value) -> bool,
+) -> Value {
+    until_json(hub, "/admin/cluster", description, condition).await
 }
 
 /// Waits until status and log of node 1 have a warning.
@@ -58,7 +62,7 @@ async fn until_warned(fleet: &Fleet, list: &str, warning: &str) {
     let hub = fleet.service(1).unwrap();
     let has_warning = |status: &Value| status[list].to_string().contains(warning);
     until_status(&hub, warning, has_warning).await;
-    let logged = until(warning, PATIENCE, async || {
+    let logged = until(warning, TIMEOUT, async || {
         let log = fleet.log(1);
         log.contains(warning).then_some(()).ok_or(log)
     });
@@ -88,14 +92,14 @@ fn replicas_at(status: &Value, node: u64) -> usize {
     replicas.iter().filter(|one| one.contains(&node)).count()
 }
 
-/// A device in each partition.
+/// Creates a device in each partition.
 async fn create_devices(hub: &ServiceClient) -> Vec<DeviceCredential> {
     let mut devices = Vec::new();
     for partition in 0..PARTITIONS {
         let mut ids = (0..).map(|n| format!("device-{n}").parse::<DeviceId>().unwrap());
         let id = ids.find(|id| partition_of(id, PARTITIONS).get() == partition);
         let id = id.unwrap();
-        let created = until("a device", PATIENCE, || hub.obtain_device(&id));
+        let created = until("a device", TIMEOUT, || hub.obtain_device(&id));
         devices.push(created.await.unwrap());
     }
     devices
@@ -104,7 +108,7 @@ async fn create_devices(hub: &ServiceClient) -> Vec<DeviceCredential> {
 /// A device's request, repeated as an SDK repeats it during an election.
 async fn post(hub: &ServiceClient, device: &DeviceCredential, path: &str, body: Value) -> String {
     let path = format!("/devices/{}/{path}", device.identity.device.as_str());
-    let posted = until(&path, PATIENCE, async || {
+    let posted = until(&path, TIMEOUT, async || {
         let request = hub.request(Method::POST, &path).json(&body);
         let request = request.header("Authorization", device.token());
         request.send().await?.error_for_status()?.text().await
@@ -124,18 +128,18 @@ fn file_of(device: &DeviceCredential) -> String {
 }
 
 async fn upload(hub: &ServiceClient, device: &DeviceCredential) {
-    let begun = post(hub, device, "files", json!({ "blobName": "report" })).await;
-    let begun: Value = serde_json::from_str(&begun).unwrap();
-    let token = begun["sasToken"].as_str().unwrap();
+    let started = post(hub, device, "files", json!({ "blobName": "report" })).await;
+    let started: Value = serde_json::from_str(&started).unwrap();
+    let token = started["sasToken"].as_str().unwrap();
     let path = format!("/files/{}{token}", file_of(device));
-    let stored = until("an upload", PATIENCE, async || {
+    let stored = until("an upload", TIMEOUT, async || {
         let put = hub.request(Method::PUT, &path).body(file_of(device));
         put.send().await?.error_for_status()
     });
     stored.await.unwrap();
     // A node that a partition has left keeps the blocks of uploads that are still open.
     let report =
-        json!({ "correlationId": begun["correlationId"], "isSuccess": true, "statusCode": 200 });
+        json!({ "correlationId": started["correlationId"], "isSuccess": true, "statusCode": 200 });
     post(hub, device, "files/notifications", report).await;
 }
 
@@ -150,7 +154,7 @@ fn count_blocks(folder: &Path) -> usize {
 }
 
 async fn until_blocks(fleet: &Fleet, node: u64, expected: usize) {
-    let counted = until("the files of a replica", PATIENCE, async || {
+    let counted = until("the files of a replica", TIMEOUT, async || {
         let found = count_blocks(&fleet.data(node));
         (found == expected).then_some(()).ok_or(found)
     });
@@ -158,7 +162,7 @@ async fn until_blocks(fleet: &Fleet, node: u64, expected: usize) {
 }
 
 #[tokio::test]
-async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
+async fn six_nodes_survive_a_zone_failure_and_replace_a_lost_node() {
     let mut fleet = start("zones", &ZONES).await;
     let hub = fleet.service(1).unwrap();
     let operator = fleet.operator(1);
@@ -190,7 +194,7 @@ async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
     let status = until_status(&hub, "all replicas", is_settled).await;
     assert_eq!(replicas_at(&status, 6), 2);
     fleet.kill(6).unwrap();
-    let change = until("the setting", PATIENCE, async || {
+    let change = until("the setting", TIMEOUT, async || {
         operator.run(&["cluster", "healing", "--after", "5s"]).await
     });
     change.await.unwrap();
@@ -223,7 +227,7 @@ async fn six_nodes_outlive_a_zone_and_heal_a_node_that_is_gone() {
 }
 
 #[tokio::test]
-async fn misspelt_zones_too_few_zones_and_a_lack_of_spare_nodes_are_named() {
+async fn misspelt_zones_too_few_zones_and_a_lack_of_spare_nodes_are_reported() {
     let mut fleet = start("zone-warnings", &["rack-1", "rack-1", "Rack1"]).await;
     let hub = fleet.service(1).unwrap();
     let operator = fleet.operator(1);

@@ -24,15 +24,15 @@ const SECOND: &str = "second.test";
 /// The address of node 3 and an alias of the second hub: service SDKs dial the host that they sign for.
 const SECOND_ALIAS: &str = "127.0.77.3";
 
-static SITE: LazyLock<TestCluster<DevCluster>> = LazyLock::new(|| {
-    let site = TestCluster::dev("hubs", 3, [127, 0, 77, 1]);
-    site.roost("cluster key");
-    site.roost("hub set aliases=127.0.77.1,127.0.77.2 events=");
-    site.roost(&format!("hub create {SECOND} --alias {SECOND_ALIAS}"));
-    site
+static CLUSTER: LazyLock<TestCluster<DevCluster>> = LazyLock::new(|| {
+    let cluster = TestCluster::dev("hubs", 3, [127, 0, 77, 1]);
+    cluster.roost("cluster key");
+    cluster.roost("hub set aliases=127.0.77.1,127.0.77.2 events=");
+    cluster.roost(&format!("hub create {SECOND} --alias {SECOND_ALIAS}"));
+    cluster
 });
 
 /// The two hubs of the shared cluster.
-fn both() -> [TestHub; 2] {
-    [FIRST, SECOND].map(|name| SITE.hub(name))
+fn both_hubs() -> [TestHub; 2] {
+    [FIRST, SECOND].map(|name| CLUSTER.hub(name))
 }

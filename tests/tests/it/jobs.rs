@@ -16,7 +16,7 @@ use crate::fixture::{TestDevice, owner};
 
 const TIMEOUT: Patience = Patience::seconds(180);
 
-/// Devices `{name}-0` and on, whose tag `fleet` is `name`; and the condition that selects them.
+/// Creates numbered devices whose tag `fleet` is `name`. Also returns the condition that selects them.
 async fn fleet(name: &str, count: usize) -> (Vec<TestDevice>, String) {
     let mut devices = Vec::new();
     for number in 0..count {
@@ -47,8 +47,8 @@ async fn desired(device: &TestDevice) -> Value {
 /// Reads a document until it has this value at this JSON pointer.
 async fn wait_for(path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
     let expected = expected.into();
-    let what = format!("{pointer} of {path}");
-    let found = until(&what, TIMEOUT, async || match get(path).await {
+    let description = format!("{pointer} of {path}");
+    let found = until(&description, TIMEOUT, async || match get(path).await {
         found if found.pointer(pointer).unwrap_or_default() == &expected => Ok(found),
         found => Err(found.to_string()),
     });

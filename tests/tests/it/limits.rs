@@ -25,15 +25,15 @@ use serde_json::Value;
 use crate::fixture::owner;
 
 /// A request of the hub's owner with a JSON body.
-fn ask(method: Method, path: &str, body: &Value) -> RequestBuilder {
+fn json_request(method: Method, path: &str, body: &Value) -> RequestBuilder {
     owner(0).authorized(method, path).json(body)
 }
 
 /// Sends a request, asserts a 2xx status and returns the JSON body.
-async fn taken(what: &str, request: RequestBuilder) -> Value {
-    let answer = request.send().await.unwrap();
-    let status = answer.status();
-    let text = answer.text().await.unwrap();
-    assert!(status.is_success(), "{what}: {status} {text}");
+async fn expect_success(case: &str, request: RequestBuilder) -> Value {
+    let response = request.send().await.unwrap();
+    let status = response.status();
+    let text = response.text().await.unwrap();
+    assert!(status.is_success(), "{case}: {status} {text}");
     serde_json::from_str(&text).unwrap_or_default()
 }

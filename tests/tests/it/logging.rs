@@ -11,7 +11,7 @@ use roost_chaos::harness::{Fleet, FleetPlan, Logs, Patience, ServiceClient, roos
 use roost_mqtt::client::{Client, QoS};
 use serde_json::Value;
 
-use crate::fixture::{SOON, scratch};
+use crate::fixture::{WAIT_TIMEOUT, scratch};
 
 /// A node whose standard output and standard error are one pipe, with lines of JSON.
 struct PipedNode {
@@ -92,14 +92,14 @@ impl PipedNode {
     /// A request without credentials, which writes an audit line of more than a kilobyte.
     async fn audited_request(&self, number: usize) -> StatusCode {
         let path = format!("/devices/{number}-{}", "𝄞".repeat(240));
-        let answer = self
+        let response = self
             .owner
             .request(Method::DELETE, &path)
             .send()
             .await
             .unwrap();
-        let status = answer.status();
-        answer.bytes().await.unwrap();
+        let status = response.status();
+        response.bytes().await.unwrap();
         status
     }
 
@@ -156,17 +156,17 @@ async fn a_pipe_that_nobody_reads_stops_no_device_and_loses_no_audit_line() {
     let missing = node.owner.authorized(Method::GET, "/devices/late").send();
     assert_eq!(missing.await.unwrap().status(), StatusCode::NOT_FOUND);
 
-    println!("somebody reads: all audit lines come, and the others are accounted for");
+    println!("the pipe is read: all audit lines arrive, and the others are accounted for");
     node.read_log();
-    let told = until("a line about dropped lines", SOON, async || {
+    let dropped = until("a line about dropped lines", WAIT_TIMEOUT, async || {
         let lines = node.lines("log lines were dropped");
         lines
             .first()
             .and_then(|line| line["lines"].as_f64())
             .ok_or("none")
     });
-    let told = told.await.unwrap();
-    assert!(told > 0.0 && told <= node.metric("roost_log_lines_dropped_total").await);
+    let dropped = dropped.await.unwrap();
+    assert!(dropped > 0.0 && dropped <= node.metric("roost_log_lines_dropped_total").await);
     assert_eq!(node.audited(), Vec::from_iter(0..audited));
     node.owner.create_device(&late).await.unwrap();
 }
@@ -195,9 +195,9 @@ async fn repeated_lines_are_summed_up_and_each_is_counted_by_the_time_the_node_e
     let mut node = PipedNode::start("log-flood").await;
     let reader = node.read_log();
     let refused = async |request: reqwest::RequestBuilder, status| {
-        let answer = request.send().await.unwrap();
-        assert_eq!(answer.status(), status);
-        answer.bytes().await.unwrap();
+        let response = request.send().await.unwrap();
+        assert_eq!(response.status(), status);
+        response.bytes().await.unwrap();
     };
     let flood = (0..REQUESTS).map(|number| {
         let request = node

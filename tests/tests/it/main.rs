@@ -1,9 +1,9 @@
-//! Real nodes, real sockets, real SDKs; and the house rules.
+//! Integration tests with real nodes, sockets and SDKs.
 //!
 //! `fixture` starts one cluster for all tests of this binary. Each test has devices of its own, so they
 //! run side by side. Tests that kill nodes have clusters of their own, in `chaos`.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
+#![expect(clippy::unwrap_used, reason = "test helpers panic on failure")]
 
 mod amqp;
 mod c2d;

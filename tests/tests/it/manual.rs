@@ -36,14 +36,14 @@ fn assert_current(page: &str, text: &str) {
 }
 
 /// Runs `roost` with an empty environment and returns its output.
-fn roost(words: &[&str]) -> String {
+fn roost(arguments: &[&str]) -> String {
     let mut command = Command::new(roost_binary().unwrap());
     let output = command
         .arg0("roost")
-        .args(words)
+        .args(arguments)
         .env_clear()
         .output()
         .unwrap();
-    assert!(output.status.success(), "{words:?}: {output:?}");
+    assert!(output.status.success(), "{arguments:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }

@@ -16,16 +16,16 @@ use reqwest::{Method, Response};
 use roost_chaos::harness::{ServiceClient, until};
 use serde_json::{Value, json};
 
-use crate::fixture::{ACCEPTED, RawMqtt, SOON, TestCluster, TestDevice};
+use crate::fixture::{ACCEPTED, RawMqtt, TestCluster, TestDevice, WAIT_TIMEOUT};
 
 async fn get(client: &ServiceClient, path: &str) -> Value {
-    let answer = client.call(Method::GET, path, None).await;
-    answer.unwrap_or_else(|error| panic!("{path}: {error:#}"))
+    let response = client.call(Method::GET, path, None).await;
+    response.unwrap_or_else(|error| panic!("{path}: {error:#}"))
 }
 
 /// Polls `path` until the document satisfies `condition`, and returns it.
 async fn get_when(client: &ServiceClient, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let found = until(path, SOON, async || {
+    let found = until(path, WAIT_TIMEOUT, async || {
         match client.call(Method::GET, path, None).await {
             Ok(document) if condition(&document) => Ok(document),
             Ok(document) => Err(document.to_string()),

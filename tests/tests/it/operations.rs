@@ -8,7 +8,7 @@ use roost_mqtt::client::{Client, QoS};
 use crate::fixture::{TestCluster, file, node, owner};
 
 /// Long enough for the log to be purged many times, were it not retained for the absent node.
-const AWAY: Duration = Duration::from_secs(6);
+const DOWNTIME: Duration = Duration::from_secs(6);
 const MISSED: usize = 1_200;
 
 async fn probe(index: usize, path: &str) -> (u16, String) {
@@ -20,8 +20,8 @@ async fn probe(index: usize, path: &str) -> (u16, String) {
         .no_proxy()
         .timeout(Duration::from_secs(60))
         .build();
-    let answer = http.unwrap().get(url).send().await.unwrap();
-    (answer.status().as_u16(), answer.text().await.unwrap())
+    let response = http.unwrap().get(url).send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
 }
 
 #[tokio::test]
@@ -37,7 +37,7 @@ async fn every_node_is_healthy_ready_and_measured() {
 }
 
 #[tokio::test]
-async fn every_node_knows_the_roster_and_a_leader_for_every_partition() {
+async fn every_node_reports_all_nodes_and_a_leader_for_every_partition() {
     for index in 0..3 {
         let status = owner(index).cluster().await.unwrap();
         assert_eq!(status.nodes.len(), file().nodes.len());
@@ -75,14 +75,14 @@ async fn a_returning_node_catches_up_from_the_log() {
     let topic = device.topic();
     let begin = Instant::now();
     let mut sent = 0;
-    while sent < MISSED || begin.elapsed() < AWAY {
+    while sent < MISSED || begin.elapsed() < DOWNTIME {
         let ack = client.publish(&topic, b"missed", QoS::AtLeastOnce);
         ack.await.unwrap().await.unwrap();
         sent += 1;
     }
     let (end, _) = log(&hub, 1, device.partition).await.unwrap();
 
-    hub.start_again(3);
+    hub.start_node(3);
     let caught_up = until(
         "a node that has caught up",
         Patience::seconds(180),
@@ -94,6 +94,6 @@ async fn a_returning_node_catches_up_from_the_log() {
     let purged = caught_up.await.unwrap();
     assert!(
         purged <= missed_from,
-        "it was sent a copy: {purged} > {missed_from}"
+        "the node received a snapshot: {purged} > {missed_from}"
     );
 }

@@ -13,7 +13,7 @@ use crate::fixture::TestCluster;
 const DEVICES: usize = 1400;
 
 #[tokio::test]
-async fn a_dead_nodes_sessions_end_in_few_lines_and_nobody_elses_do() {
+async fn a_dead_nodes_sessions_end_with_few_log_lines_and_others_stay_open() {
     let mut hub = TestCluster::start("overload", 3, &[("SESSIONS__SESSION_GRACE", "2s")]).await;
     let host = hub.device("first").await.credential.host.to_string();
     let [mut staying, mut lost] = [1, 3].map(|node| {

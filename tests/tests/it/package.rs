@@ -12,7 +12,7 @@ use crate::house::tree;
 
 const RULES: &str = "node/package/roost.rules.yml";
 const RULE_TESTS: &str = "node/package/roost.rules.test.yml";
-const BOARD: &str = "node/package/roost.board.json";
+const DASHBOARD: &str = "node/package/roost.board.json";
 /// The suffixes of a Prometheus histogram's series.
 const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
 
@@ -24,7 +24,7 @@ fn alerts_and_the_dashboard_use_only_existing_metrics() {
         .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
         .map(|(name, _)| name)
         .collect();
-    let board: Value = serde_json::from_str(&read(BOARD)).unwrap();
+    let board: Value = serde_json::from_str(&read(DASHBOARD)).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
     let rules = read(RULES);
@@ -48,7 +48,7 @@ fn alerts_and_the_dashboard_use_only_existing_metrics() {
 #[test]
 fn the_dashboard_filters_by_hub_exactly_the_metrics_that_have_the_label() {
     let page = read("docs/reference/metrics.md");
-    let board = read(BOARD);
+    let board = read(DASHBOARD);
     let board: Value = serde_json::from_str(&board).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     for target in panels.flat_map(|panel| panel["targets"].as_array().unwrap()) {

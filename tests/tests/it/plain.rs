@@ -1,28 +1,28 @@
-//! Devices that speak plain MQTT. The stories are in `tests/python/plain`; each script starts a cluster of its own.
+//! Devices that speak plain MQTT. The scenarios are in `tests/python/plain`; each script starts a cluster of its own.
 //!
-//! To run some stories alone: `$(scripts/python-env.sh) SCRIPT BINARY FOLDER FIRST_ADDRESS STORY…`.
+//! To run selected scenarios: `$(scripts/python-env.sh) SCRIPT BINARY FOLDER FIRST_ADDRESS SCENARIO…`.
 
 use roost_chaos::harness::roost_binary;
 
 use crate::fixture::scratch;
 use crate::sdk::python;
 
-async fn stories(script: &str, first_address: &str) {
+async fn run_scenarios(script: &str, first_address: &str) {
     let folder = scratch(&format!("it-plain-{script}")).display().to_string();
     let binary = roost_binary().unwrap().display().to_string();
     let ca = std::path::Path::new(&folder).join("ca.pem");
     let arguments = [binary, folder, first_address.to_owned()];
-    let told = python::run_with(&ca, &format!("plain/{script}.py"), &arguments).await;
-    let told = told.unwrap_or_else(|error| panic!("{error:#}"));
-    assert_eq!(told.lines().last(), Some("ok"), "{told}");
+    let output = python::run_with(&ca, &format!("plain/{script}.py"), &arguments).await;
+    let output = output.unwrap_or_else(|error| panic!("{error:#}"));
+    assert_eq!(output.lines().last(), Some("ok"), "{output}");
 }
 
 #[tokio::test]
 async fn real_clients_publish_subscribe_and_are_refused_as_documented() {
-    stories("clients", "127.0.42.1").await;
+    run_scenarios("clients", "127.0.42.1").await;
 }
 
 #[tokio::test]
 async fn subscribers_and_retained_messages_outlive_nodes() {
-    stories("failover", "127.0.42.11").await;
+    run_scenarios("failover", "127.0.42.11").await;
 }

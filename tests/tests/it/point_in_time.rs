@@ -1,4 +1,4 @@
-//! Continuous backup and point-in-time restore. The stories are in `tests/python/point_in_time.py`.
+//! Continuous backup and point-in-time restore. The scenarios are in `tests/python/point_in_time.py`.
 
 use std::path::Path;
 

@@ -1,12 +1,12 @@
-//! The Device Provisioning Service. The stories are scripts, so that they use the SDKs as their users do.
+//! The Device Provisioning Service. The scenarios are scripts, so that they use the SDKs as their users do.
 
 use std::path::PathBuf;
 
 use roost_chaos::harness::roost_binary;
 
-use crate::fixture::{TestAuthority, TestCertificate, TestCluster, cluster, file, scratch};
+use crate::fixture::{TestCa, TestCertificate, TestCluster, cluster, file, scratch};
 use crate::sdk::{node_js, python};
-use crate::security::authorities::with_authority;
+use crate::security::authorities::with_ca;
 
 fn folder(name: &str) -> PathBuf {
     let folder = scratch(&format!("it-provisioning-{name}"));
@@ -17,9 +17,9 @@ fn folder(name: &str) -> PathBuf {
 /// Writes `{name}-{kind}-{number}.pem` with a certificate, its chain and its key, for each of the kinds `own`
 /// (self-signed), `root`, `line` (below an intermediate of its own), `stranger` (of another CA) and `expired`.
 /// `line-4.crl` revokes the intermediate of the last of `line`.
-fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
+fn write_certificates(name: &str, authority: &TestCa) -> PathBuf {
     let folder = folder(name);
-    let other = TestAuthority::new("Stranger");
+    let other = TestCa::new("Stranger");
     for number in 0..5 {
         for kind in ["own", "root", "line", "stranger", "expired"] {
             let id = format!("{name}-{kind}-{number}");
@@ -41,9 +41,9 @@ fn write_certificates(name: &str, authority: &TestAuthority) -> PathBuf {
     folder
 }
 
-/// Runs a story against the shared cluster, with a verified CA named `name` and certificates in a folder.
-async fn run_story(script: &str, name: &str) {
-    with_authority(name, async |authority| {
+/// Runs a scenario against the shared cluster, with a verified CA named `name` and certificates in a folder.
+async fn run_scenario(script: &str, name: &str) {
+    with_ca(name, async |authority| {
         let folder = write_certificates(name, authority);
         let roost = roost_binary().unwrap();
         let arguments = [
@@ -63,22 +63,22 @@ async fn run_story(script: &str, name: &str) {
 
 #[tokio::test]
 async fn python_devices_register_over_each_transport_with_keys_and_certificates() {
-    run_story("provisioning_sdk.py", "dps-python").await;
+    run_scenario("provisioning_sdk.py", "dps-python").await;
 }
 
 #[tokio::test]
 async fn node_devices_register_over_each_transport_with_keys_and_certificates() {
-    run_story("provisioning.js", "dps-node").await;
+    run_scenario("provisioning.js", "dps-node").await;
 }
 
 #[tokio::test]
 async fn enrollments_and_devices_from_azure_work_unchanged() {
-    run_story("provisioning_migration.py", "dps-azure").await;
+    run_scenario("provisioning_migration.py", "dps-azure").await;
 }
 
 #[tokio::test]
 async fn unauthenticated_clients_learn_nothing_and_the_log_has_the_cause() {
-    run_story("provisioning_rules.py", "dps-rules").await;
+    run_scenario("provisioning_rules.py", "dps-rules").await;
     let log: String = (1..=3).map(|node| cluster().node_log(node)).collect();
     for cause in [
         "no hub has the id scope",

@@ -13,7 +13,7 @@ const SITES: [&str; 3] = ["north", "south", "west"];
 struct Twins(Vec<Value>);
 
 impl Twins {
-    /// Registers devices, enough for every partition. `run` is the test's.
+    /// Registers devices, enough for every partition. `run` must be unique to the test.
     async fn create(run: &str) -> Self {
         let tags = |number: usize| {
             json!({
@@ -28,11 +28,11 @@ impl Twins {
         let devices = devices
             .map(|(number, tags)| json!({ "id": format!("{run}-{number:02}"), "tags": tags }));
         let body = devices.collect();
-        let made: Value = owner(0)
+        let created: Value = owner(0)
             .call(Method::POST, "/devices", Some(&body))
             .await
             .unwrap();
-        assert_eq!(made["isSuccessful"], true, "{made}");
+        assert_eq!(created["isSuccessful"], true, "{created}");
         Self(tags)
     }
 
@@ -43,7 +43,7 @@ impl Twins {
 }
 
 /// Runs a query with this page size and returns all rows.
-async fn ask(query: &str, size: usize) -> Vec<Value> {
+async fn run_query(query: &str, size: usize) -> Vec<Value> {
     let mut rows = Vec::new();
     let mut continuation = None::<String>;
     for turn in 0.. {
@@ -55,10 +55,10 @@ async fn ask(query: &str, size: usize) -> Vec<Value> {
         if let Some(continuation) = &continuation {
             request = request.header("x-ms-continuation", continuation);
         }
-        let answer = request.send().await.unwrap();
-        let next = answer.headers().get("x-ms-continuation");
+        let response = request.send().await.unwrap();
+        let next = response.headers().get("x-ms-continuation");
         continuation = next.map(|next| next.to_str().unwrap().to_owned());
-        let page: Vec<Value> = answer.json().await.unwrap();
+        let page: Vec<Value> = response.json().await.unwrap();
         assert!(page.len() <= size, "{}", page.len());
         rows.extend(page);
         if continuation.is_none() {
@@ -69,7 +69,7 @@ async fn ask(query: &str, size: usize) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn rows_of_all_partitions_come_in_one_order_with_the_columns_that_were_asked_for() {
+async fn rows_of_all_partitions_come_in_one_order_with_the_selected_columns() {
     let run = "queries-rows";
     Twins::create(run).await;
     let query = format!(
@@ -81,7 +81,7 @@ async fn rows_of_all_partitions_come_in_one_order_with_the_columns_that_were_ask
     let row = |number: usize| json!({ "deviceId": format!("{run}-{number:02}"), "n": number });
     let expected: Vec<Value> = numbers.into_iter().map(row).collect();
     for size in [7, 100] {
-        assert_eq!(ask(&query, size).await, expected, "pages of {size}");
+        assert_eq!(run_query(&query, size).await, expected, "pages of {size}");
     }
 }
 
@@ -94,7 +94,7 @@ async fn groups_hold_the_rows_of_all_partitions() {
          AVG(tags.number) AS mean, MIN(tags.number) AS least, MAX(deviceId) AS last \
          FROM devices WHERE tags.run = '{run}' GROUP BY tags.site"
     );
-    let groups = ask(&query, 2).await;
+    let groups = run_query(&query, 2).await;
     let sites: Vec<_> = groups.iter().map(|group| &group["site"]).collect();
     assert_eq!(sites, SITES);
     for group in &groups {
@@ -116,7 +116,7 @@ async fn groups_in_the_order_of_a_sum_are_the_same_on_one_page_and_on_many() {
         "SELECT tags.site AS site, SUM(tags.share) AS share FROM devices \
          WHERE tags.run = '{run}' GROUP BY tags.site ORDER BY share DESC"
     );
-    let all = ask(&query, 100).await;
+    let all = run_query(&query, 100).await;
     let sites: Vec<_> = all.iter().map(|group| &group["site"]).collect();
     assert_eq!(sites, ["north", "west", "south"]);
     for group in &all {
@@ -124,7 +124,7 @@ async fn groups_in_the_order_of_a_sum_are_the_same_on_one_page_and_on_many() {
         let share = numbers.iter().sum::<f64>() / 10.0;
         assert!((group["share"].as_f64().unwrap() - share).abs() < 1e-9);
     }
-    assert_eq!(ask(&query, 1).await, all);
+    assert_eq!(run_query(&query, 1).await, all);
 }
 
 #[tokio::test]
@@ -135,7 +135,7 @@ async fn twin_field_names_are_case_insensitive_and_unknown_ones_are_refused() {
     let ids: Vec<Value> = (0..COUNT)
         .map(|number| json!({ "deviceId": format!("{run}-{number:02}") }))
         .collect();
-    assert_eq!(ask(&query, 100).await, ids);
+    assert_eq!(run_query(&query, 100).await, ids);
     let query = json!({ "query": "SELECT * FROM devices WHERE lastActivtyTime > '2026'" });
     let refused = owner(1)
         .authorized(Method::POST, "/devices/query")
@@ -144,8 +144,8 @@ async fn twin_field_names_are_case_insensitive_and_unknown_ones_are_refused() {
         .await
         .unwrap();
     assert_eq!(refused.status(), 400);
-    let told = refused.text().await.unwrap();
-    assert!(told.contains("did you mean lastActivityTime?"), "{told}");
+    let body = refused.text().await.unwrap();
+    assert!(body.contains("did you mean lastActivityTime?"), "{body}");
 }
 
 /// One partition's twins exceed a page's byte limit, so the query takes several steps.
@@ -170,9 +170,9 @@ async fn a_page_that_takes_several_steps_misses_no_row() {
         assert_eq!(patch.send().await.unwrap().status(), 200);
     }
     let query = format!("SELECT * FROM devices WHERE tags.run = '{run}'");
-    // Without an index, and with one, by the leader and by the asked node itself.
+    // Without an index, and with one, by the leader and by the node that receives the request.
     for _ in 0..4 {
-        let found = ask(&query, 1000).await;
+        let found = run_query(&query, 1000).await;
         let found: Vec<_> = found
             .iter()
             .map(|twin| twin["deviceId"].as_str().unwrap())

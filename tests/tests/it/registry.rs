@@ -15,13 +15,13 @@ use serde_json::Value;
 use crate::fixture::owner;
 
 /// A request with a JSON body to the node with this index.
-fn ask(index: usize, method: Method, path: &str, body: &Value) -> RequestBuilder {
+fn json_request(index: usize, method: Method, path: &str, body: &Value) -> RequestBuilder {
     owner(index).authorized(method, path).json(body)
 }
 
 /// Sends a request and returns the status and JSON body.
-async fn answer(request: RequestBuilder) -> (u16, Value) {
-    let answer = request.send().await.unwrap();
-    let status = answer.status().as_u16();
-    (status, answer.json().await.unwrap_or_default())
+async fn fetch_json(request: RequestBuilder) -> (u16, Value) {
+    let response = request.send().await.unwrap();
+    let status = response.status().as_u16();
+    (status, response.json().await.unwrap_or_default())
 }

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{TestCluster, TestDevice};
 
-const PATIENCE: Patience = Patience::seconds(180);
+const TIMEOUT: Patience = Patience::seconds(180);
 
 /// One node whose `folder://` endpoints write to `routed` in its folder.
 async fn hub(name: &str) -> TestCluster {
@@ -93,7 +93,7 @@ async fn restore(hub: &mut TestCluster, backup: &Path) {
         config.to_str().unwrap(),
     ];
     hub.operator(1).run_locally(&restore).await.unwrap();
-    hub.start_again(1);
+    hub.start_node(1);
     hub.until_ready().await;
 }
 
@@ -118,13 +118,17 @@ async fn send(
     }
 }
 
-/// Polls an endpoint's health until it satisfies `is_so`, and returns it.
-async fn until_health(hub: &TestCluster, endpoint: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    let found = until(endpoint, PATIENCE, async || {
+/// Polls an endpoint's health until it satisfies `condition`, and returns it.
+async fn until_health(
+    hub: &TestCluster,
+    endpoint: &str,
+    condition: impl Fn(&Value) -> bool,
+) -> Value {
+    let found = until(endpoint, TIMEOUT, async || {
         let all = hub.call(Method::GET, "/admin/routing/health", None).await;
         let mut all = all["value"].as_array().unwrap().iter();
         let own = all.find(|one| one["endpointId"] == endpoint).unwrap();
-        if is_so(own) {
+        if condition(own) {
             Ok(own.clone())
         } else {
             Err(own.to_string())

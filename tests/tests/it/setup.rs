@@ -15,8 +15,8 @@ fn non_root_users_do_not_reinstall_existing_tools() {
         .env("PATH", env::join_paths(folders).unwrap())
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&output.stdout);
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{trouble}");
-    assert_eq!(told, "", "`make setup` has installed everything");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert_eq!(stdout, "", "`make setup` has installed everything");
 }

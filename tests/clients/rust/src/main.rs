@@ -1,12 +1,11 @@
-//! Reads a partition of a hub's event stream with the Event Hubs client for Rust, and says `ok` when it has found
-//! everything that it looked for.
+//! Reads a partition of a hub's event stream with the Event Hubs client for Rust, and prints `ok` if all checks pass.
 //!
 //! ```text
 //! roost-rust-client CONNECTION-STRING PARTITION PREFIX COUNT
 //! ```
 //!
-//! The partition has `COUNT` events whose bodies are `PREFIX 0`, `PREFIX 1` and so on. The client takes the hub's
-//! authority from `SSL_CERT_FILE`.
+//! The partition has `COUNT` events whose bodies are `PREFIX 0`, `PREFIX 1` and so on. The client reads the hub's CA
+//! certificate from `SSL_CERT_FILE`.
 
 use std::time::{Duration, Instant};
 
@@ -17,21 +16,21 @@ use azure_messaging_eventhubs::{
 use futures::StreamExt as _;
 use tokio::time::timeout;
 
-/// For whatever the client does.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// For a refusal: the client does not try again after one that is final.
-const AT_ONCE: Duration = Duration::from_secs(5);
+/// Timeout of each client operation.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of a refused operation. It is short because the client does not retry permanent errors.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What to read, and what is there.
-struct Story {
+/// The partition to read and its expected events.
+struct Scenario {
     hub: String,
     partition: String,
     prefix: String,
     count: usize,
 }
 
-/// An event of the story.
-struct Found {
+/// A received event whose body has the expected prefix.
+struct Event {
     body: String,
     sequence: i64,
     offset: String,
@@ -39,24 +38,31 @@ struct Found {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let mut given = std::env::args().skip(1);
-    let mut next = |what: &str| given.next().with_context(|| format!("{what} is missing"));
-    let story = Story {
+    let mut arguments = std::env::args().skip(1);
+    let mut next = |what: &str| {
+        arguments
+            .next()
+            .with_context(|| format!("{what} is missing"))
+    };
+    let scenario = Scenario {
         hub: next("the connection string")?,
         partition: next("the partition")?,
         prefix: next("the prefix")?,
         count: next("the count")?.parse()?,
     };
-    timeout(PATIENCE * 4, story.run()).await??;
+    timeout(TIMEOUT * 4, scenario.run()).await??;
     println!("ok");
     Ok(())
 }
 
-impl Story {
+impl Scenario {
     async fn run(&self) -> anyhow::Result<()> {
         let opened = ConsumerClient::builder().open_with_connection_string(&self.hub, None);
         let client = opened.await.context("the client connects")?;
-        let last = self.ask(&client).await.context("properties")?;
+        let last = self
+            .last_sequence_number(&client)
+            .await
+            .context("properties")?;
 
         let all = self.read(&client, StartLocation::Earliest, false, self.count);
         let all = all.await.context("from the beginning")?;
@@ -72,50 +78,53 @@ impl Story {
         let rest = self.count - self.count / 2;
         let from = StartLocation::SequenceNumber(middle.sequence);
         let found = self.read(&client, from, true, rest).await;
-        check_first(&found.context("from a number on")?, &middle.body)?;
+        check_first(&found.context("from a sequence number")?, &middle.body)?;
         let after = StartLocation::Offset(middle.offset.clone());
         let found = self.read(&client, after, false, rest - 1).await;
         let next = format!("{} {}", self.prefix, self.count / 2 + 1);
-        check_first(&found.context("behind an offset")?, &next)?;
+        check_first(&found.context("after an offset")?, &next)?;
 
-        self.hears_of_no_place(&client, last).await?;
+        self.check_invalid_offset(&client, last).await?;
         client.close().await.context("the client closes")?;
-        self.cannot_send().await
+        self.check_send_is_refused().await
     }
 
-    /// Gives the number of the partition's last event.
-    async fn ask(&self, client: &ConsumerClient) -> anyhow::Result<i64> {
+    /// Returns the sequence number of the partition's last event.
+    async fn last_sequence_number(&self, client: &ConsumerClient) -> anyhow::Result<i64> {
         let hub = client.get_eventhub_properties().await?;
         ensure!(hub.partition_ids.contains(&self.partition), "{hub:?}");
-        let asked = client.get_partition_properties(&self.partition);
-        let partition = asked.await?;
+        let request = client.get_partition_properties(&self.partition);
+        let partition = request.await?;
         ensure!(!partition.is_empty, "{partition:?}");
         ensure!(partition.id == self.partition, "{partition:?}");
         Ok(partition.last_enqueued_sequence_number)
     }
 
-    /// The next events of the story from a place on.
+    /// Reads `count` events with the expected prefix, starting at `location`.
     async fn read(
         &self,
         client: &ConsumerClient,
         location: StartLocation,
         inclusive: bool,
         count: usize,
-    ) -> anyhow::Result<Vec<Found>> {
+    ) -> anyhow::Result<Vec<Event>> {
         let receiver = client
-            .open_receiver_on_partition(self.partition.clone(), Some(begin(location, inclusive)))
+            .open_receiver_on_partition(
+                self.partition.clone(),
+                Some(receiver_options(location, inclusive)),
+            )
             .await?;
         let mut found = Vec::new();
         {
             let mut events = receiver.stream_events();
             while found.len() < count {
-                let event = timeout(PATIENCE, events.next()).await;
+                let event = timeout(TIMEOUT, events.next()).await;
                 let event = event.context("no further event")?;
                 let event = event.context("the stream ends")??;
                 let body = event.event_data().body().unwrap_or_default();
                 let body = String::from_utf8_lossy(body).into_owned();
                 if body.starts_with(&self.prefix) {
-                    found.push(Found {
+                    found.push(Event {
                         body,
                         sequence: event.sequence_number().context("no sequence number")?,
                         offset: event.offset().clone().context("no offset")?,
@@ -127,30 +136,30 @@ impl Story {
         Ok(found)
     }
 
-    /// An offset of another hub, or of this one before it was made anew.
-    async fn hears_of_no_place(&self, client: &ConsumerClient, last: i64) -> anyhow::Result<()> {
+    /// Checks that an offset past the end is refused, such as one from another or a recreated hub.
+    async fn check_invalid_offset(&self, client: &ConsumerClient, last: i64) -> anyhow::Result<()> {
         let beyond = StartLocation::Offset((last + 1_000_000).to_string());
-        let options = begin(beyond, false);
-        let begun = Instant::now();
+        let options = receiver_options(beyond, false);
+        let started = Instant::now();
         let receiver = client
             .open_receiver_on_partition(self.partition.clone(), Some(options))
             .await?;
         let mut events = receiver.stream_events();
-        let Some(Err(error)) = timeout(AT_ONCE, events.next()).await? else {
-            bail!("an event from a place that does not exist");
+        let Some(Err(error)) = timeout(REFUSAL_TIMEOUT, events.next()).await? else {
+            bail!("expected an error for an offset past the end");
         };
         let text = format!("{error:?}");
         ensure!(text.contains("last offset is"), "{text}");
-        println!("told after {} ms", begun.elapsed().as_millis());
+        println!("refused after {} ms", started.elapsed().as_millis());
         Ok(())
     }
 
-    /// The stream is there to be read; devices fill it.
-    async fn cannot_send(&self) -> anyhow::Result<()> {
+    /// Checks that a back end cannot write to the event stream.
+    async fn check_send_is_refused(&self) -> anyhow::Result<()> {
         let opened = ProducerClient::builder().open_with_connection_string(&self.hub, None);
         let client = opened.await.context("the producer connects")?;
-        let sent = timeout(AT_ONCE, client.send_event("nothing", None)).await;
-        match sent.context("nobody says that it cannot send")? {
+        let sent = timeout(REFUSAL_TIMEOUT, client.send_event("nothing", None)).await;
+        match sent.context("timed out waiting for the send to fail")? {
             Ok(()) => bail!("a back end has sent an event"),
             Err(error) => println!("cannot send: {error}"),
         }
@@ -158,13 +167,13 @@ impl Story {
     }
 }
 
-fn check_first(found: &[Found], body: &str) -> anyhow::Result<()> {
+fn check_first(found: &[Event], body: &str) -> anyhow::Result<()> {
     let first = found.first().context("no event")?;
     ensure!(first.body == body, "{} instead of {body}", first.body);
     Ok(())
 }
 
-fn begin(location: StartLocation, inclusive: bool) -> OpenReceiverOptions {
+fn receiver_options(location: StartLocation, inclusive: bool) -> OpenReceiverOptions {
     OpenReceiverOptions {
         start_position: Some(StartPosition {
             location,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::circles::ModuleGraph;
 use super::imports::{self, Import};
-use super::source::Halves;
+use super::source::SplitSource;
 
 /// Folders whose crates are not checked.
 const UNCHECKED: &[&str] = &["benches", "tests"];
@@ -24,16 +24,16 @@ const TOLERATED: &[(&str, &str, &str)] = &[
 ];
 
 /// A crate's top-level modules by layer, lowest first. A module may import only from lower layers.
-type Floors = &'static [&'static [&'static str]];
+type Layers = &'static [&'static [&'static str]];
 
 /// The layered crates, by folder.
-pub(super) const FLOORS: &[(&str, Floors)] = &[
+pub(super) const LAYERS: &[(&str, Layers)] = &[
     ("actors", ACTORS),
     ("cluster", CLUSTER),
     ("node/core", NODE),
 ];
 
-const ACTORS: Floors = &[
+const ACTORS: Layers = &[
     &["wire"],
     &["node"],
     &["ask"],
@@ -43,7 +43,7 @@ const ACTORS: Floors = &[
     &["released"],
 ];
 
-const CLUSTER: Floors = &[
+const CLUSTER: Layers = &[
     &[
         "address_daemon",
         "blocking",
@@ -72,7 +72,7 @@ const CLUSTER: Floors = &[
     &["released"],
 ];
 
-const NODE: Floors = &[
+const NODE: Layers = &[
     &["clock", "output", "settings", "signals"],
     &["files"],
     &["backup", "policies"],
@@ -82,8 +82,8 @@ const NODE: Floors = &[
 
 /// The imports of each product crate and of `chaos`, by its folder.
 pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
-    let mut files = Halves::all_with_chaos_as_product();
-    for module in Vec::from_iter(files.iter().flat_map(Halves::test_modules)) {
+    let mut files = SplitSource::all_with_chaos_as_product();
+    for module in Vec::from_iter(files.iter().flat_map(SplitSource::test_modules)) {
         files.retain(|file| !file.path.with_extension("").starts_with(&module));
     }
     let mut crates: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -104,39 +104,41 @@ pub(super) fn product_imports() -> BTreeMap<String, Vec<Import>> {
 }
 
 /// Reports a crate's import cycles that `TOLERATED` does not list, and its stale `TOLERATED` entries.
-pub(super) fn circle_offences(folder: &str, imports: Vec<Import>) -> Vec<String> {
+pub(super) fn cycle_violations(folder: &str, imports: Vec<Import>) -> Vec<String> {
     let mut graph = ModuleGraph::new(imports);
-    let mut offences = Vec::new();
+    let mut violations = Vec::new();
     for (_, from, to) in TOLERATED.iter().filter(|(of, ..)| *of == folder) {
-        if !graph.is_in_circle(from, to) {
-            offences.push(format!("{from} → {to} is tolerated, but closes no circle"));
+        if !graph.is_in_cycle(from, to) {
+            violations.push(format!(
+                "{from} → {to} is tolerated, but is not part of a cycle"
+            ));
         }
-        graph.remove_arrow(from, to);
+        graph.remove_edge(from, to);
     }
-    offences.extend(graph.into_circles());
-    offences
+    violations.extend(graph.into_cycles());
+    violations
         .iter()
-        .map(|offence| format!("{folder}: {offence}"))
+        .map(|violation| format!("{folder}: {violation}"))
         .collect()
 }
 
 /// Reports the imports that do not point to a lower layer.
-pub(super) fn room_offences(floors: Floors, imports: &[Import]) -> Vec<String> {
-    let floor = |room: &str| floors.iter().position(|rooms| rooms.contains(&room));
-    let offences = imports.iter().filter_map(|import| {
+pub(super) fn layer_violations(layers: Layers, imports: &[Import]) -> Vec<String> {
+    let layer = |module: &str| layers.iter().position(|modules| modules.contains(&module));
+    let violations = imports.iter().filter_map(|import| {
         let from = &import.from[0];
         let to = &import.to[0];
-        match (floor(from), floor(to)) {
-            (None, _) => Some(format!("{from} has no floor in this test")),
-            (_, None) => Some(format!("{to} has no floor in this test")),
+        match (layer(from), layer(to)) {
+            (None, _) => Some(format!("{from} has no layer in this test")),
+            (_, None) => Some(format!("{to} has no layer in this test")),
             (above, below) if from == to || above > below => None,
             _ => Some(format!("{from} must not import {to}: {import}")),
         }
     });
-    let mut offences = Vec::from_iter(offences);
-    offences.sort();
-    offences.dedup();
-    offences
+    let mut violations = Vec::from_iter(violations);
+    violations.sort();
+    violations.dedup();
+    violations
 }
 
 #[test]
@@ -147,14 +149,14 @@ fn a_module_may_import_only_from_lower_layers() {
         ("node/a.rs", "use crate::ask;", false),
         ("attic.rs", "use crate::wire;", false),
     ] {
-        let rooms = ["wire.rs", "ask.rs", "leader.rs", "edge.rs", "edge/b.rs"];
-        let files = rooms
-            .map(|room| (room, ""))
+        let modules = ["wire.rs", "ask.rs", "leader.rs", "edge.rs", "edge/b.rs"];
+        let files = modules
+            .map(|module| (module, ""))
             .into_iter()
             .chain([(file, text)]);
         let imports = imports::find(files.map(|(file, text)| (Path::new(file), text)));
         assert_eq!(
-            room_offences(ACTORS, &imports).is_empty(),
+            layer_violations(ACTORS, &imports).is_empty(),
             is_allowed,
             "{text}"
         );

@@ -16,53 +16,53 @@ pub(super) struct ModuleGraph(BTreeMap<(String, String), Vec<Import>>);
 
 impl ModuleGraph {
     pub(super) fn new(imports: Vec<Import>) -> Self {
-        let mut arrows: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut edges: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for import in imports {
             let pairs = import.from.iter().zip(&import.to);
             let shared = pairs.take_while(|(from, to)| from == to).count();
             let sibling = |path: &[String]| path[..=shared].join("::");
-            let arrow = (sibling(&import.from), sibling(&import.to));
-            arrows.entry(arrow).or_default().push(import);
+            let edge = (sibling(&import.from), sibling(&import.to));
+            edges.entry(edge).or_default().push(import);
         }
-        Self(arrows)
+        Self(edges)
     }
 
     /// Returns whether the edge exists and is part of a cycle.
-    pub(super) fn is_in_circle(&self, from: &str, to: &str) -> bool {
+    pub(super) fn is_in_cycle(&self, from: &str, to: &str) -> bool {
         self.targets(from).any(|target| target == to) && self.shortest_path(to, from).is_some()
     }
 
-    pub(super) fn remove_arrow(&mut self, from: &str, to: &str) -> Vec<Import> {
+    pub(super) fn remove_edge(&mut self, from: &str, to: &str) -> Vec<Import> {
         self.0
             .remove(&(from.to_owned(), to.to_owned()))
             .unwrap_or_default()
     }
 
     /// Describes the shortest cycle, removes its edge with the fewest imports, and repeats until no cycle is left.
-    pub(super) fn into_circles(mut self) -> Vec<String> {
-        let mut circles = Vec::new();
-        while let Some(circle) = self.shortest_circle() {
-            let mut text = circle.join(" → ");
-            let imports = self.remove_arrow(&circle[0], &circle[1]);
+    pub(super) fn into_cycles(mut self) -> Vec<String> {
+        let mut cycles = Vec::new();
+        while let Some(cycle) = self.shortest_cycle() {
+            let mut text = cycle.join(" → ");
+            let imports = self.remove_edge(&cycle[0], &cycle[1]);
             for import in imports.iter().take(SHOWN_IMPORTS) {
                 text += &format!("\n    {import}");
             }
             if imports.len() > SHOWN_IMPORTS {
                 text += &format!("\n    and {} more", imports.len() - SHOWN_IMPORTS);
             }
-            circles.push(text);
+            cycles.push(text);
         }
-        circles
+        cycles
     }
 
     /// Returns the shortest cycle, starting at the edge with the fewest imports. The first module is repeated last.
-    fn shortest_circle(&self) -> Option<Vec<String>> {
-        let circles = self.0.iter().filter_map(|((from, to), imports)| {
-            let circle = [vec![from.as_str()], self.shortest_path(to, from)?].concat();
-            Some((circle.len(), imports.len(), circle))
+    fn shortest_cycle(&self) -> Option<Vec<String>> {
+        let cycles = self.0.iter().filter_map(|((from, to), imports)| {
+            let cycle = [vec![from.as_str()], self.shortest_path(to, from)?].concat();
+            Some((cycle.len(), imports.len(), cycle))
         });
-        let (.., circle) = circles.min()?;
-        Some(circle.into_iter().map(str::to_owned).collect())
+        let (.., cycle) = cycles.min()?;
+        Some(cycle.into_iter().map(str::to_owned).collect())
     }
 
     /// Breadth-first search. The path includes both ends.
@@ -81,8 +81,8 @@ impl ModuleGraph {
     }
 
     fn targets<'a>(&'a self, module: &'a str) -> impl Iterator<Item = &'a str> {
-        let arrows = self.0.range((module.to_owned(), String::new())..);
-        arrows.map_while(move |((from, to), _)| (from == module).then_some(to.as_str()))
+        let edges = self.0.range((module.to_owned(), String::new())..);
+        edges.map_while(move |((from, to), _)| (from == module).then_some(to.as_str()))
     }
 }
 
@@ -91,14 +91,14 @@ mod tests {
     use std::path::Path;
 
     use super::super::imports;
-    use super::super::source::Halves;
+    use super::super::source::SplitSource;
     use super::*;
 
     fn graph(files: &[(&str, &str)]) -> ModuleGraph {
         let files = Vec::from_iter(
             files
                 .iter()
-                .map(|(path, text)| Halves::of(path.into(), text)),
+                .map(|(path, text)| SplitSource::of(path.into(), text)),
         );
         let files = files
             .iter()
@@ -107,7 +107,7 @@ mod tests {
     }
 
     /// Returns whether `text` in a child of `a` forms a cycle with `b`, which imports `a`.
-    fn closes_circle(text: &str) -> bool {
+    fn forms_cycle(text: &str) -> bool {
         let graph = graph(&[
             (
                 "lib.rs",
@@ -119,7 +119,7 @@ mod tests {
             ("b.rs", "use crate::a::A;"),
             ("b/inner.rs", ""),
         ]);
-        !graph.into_circles().is_empty()
+        !graph.into_cycles().is_empty()
     }
 
     #[test]
@@ -141,12 +141,12 @@ mod tests {
             "#[cfg(test)] mod tests; use crate::b;",
             "struct S { #[cfg(test)] x: u8 } fn f(_: crate::B) {}",
         ] {
-            assert!(closes_circle(text), "{text}");
+            assert!(forms_cycle(text), "{text}");
         }
     }
 
     #[test]
-    fn parents_other_crates_comments_and_test_code_are_no_imports() {
+    fn parents_other_crates_comments_and_test_code_are_not_imports() {
         for text in [
             "use super::A; use crate::a::Child;",
             "use b::B; use other::b::B; use crate::other;",
@@ -158,7 +158,7 @@ mod tests {
             "mod inline { use super::super::b; }",
             "fn f<'b>() -> impl Sized + use<'b> {}",
         ] {
-            assert!(!closes_circle(text), "{text}");
+            assert!(!forms_cycle(text), "{text}");
         }
     }
 
@@ -170,7 +170,7 @@ mod tests {
             ("a/y.rs", "use crate::a::X;"),
         ]);
         assert_eq!(
-            graph.into_circles(),
+            graph.into_cycles(),
             ["a::x → a::y → a::x\n    a/x.rs:1 super::Y"]
         );
     }
@@ -184,12 +184,12 @@ mod tests {
             ("d.rs", "\nuse crate::c::C;"),
             ("e.rs", ""),
         ]);
-        assert!(graph.is_in_circle("a", "b"));
-        assert!(!graph.is_in_circle("a", "e") && !graph.is_in_circle("b", "a"));
-        let circles = [
+        assert!(graph.is_in_cycle("a", "b"));
+        assert!(!graph.is_in_cycle("a", "e") && !graph.is_in_cycle("b", "a"));
+        let cycles = [
             "d → c → d\n    d.rs:2 crate::c::C",
             "a → b → c → a\n    a.rs:1 crate::b",
         ];
-        assert_eq!(graph.into_circles(), circles);
+        assert_eq!(graph.into_cycles(), cycles);
     }
 }

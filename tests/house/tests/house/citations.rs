@@ -6,10 +6,10 @@ use std::path::{Component, Path, PathBuf};
 
 use super::{lexer, tree};
 
-/// Other endings, such as `.toml` and `.json`, mostly name the user's own files.
-const CITED_ENDINGS: &[&str] = &[".md", ".rs", ".sh", ".py"];
-/// Names that are rightly missing from the checkout.
-const ELSEWHERE: &[&str] = &[
+/// Other extensions, such as `.toml` and `.json`, mostly name the user's own files.
+const CITED_EXTENSIONS: &[&str] = &[".md", ".rs", ".sh", ".py"];
+/// Cited names that are not expected in the checkout.
+const EXTERNAL_FILES: &[&str] = &[
     // Files that the reader or a program writes.
     "report.md",
     // Public sources of Azure's SDKs for Python and Rust, and of fe2o3-amqp.
@@ -25,23 +25,23 @@ const ELSEWHERE: &[&str] = &[
     "mod.rs",
 ];
 
-/// Every citation in the checkout whose file is missing, with its place.
+/// Returns the location and name of every citation of a missing file.
 pub(super) fn dangling() -> Vec<String> {
     let files = tree::all_files();
-    let mut offences = Vec::new();
+    let mut violations = Vec::new();
     for file in &files {
         let text = std::fs::read_to_string(tree::root().join(file)).unwrap_or_default();
         for (line, cited) in dangling_in(file, &text, &files) {
-            offences.push(format!("{}:{line}: {cited}", file.display()));
+            violations.push(format!("{}:{line}: {cited}", file.display()));
         }
     }
-    offences
+    violations
 }
 
 fn dangling_in(file: &Path, text: &str, files: &[PathBuf]) -> Vec<(usize, String)> {
-    let is_page = file.extension().is_some_and(|ending| ending == "md");
+    let is_page = file.extension().is_some_and(|extension| extension == "md");
     let is_relative_path = |cited: &str| {
-        let path = resolve_beside(file, cited);
+        let path = resolve_relative(file, cited);
         path.is_some_and(|path| files.iter().any(|file| file.starts_with(&path)))
     };
     let is_path_tail = |cited: &str| files.iter().any(|file| file.ends_with(cited));
@@ -59,18 +59,18 @@ fn dangling_in(file: &Path, text: &str, files: &[PathBuf]) -> Vec<(usize, String
 
 /// The text of a page, or the comments of another file, on their original lines.
 fn prose_of(file: &Path, text: &str) -> String {
-    let behind = |mark: &str| {
+    let after = |mark: &str| {
         let comments = text
             .lines()
             .map(|line| line.split_once(mark).unwrap_or_default().1);
         Vec::from_iter(comments).join("\n")
     };
-    match file.extension().and_then(|ending| ending.to_str()) {
+    match file.extension().and_then(|extension| extension.to_str()) {
         // Python is read whole because of its docstrings.
         Some("md" | "py") => text.to_owned(),
         Some("rs") => lexer::comments(text),
-        Some("js" | "mjs" | "c" | "cs" | "go" | "java") => behind("// "),
-        _ => behind("# "),
+        Some("js" | "mjs" | "c" | "cs" | "go" | "java") => after("// "),
+        _ => after("# "),
     }
 }
 
@@ -82,25 +82,27 @@ fn link_targets(line: &str) -> impl Iterator<Item = &str> {
     targets.filter(|target| !target.is_empty() && !target.contains(':'))
 }
 
-/// Leaves out URLs, absolute paths and patterns.
+/// Returns the file names in a line, except for URLs, absolute paths and patterns.
 fn file_names(line: &str) -> impl Iterator<Item = &str> {
     line.split_whitespace()
         .filter(|word| !word.contains("://"))
         .flat_map(|word| {
-            word.split(|sign: char| !sign.is_alphanumeric() && !"_-./*$".contains(sign))
+            word.split(|character: char| {
+                !character.is_alphanumeric() && !"_-./*$".contains(character)
+            })
         })
         .map(|word| word.trim_end_matches('.').trim_start_matches("./"))
         .filter(|word| {
-            CITED_ENDINGS
+            CITED_EXTENSIONS
                 .iter()
-                .any(|ending| word.ends_with(ending) && word != ending)
+                .any(|extension| word.ends_with(extension) && word != extension)
         })
         .filter(|word| !word.starts_with('/') && !word.contains(['*', '$']))
-        .filter(|word| !ELSEWHERE.contains(word))
+        .filter(|word| !EXTERNAL_FILES.contains(word))
 }
 
-/// `None` for a path that leaves the checkout.
-pub(super) fn resolve_beside(file: &Path, cited: &str) -> Option<PathBuf> {
+/// Resolves `cited` relative to `file`. Returns `None` for a path that leaves the checkout.
+pub(super) fn resolve_relative(file: &Path, cited: &str) -> Option<PathBuf> {
     let mut path = file.parent()?.to_path_buf();
     for part in Path::new(cited).components() {
         match part {

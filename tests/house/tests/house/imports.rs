@@ -57,12 +57,12 @@ pub(super) fn find<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> 
     }
     let mut imports = Vec::new();
     for (from, module) in &modules.0 {
-        let is_apart = |to: &Segments| !from.starts_with(to) && !to.starts_with(from);
+        let is_unrelated = |to: &Segments| !from.starts_with(to) && !to.starts_with(from);
         for mention in &module.mentions {
             // A path that starts with an imported name is counted at its `use`.
             let first = &mention.path[..mention.path.len().min(1)];
             let to = modules.resolve(from, &mention.path);
-            if is_apart(&to) && !is_apart(&modules.resolve(from, first)) {
+            if is_unrelated(&to) && !is_unrelated(&modules.resolve(from, first)) {
                 let from = from.clone();
                 let mention = mention.clone();
                 imports.push(Import { from, to, mention });
@@ -172,7 +172,7 @@ impl<'a> Tokens<'a> {
         for (index, line) in text.lines().enumerate() {
             let mut line = line.trim_start();
             while let Some(first) = line.chars().next() {
-                let length = match line.find(|sign| !is_word_part(sign)) {
+                let length = match line.find(|character| !is_word_part(character)) {
                     Some(0) if line.starts_with("::") => 2,
                     Some(0) => first.len_utf8(),
                     end => end.unwrap_or(line.len()),
@@ -216,6 +216,6 @@ fn is_word(token: &str) -> bool {
     token.starts_with(is_word_part)
 }
 
-fn is_word_part(sign: char) -> bool {
-    sign.is_alphanumeric() || sign == '_'
+fn is_word_part(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
 }

@@ -17,7 +17,7 @@ use roost_house::source::{self, Source};
 use roost_house::{lexer, tree};
 
 /// The layer of each crate. A crate may import only crates in strictly lower layers.
-const FLOORS: &[(&str, u8)] = &[
+const LAYERS: &[(&str, u8)] = &[
     ("roost-model", 0),
     ("roost-house", 0),
     ("roost-engine", 1),
@@ -44,7 +44,7 @@ const FLOORS: &[(&str, u8)] = &[
     ("roost-benches", 13),
 ];
 
-/// The tools of the command line and of the consumers; a library of the hub has no use for them.
+/// The crates that may parse command lines. The hub's libraries have no need to.
 const TOOLS: &[&str] = &[
     "roost-core",
     "roost-cli",
@@ -95,11 +95,11 @@ const MAX_FUNCTION_LINES: usize = 80;
 
 #[test]
 fn a_crate_imports_only_from_lower_layers() {
-    let floors: BTreeMap<&str, u8> = FLOORS.iter().copied().collect();
-    let mut offences = String::new();
+    let layers: BTreeMap<&str, u8> = LAYERS.iter().copied().collect();
+    let mut violations = String::new();
     for member in Member::all() {
-        let Some(&floor) = floors.get(member.name.as_str()) else {
-            let _ = writeln!(offences, "{} has no floor in this test", member.name);
+        let Some(&layer) = layers.get(member.name.as_str()) else {
+            let _ = writeln!(violations, "{} has no layer in this test", member.name);
             continue;
         };
         for dependency in member
@@ -107,99 +107,109 @@ fn a_crate_imports_only_from_lower_layers() {
             .iter()
             .filter(|name| name.starts_with("roost-"))
         {
-            match floors.get(dependency.as_str()) {
-                Some(&below) if below < floor => {}
+            match layers.get(dependency.as_str()) {
+                Some(&below) if below < layer => {}
                 Some(_) => {
-                    let _ = writeln!(offences, "{} must not import {dependency}", member.name);
+                    let _ = writeln!(violations, "{} must not import {dependency}", member.name);
                 }
                 None => {
-                    let _ = writeln!(offences, "{dependency} has no floor in this test");
+                    let _ = writeln!(violations, "{dependency} has no layer in this test");
                 }
             }
         }
     }
-    assert!(offences.is_empty(), "the layers are broken:\n{offences}");
+    assert!(
+        violations.is_empty(),
+        "the layers are broken:\n{violations}"
+    );
 }
 
 #[test]
 fn modules_have_no_import_cycles() {
-    let mut offences = Vec::new();
+    let mut violations = Vec::new();
     for (folder, imports) in arrows::product_imports() {
         // The binary's crate is a single file.
         assert!(
             folder == "node" || !imports.is_empty(),
             "the scan found no import in {folder}"
         );
-        offences.extend(arrows::circle_offences(&folder, imports));
+        violations.extend(arrows::cycle_violations(&folder, imports));
     }
     assert!(
-        offences.is_empty(),
-        "import circles, each with the imports of its first arrow:\n{}",
-        offences.join("\n")
+        violations.is_empty(),
+        "import cycles, each with the imports of its first edge:\n{}",
+        violations.join("\n")
     );
 }
 
 #[test]
 fn imports_within_a_crate_follow_its_layers() {
     let imports = arrows::product_imports();
-    for (folder, floors) in arrows::FLOORS {
-        let offences = arrows::room_offences(floors, &imports[*folder]);
-        assert!(offences.is_empty(), "{folder}:\n{}", offences.join("\n"));
+    for (folder, layers) in arrows::LAYERS {
+        let violations = arrows::layer_violations(layers, &imports[*folder]);
+        assert!(
+            violations.is_empty(),
+            "{folder}:\n{}",
+            violations.join("\n")
+        );
     }
 }
 
 #[test]
-fn the_name_of_a_duration_says_what_it_limits() {
+fn the_name_of_a_duration_states_its_purpose() {
     const CRATES: [&str; 4] = ["api/edge", "cluster", "node", "storage/engine"];
     const UNITS: [&str; 3] = ["SECOND", "DAY", "YEAR"];
-    let mut offences = Vec::new();
-    for file in source::Halves::all() {
+    let mut violations = Vec::new();
+    for file in source::SplitSource::all() {
         if CRATES.iter().any(|folder| file.path.starts_with(folder)) {
             let names = file.product.lines().filter_map(|line| {
                 let (name, _) = line.strip_prefix("const ")?.split_once(": Duration =")?;
                 (!name.contains('_') && !UNITS.contains(&name)).then_some(name)
             });
-            offences.extend(names.map(|name| format!("{}: {name}", file.path.display())));
+            violations.extend(names.map(|name| format!("{}: {name}", file.path.display())));
         }
     }
     assert!(
-        offences.is_empty(),
-        "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {offences:#?}"
+        violations.is_empty(),
+        "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {violations:#?}"
     );
 }
 
 #[test]
 fn comments_and_docs_cite_only_files_of_the_project() {
-    let offences = citations::dangling().join("\n");
-    assert!(offences.is_empty(), "cited files are missing:\n{offences}");
+    let violations = citations::dangling().join("\n");
+    assert!(
+        violations.is_empty(),
+        "cited files are missing:\n{violations}"
+    );
 }
 
 #[test]
 fn each_framework_is_named_in_its_own_crate_only() {
-    let mut offences = String::new();
+    let mut violations = String::new();
     for member in Member::all() {
         for dependency in &member.dependencies {
-            let home = FRAMEWORKS
+            let rule = FRAMEWORKS
                 .iter()
                 .find(|(framework, _)| match framework.strip_suffix('*') {
                     Some(family) => dependency.starts_with(family),
                     None => dependency == framework,
                 });
-            if let Some((_, homes)) = home
-                && !homes.contains(&member.name.as_str())
+            if let Some((_, allowed_crates)) = rule
+                && !allowed_crates.contains(&member.name.as_str())
             {
                 let _ = writeln!(
-                    offences,
+                    violations,
                     "{} names {dependency}, which belongs to {}",
                     member.name,
-                    homes.join(" and ")
+                    allowed_crates.join(" and ")
                 );
             }
         }
     }
     assert!(
-        offences.is_empty(),
-        "a framework is in the wrong crate:\n{offences}"
+        violations.is_empty(),
+        "a framework is in the wrong crate:\n{violations}"
     );
 }
 
@@ -306,19 +316,19 @@ fn the_tree_names_no_package_registry() {
     .iter()
     .map(|labels| labels.join("."))
     .collect();
-    let mut offences = String::new();
+    let mut violations = String::new();
     for path in tree::text_files() {
         let Ok(text) = std::fs::read_to_string(tree::root().join(&path)) else {
             continue;
         };
         for (number, line) in text.lines().enumerate() {
             if let Some(registry) = registries.iter().find(|registry| line.contains(*registry)) {
-                let _ = writeln!(offences, "{}:{}: {registry}", path.display(), number + 1);
+                let _ = writeln!(violations, "{}:{}: {registry}", path.display(), number + 1);
             }
         }
     }
     assert!(
-        offences.is_empty(),
-        "the ordinary clients know their registries:\n{offences}"
+        violations.is_empty(),
+        "registry host names must be left to the package managers:\n{violations}"
     );
 }

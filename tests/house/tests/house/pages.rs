@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::citations::resolve_beside;
+use super::citations::resolve_relative;
 use super::source::names;
 use super::tree;
 
 const INDEX: &str = "docs/README.md";
 
-/// Words that the manual does not use, each with the field's term. Code and link targets are not searched.
+/// Words that the manual does not use, each with its standard replacement. Code and link targets are not searched.
 const RETIRED: &[(&[&str], &str)] = &[
     (&["keeper", "keepers"], "address daemon"),
     (&["stranger", "strangers"], "conflicting host"),
@@ -45,7 +45,7 @@ const RETIRED: &[(&[&str], &str)] = &[
 /// Every Markdown file by its path.
 fn pages() -> BTreeMap<PathBuf, String> {
     let mut files = tree::all_files();
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     let read = |path: PathBuf| {
         let text = std::fs::read_to_string(tree::root().join(&path)).expect("a page is readable");
         (path, text)
@@ -93,7 +93,7 @@ fn links(page: &Path, text: &str) -> Vec<(PathBuf, String)> {
         let file = if file.is_empty() {
             page.to_owned()
         } else {
-            resolve_beside(page, file)?
+            resolve_relative(page, file)?
         };
         Some((file, anchor.to_owned()))
     };
@@ -155,7 +155,7 @@ fn the_index_lists_every_page_of_the_manual() {
 
 /// A block whose fence has `from=FILE` quotes that file.
 #[test]
-fn quoted_code_is_that_of_the_examples() {
+fn quoted_code_matches_the_examples() {
     let mut quotes = 0;
     for (page, text) in pages() {
         for block in parts(&text).skip(1).step_by(2) {

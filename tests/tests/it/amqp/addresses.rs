@@ -9,12 +9,12 @@ use roost_chaos::harness::amqp::{Peer, frames};
 use roost_chaos::harness::{DevNode, from_now, now};
 use roost_model::Timestamp;
 
-use super::Witness;
-use crate::fixture::{RawAmqp, TestDevice, accepted, event_stream, node, owner};
+use super::Canary;
+use crate::fixture::{RawAmqp, TestDevice, event_stream, node, owner, send_telemetry};
 
 #[tokio::test]
 async fn a_link_to_an_unknown_address_is_detached_without_affecting_others() {
-    let witness = Witness::at(2, "nowhere").await;
+    let canary = Canary::at(2, "nowhere").await;
     let device = TestDevice::create("amqp-nowhere").await;
     let mut peer = RawAmqp::device(node(2), &device);
     let later = Timestamp(now().as_millis() + 3_600_000);
@@ -69,9 +69,9 @@ async fn a_link_to_an_unknown_address_is_detached_without_affecting_others() {
         let refused = refused.unwrap().unwrap_err();
         let shown: String = address.chars().take(60).collect();
         assert_eq!(refused.condition, condition, "{shown}: {refused:?}");
-        accepted(&mut peer, b"still here");
+        send_telemetry(&mut peer, b"still here");
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 /// Connects as the hub's owner, using `host` as the host name.
@@ -95,21 +95,21 @@ fn text<'m>(info: &'m Map, key: &str) -> &'m str {
 #[tokio::test]
 async fn an_event_reader_is_redirected_to_the_stream_at_the_host_it_used() {
     let device = TestDevice::create("amqp-redirected").await;
-    accepted(&mut RawAmqp::device(node(0), &device), b"found");
+    send_telemetry(&mut RawAmqp::device(node(0), &device), b"found");
     let partition = device.partition;
     for (at, host) in [(1, node(1).address.to_string()), (2, "ROOST.local".into())] {
         let mut peer = back_end(node(at), &format!("{host}:5671"));
         let address = format!("/messages/events/ConsumerGroups/$Default/Partitions/{partition}");
         peer.say(&frames::attach(10, Role::Receiver, &address))
             .unwrap();
-        let told = loop {
-            let said = peer.hear().unwrap().expect("a detach");
-            if let Performative::Detach(detach) = said.performative {
+        let error = loop {
+            let frame = peer.hear().unwrap().expect("a detach");
+            if let Performative::Detach(detach) = frame.performative {
                 break detach.error.unwrap();
             }
         };
-        assert_eq!(told.condition.to_string(), "amqp:link:redirect");
-        let info = told.info.unwrap();
+        assert_eq!(error.condition.to_string(), "amqp:link:redirect");
+        let info = error.info.unwrap();
         assert_eq!(text(&info, "hostname"), host);
         assert_eq!(text(&info, "network-host"), host);
 
@@ -120,8 +120,8 @@ async fn an_event_reader_is_redirected_to_the_stream_at_the_host_it_used() {
         let reader = frames::attach(10, Role::Receiver, path);
         peer.attached(&reader).unwrap();
         peer.say(&frames::credit(10, 0, 1_000_000)).unwrap();
-        peer.await_said("the event", |said| {
-            let message = Message::decode(&said.payload).unwrap_or_default();
+        peer.await_said("the event", |frame| {
+            let message = Message::decode(&frame.payload).unwrap_or_default();
             message.body == Body::Data(vec![b"found".to_vec().into()])
         })
         .unwrap();

@@ -10,7 +10,7 @@ use roost_amqp::codec::{Encode as _, Role};
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_model::{DeviceId, PartitionId, partition_of};
 
-use crate::fixture::{TestCluster, TestDevice, telemetry_of};
+use crate::fixture::{TestCluster, TestDevice, telemetry_address};
 
 /// Maximum number of messages in flight per link.
 const CREDIT: u32 = 256;
@@ -20,9 +20,9 @@ const DEVICES: u32 = 50;
 const FIRST: u32 = 10;
 /// The partition count of a `TestCluster`.
 const PARTITIONS: u16 = 4;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Devices that live in one partition.
+/// Creates devices that all belong to one partition.
 async fn neighbours(hub: &TestCluster) -> Vec<TestDevice> {
     let names = (0..).map(|number| format!("neighbour-{number}"));
     let home = |name: &String| {
@@ -47,12 +47,12 @@ fn settle(unsettled: &mut BTreeSet<u32>, outcome: &Disposition) {
 
 /// Asserts that the hub responds to an invalid token without granting credit first. A node that is being paused may
 /// finish its current work, so the first messages may be stored.
-fn assert_alive_and_strict(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
+fn assert_responds_without_credit(peer: &mut Peer, unsettled: &mut BTreeSet<u32>) {
     let _ = peer.queue_message(0, 0, &frames::put_token(0, "nonsense"));
     peer.wire.flush().unwrap();
     loop {
-        let said = peer.hear().unwrap().expect("the connection is there");
-        match said.performative {
+        let frame = peer.hear().unwrap().expect("the connection is open");
+        match frame.performative {
             Performative::Transfer(_) => return,
             Performative::Disposition(outcome) => settle(unsettled, &outcome),
             Performative::Flow(flow) => {
@@ -68,15 +68,15 @@ async fn a_stalled_partition_withholds_credit_only_from_its_own_devices() {
     let hub = TestCluster::start("backlog", 3, &[]).await;
     let devices = neighbours(&hub).await;
     let trust = hub.trust().config();
-    let mut peer = Peer::open(hub.node(1).amqp_address(), trust, PATIENCE).unwrap();
+    let mut peer = Peer::open(hub.node(1).amqp_address(), trust, TIMEOUT).unwrap();
     let links = || FIRST..FIRST + DEVICES;
     for (handle, device) in links().zip(&devices) {
         assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
-        let attach = frames::attach(handle, Role::Sender, &telemetry_of(device));
+        let attach = frames::attach(handle, Role::Sender, &telemetry_address(device));
         peer.attached(&attach).unwrap();
     }
 
-    println!("two nodes stand still");
+    println!("pause two nodes");
     hub.pause(2);
     hub.pause(3);
     let mut unsettled = BTreeSet::new();
@@ -86,15 +86,15 @@ async fn a_stalled_partition_withholds_credit_only_from_its_own_devices() {
             unsettled.insert(peer.queue_message(handle, 0, &message));
         }
         peer.wire.flush().unwrap();
-        assert_alive_and_strict(&mut peer, &mut unsettled);
+        assert_responds_without_credit(&mut peer, &mut unsettled);
     }
 
-    println!("they go on");
+    println!("resume both nodes");
     hub.resume(2);
     hub.resume(3);
     while !unsettled.is_empty() {
-        let said = peer.hear().unwrap().expect("the connection is there");
-        if let Performative::Disposition(outcome) = said.performative {
+        let frame = peer.hear().unwrap().expect("the connection is open");
+        if let Performative::Disposition(outcome) = frame.performative {
             settle(&mut unsettled, &outcome);
         }
     }

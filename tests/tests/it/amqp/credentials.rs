@@ -9,8 +9,10 @@ use roost_chaos::harness::{from_now, now};
 use roost_model::{SymmetricKey, Timestamp};
 use roost_mqtt::azure;
 
-use super::Witness;
-use crate::fixture::{RawAmqp, Snapshot, TestDevice, accepted, node, owner, telemetry_of};
+use super::Canary;
+use crate::fixture::{
+    RawAmqp, Snapshot, TestDevice, node, owner, send_telemetry, telemetry_address,
+};
 
 const UNAUTHORIZED: &str = "amqp:unauthorized-access";
 
@@ -21,16 +23,16 @@ fn token_until(device: &TestDevice, key: &SymmetricKey, end: Timestamp) -> Strin
 
 #[tokio::test]
 async fn an_invalid_token_is_refused_and_grants_no_access() {
-    let witness = Witness::at(0, "tokens").await;
+    let canary = Canary::at(0, "tokens").await;
     let device = TestDevice::create("amqp-tokens").await;
     let before = Snapshot::of(&device).await;
     let key = &device.credential.key;
     let soon = from_now(Duration::from_secs(3_600));
     let wrong_key = SymmetricKey::from_base64("d3Jvbmcga2V5IHdyb25nIGtleQ==").unwrap();
     let good = token_until(&device, key, soon);
-    let stranger = good.replace("amqp-tokens", "amqp-nobody");
+    let unknown_device = good.replace("amqp-tokens", "amqp-nobody");
     let mut peer = RawAmqp::open(node(0));
-    for (what, token, status) in [
+    for (case, token, status) in [
         ("no token", "hello".to_owned(), 401),
         ("nothing", String::new(), 401),
         ("no signature", good.replace("sig=", "gis="), 401),
@@ -40,18 +42,18 @@ async fn an_invalid_token_is_refused_and_grants_no_access() {
             token_until(&device, key, Timestamp(now().as_millis() - 3_600_000)),
             401,
         ),
-        ("of nobody", stranger, 401),
+        ("an unknown device", unknown_device, 401),
         ("another hub", token_of_another_hub(&device, soon), 401),
     ] {
-        assert_eq!(peer.put_token(&token).unwrap(), status, "{what}");
+        assert_eq!(peer.put_token(&token).unwrap(), status, "{case}");
     }
-    let attach = frames::attach(5, Role::Sender, &telemetry_of(&device));
+    let attach = frames::attach(5, Role::Sender, &telemetry_address(&device));
     let refused = peer.attach(&attach).unwrap().unwrap_err();
     assert_eq!(refused.condition, UNAUTHORIZED, "{refused:?}");
     before.assert_unchanged().await;
     // The connection is still usable.
     assert_eq!(peer.put_token(&good).unwrap(), 200);
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 fn token_of_another_hub(device: &TestDevice, end: Timestamp) -> String {
@@ -66,14 +68,14 @@ fn token_of_another_hub(device: &TestDevice, end: Timestamp) -> String {
 
 #[tokio::test]
 async fn a_device_cannot_impersonate_another() {
-    let witness = Witness::at(1, "itself").await;
+    let canary = Canary::at(1, "itself").await;
     let device = TestDevice::create("amqp-itself").await;
     let victim = TestDevice::create("amqp-victim").await;
     let before = Snapshot::of(&victim).await;
     let mut peer = RawAmqp::device(node(1), &device);
     let id = &victim.id;
     for (number, (role, address)) in [
-        (Role::Sender, telemetry_of(&victim)),
+        (Role::Sender, telemetry_address(&victim)),
         (
             Role::Receiver,
             format!("/devices/{id}/messages/devicebound"),
@@ -116,13 +118,13 @@ async fn a_device_cannot_impersonate_another() {
     let events = device.wait_for_events(1).await;
     assert_eq!(events[0].body().unwrap(), b"mine");
     before.assert_unchanged().await;
-    accepted(&mut peer, b"still here");
-    witness.ends_unharmed().await;
+    send_telemetry(&mut peer, b"still here");
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn a_device_that_is_unknown_or_disabled_does_not_attach() {
-    let witness = Witness::at(2, "unknown").await;
+    let canary = Canary::at(2, "unknown").await;
     let gone = TestDevice::create("amqp-gone").await;
     let delete = owner(0).authorized(reqwest::Method::DELETE, "/devices/amqp-gone");
     let deleted = delete.header("If-Match", "*").send().await.unwrap();
@@ -130,23 +132,23 @@ async fn a_device_that_is_unknown_or_disabled_does_not_attach() {
     let mut peer = RawAmqp::open(node(2));
     let status = peer.put_token(&gone.credential.token()).unwrap();
     assert!([401, 404].contains(&status), "{status}");
-    let attach = frames::attach(5, Role::Sender, &telemetry_of(&gone));
+    let attach = frames::attach(5, Role::Sender, &telemetry_address(&gone));
     let refused = peer.attach(&attach).unwrap().unwrap_err();
     let known = [UNAUTHORIZED, "amqp:not-found"];
     assert!(known.contains(&refused.condition.as_str()), "{refused:?}");
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn a_malformed_request_gets_a_response_and_closes_nothing() {
-    let witness = Witness::at(0, "requests").await;
+    let canary = Canary::at(0, "requests").await;
     let mut peer = RawAmqp::open(node(0));
     let operation = |name: &str| Message {
         application_properties: Some(Map::new().string("operation", name)),
         body: Body::value(&Value::from("token")),
         ..Message::default()
     };
-    for (what, message) in [
+    for (case, message) in [
         ("no operation", Message::data("x")),
         ("an unknown operation", operation("delete-token")),
         (
@@ -157,7 +159,7 @@ async fn a_malformed_request_gets_a_response_and_closes_nothing() {
             },
         ),
     ] {
-        assert_eq!(peer.ask_cbs(&message.to_bytes()).unwrap(), 400, "{what}");
+        assert_eq!(peer.ask_cbs(&message.to_bytes()).unwrap(), 400, "{case}");
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }

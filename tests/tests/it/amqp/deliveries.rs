@@ -12,11 +12,11 @@ use roost_chaos::harness::{from_now, until};
 use roost_model::{ErrorCode, Limits, LockToken};
 use serde_json::{Value, json};
 
-use super::Witness;
+use super::Canary;
 use crate::c2d::back_end::{complete, enqueue, wait_until_empty};
 use crate::fixture::{
-    RawAmqp, SOON, TestCluster, TestDevice, accepted, assert_farewell, event_stream, group_at,
-    node, owner, rejection,
+    RawAmqp, TestCluster, TestDevice, WAIT_TIMEOUT, assert_ended_with, create_consumer_group,
+    event_stream, node, owner, rejection, send_telemetry,
 };
 
 const LINK: u32 = 20;
@@ -29,8 +29,8 @@ fn devicebound(device: &TestDevice) -> Attach {
 
 /// The next delivery on a link that has credit.
 fn delivery(peer: &mut Peer) -> Said {
-    peer.await_said("a delivery", |said| {
-        matches!(said.performative, Performative::Transfer(_))
+    peer.await_said("a delivery", |frame| {
+        matches!(frame.performative, Performative::Transfer(_))
     })
     .unwrap()
 }
@@ -101,7 +101,7 @@ async fn a_receiver_that_settles_second_learns_whether_it_held_the_lock() {
             let lock = lock_of(&transfer.delivery_tag.unwrap());
             assert_eq!(complete(1, &device, &lock.to_string()).await, 204);
         }
-        let accepted = Disposition {
+        let disposition = Disposition {
             role: Role::Receiver,
             first: id,
             last: None,
@@ -109,13 +109,13 @@ async fn a_receiver_that_settles_second_learns_whether_it_held_the_lock() {
             state: Some(DeliveryState::Accepted),
             batchable: false,
         };
-        peer.say(&accepted).unwrap();
+        peer.say(&disposition).unwrap();
         let state = peer.outcome(id.0).unwrap();
         if is_lost {
             assert_eq!(rejection(&state), "com.microsoft:message-lock-lost");
         } else {
             assert_eq!(state, DeliveryState::Accepted);
-            // It is durable by then.
+            // The completion is durable before the hub settles.
             let waiting = crate::c2d::back_end::list(1, &device, "queue").await;
             assert!(waiting.is_empty(), "{waiting:?}");
         }
@@ -137,7 +137,7 @@ async fn a_message_whose_lock_expired_while_waiting_for_credit_can_be_completed(
     let message = hub.request(Method::POST, &format!("{path}/devicebound"));
     let sent = message.body("x").send().await.unwrap();
     assert_eq!(sent.status(), 201);
-    let locked = until("its second lock", SOON, async || {
+    let locked = until("its second lock", WAIT_TIMEOUT, async || {
         match hub.metric("roost_partition_messages_locked_total").await {
             2.0.. => Ok(()),
             locks => Err(format!("{locks} locks")),
@@ -149,7 +149,7 @@ async fn a_message_whose_lock_expired_while_waiting_for_credit_can_be_completed(
         panic!("no transfer");
     };
     peer.say(&completed(transfer.delivery_id.unwrap())).unwrap();
-    let empty = until("an empty queue", SOON, async || {
+    let empty = until("an empty queue", WAIT_TIMEOUT, async || {
         let queue = hub.request(Method::GET, &format!("{path}/queue"));
         let queue: Value = queue.send().await.unwrap().json().await.unwrap();
         (queue == json!([])).then_some(()).ok_or(queue)
@@ -168,10 +168,10 @@ async fn receiving_one_message_at_a_time_drains_the_queue_in_order() {
     peer.attached(&devicebound(&device)).unwrap();
     for number in 0..WAITING {
         peer.say(&frames::credit(LINK, number, 1)).unwrap();
-        let said = delivery(&mut peer);
-        let message = Message::decode(&said.payload).unwrap();
+        let frame = delivery(&mut peer);
+        let message = Message::decode(&frame.payload).unwrap();
         assert_eq!(message.body, Message::data(number.to_string()).body);
-        let Performative::Transfer(transfer) = said.performative else {
+        let Performative::Transfer(transfer) = frame.performative else {
             panic!("no transfer");
         };
         peer.say(&completed(transfer.delivery_id.unwrap())).unwrap();
@@ -179,7 +179,7 @@ async fn receiving_one_message_at_a_time_drains_the_queue_in_order() {
     wait_until_empty(&device).await;
 }
 
-/// SDKs for Java and C send them.
+/// The Java and C SDKs send messages to modules.
 #[tokio::test]
 async fn a_module_gets_messages_of_its_own() {
     let device = TestDevice::create("amqp-module").await;
@@ -220,10 +220,10 @@ async fn a_module_gets_messages_of_its_own() {
 
 #[tokio::test]
 async fn an_event_above_the_readers_size_limit_causes_an_error() {
-    let witness = Witness::at(0, "small").await;
+    let canary = Canary::at(0, "small").await;
     let device = TestDevice::create("amqp-small").await;
     let mut sender = RawAmqp::device(node(0), &device);
-    accepted(&mut sender, &[b'x'; 5_000]);
+    send_telemetry(&mut sender, &[b'x'; 5_000]);
     let stream = event_stream();
     let partition = device.partition;
     let address = format!("{stream}/ConsumerGroups/$Default/Partitions/{partition}");
@@ -234,23 +234,23 @@ async fn an_event_above_the_readers_size_limit_causes_an_error() {
     };
     peer.attached(&attach).unwrap();
     peer.say(&frames::credit(LINK, 0, 1_000_000)).unwrap();
-    assert_farewell(&mut peer, "a large event", "detach", TOO_LARGE);
-    witness.ends_unharmed().await;
+    assert_ended_with(&mut peer, "a large event", "detach", TOO_LARGE);
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn deleting_a_consumer_group_detaches_its_readers() {
-    let address = group_at(1, "amqp-group-goes", 3).await;
+    let address = create_consumer_group(1, "amqp-group-goes", 3).await;
     let mut peer = back_end(1);
     let reader = frames::attach(LINK, Role::Receiver, &address);
     peer.attached(&reader).unwrap();
     let path = "/messages/events/consumerGroups/amqp-group-goes";
     let gone = owner(0).authorized(Method::DELETE, path).send();
     assert_eq!(gone.await.unwrap().status(), 204);
-    let told = peer.farewell().unwrap();
+    let error = peer.farewell().unwrap();
     assert_eq!(
-        (told.what, told.condition.as_str()),
+        (error.what, error.condition.as_str()),
         ("detach", "amqp:not-found")
     );
-    assert_eq!(told.code, ErrorCode::AmqpAddressNotFound.name());
+    assert_eq!(error.code, ErrorCode::AmqpAddressNotFound.name());
 }

@@ -1,4 +1,4 @@
-//! Clients of the event stream, each asking as its source does and taking only what its source takes.
+//! The requests of each Event Hubs client, and the responses that it accepts, according to its source code.
 //!
 //! | client | source |
 //! |---|---|
@@ -21,26 +21,26 @@ use roost_model::{SymmetricKey, sign};
 use crate::fixture::{RawAmqp, event_stream, file, node};
 
 const REQUESTS: u32 = 40;
-const ANSWERS: u32 = 41;
+const RESPONSES: u32 = 41;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// A field of the connection string of the event stream.
-fn given(name: &str) -> &'static str {
+fn connection_field(name: &str) -> &'static str {
     let mut fields = file().event_hub.split(';');
     fields.find_map(|field| field.strip_prefix(name)).unwrap()
 }
 
-/// A token as Event Hubs clients make it: the resource has a scheme, and the text of the key signs it.
+/// Builds a token as Event Hubs clients do: the resource has a scheme, and the signing key is not base64-decoded.
 fn token() -> String {
-    let key = given("SharedAccessKey=").as_bytes().to_vec();
+    let key = connection_field("SharedAccessKey=").as_bytes().to_vec();
     let key = SymmetricKey::from_bytes(key).unwrap();
-    let host = given("Endpoint=sb://").trim_end_matches('/');
+    let host = connection_field("Endpoint=sb://").trim_end_matches('/');
     let resource = format!("amqps%3a%2f%2f{host}%2f{}", event_stream());
-    let policy = given("SharedAccessKeyName=");
+    let policy = connection_field("SharedAccessKeyName=");
     sign(&resource, &key, from_now(HOUR), Some(policy))
 }
 
-/// The pair of links of .NET: `RequestResponseAmqpLink.cs` of azure-amqp.
+/// Attaches the management links as .NET does: `RequestResponseAmqpLink.cs` of azure-amqp.
 fn attach_management(peer: &mut Peer) {
     let properties = Map::new().symbol("com.microsoft:timeout", 60_000_u32);
     let sender = Attach {
@@ -54,23 +54,23 @@ fn attach_management(peer: &mut Peer) {
         name: "duplex1:1:1:receiver".to_owned(),
         snd_settle_mode: SenderSettleMode::Settled,
         properties: Some(properties),
-        ..frames::attach(ANSWERS, Role::Receiver, "$management")
+        ..frames::attach(RESPONSES, Role::Receiver, "$management")
     };
     peer.attached(&sender).unwrap();
     peer.attached(&receiver).unwrap();
-    peer.say(&frames::credit(ANSWERS, 0, 50)).unwrap();
+    peer.say(&frames::credit(RESPONSES, 0, 50)).unwrap();
 }
 
 /// Sends a management request and returns the response's status, description and body.
-fn ask(peer: &mut Peer, own: Map) -> (Value, String, Value) {
+fn management_request(peer: &mut Peer, headers: Map) -> (Value, String, Value) {
     let id = MessageId::String("svc1".to_owned());
     let request = Message {
         properties: Some(Properties {
             message_id: Some(id.clone()),
-            reply_to: Some(format!("$management {ANSWERS}")),
+            reply_to: Some(format!("$management {RESPONSES}")),
             ..Properties::default()
         }),
-        application_properties: Some(own),
+        application_properties: Some(headers),
         ..Message::default()
     };
     let transfer = Transfer {
@@ -78,17 +78,17 @@ fn ask(peer: &mut Peer, own: Map) -> (Value, String, Value) {
         ..frames::transfer(REQUESTS, 1_000)
     };
     peer.say_with(&transfer, &request.to_bytes()).unwrap();
-    let said = peer.await_said("an answer", |said| {
-        matches!(said.performative, Performative::Transfer(_))
+    let frame = peer.await_said("a response", |frame| {
+        matches!(frame.performative, Performative::Transfer(_))
     });
-    let answer = Message::decode(&said.unwrap().payload).unwrap();
-    assert_eq!(answer.properties.unwrap().correlation_id, Some(id));
-    let own = answer.application_properties.unwrap();
-    let told = own.get("status-description").and_then(Value::as_text);
+    let response = Message::decode(&frame.unwrap().payload).unwrap();
+    assert_eq!(response.properties.unwrap().correlation_id, Some(id));
+    let headers = response.application_properties.unwrap();
+    let description = headers.get("status-description").and_then(Value::as_text);
     (
-        own.get("status-code").unwrap().clone(),
-        told.unwrap().to_owned(),
-        answer.body.to_value().unwrap().unwrap(),
+        headers.get("status-code").unwrap().clone(),
+        description.unwrap().to_owned(),
+        response.body.to_value().unwrap().unwrap(),
     )
 }
 
@@ -100,11 +100,11 @@ fn read(kind: &'static str, name: &str) -> Map {
 }
 
 /// Asserts that `body` has each key that a client requires, with the required type.
-fn assert_types(body: &Value, demanded: &[(&str, &str)]) {
+fn assert_types(body: &Value, required: &[(&str, &str)]) {
     let Value::Map(map) = body else {
         panic!("{body:?} is no map")
     };
-    for (key, wanted) in demanded {
+    for (key, expected) in required {
         let kind = match map.get(key) {
             Some(Value::String(_)) => "string",
             Some(Value::Timestamp(_)) => "timestamp",
@@ -114,26 +114,27 @@ fn assert_types(body: &Value, demanded: &[(&str, &str)]) {
             Some(Value::Array(_)) => "array",
             other => panic!("{key} is {other:?}"),
         };
-        assert_eq!(kind, *wanted, "{key}");
+        assert_eq!(kind, *expected, "{key}");
     }
 }
 
-/// .NET puts no token on `$cbs` before it asks: `AmqpConnectionScope.CreateManagementLinkAsync`.
+/// .NET puts no token on `$cbs` before a management request: `AmqpConnectionScope.CreateManagementLinkAsync`.
 #[tokio::test]
 async fn a_management_request_may_carry_its_own_token() {
     let stream = event_stream();
     let mut peer = RawAmqp::open(node(0));
     attach_management(&mut peer);
-    let question = || read("com.microsoft:eventhub", &stream);
-    let (status, _, _) = ask(&mut peer, question());
+    let hub_request = || read("com.microsoft:eventhub", &stream);
+    let (status, _, _) = management_request(&mut peer, hub_request());
     assert_eq!(status, Value::Int(401), "without a token");
     let wrong = token().replace("sig=", "sig=AAAA");
-    let (status, _, _) = ask(&mut peer, question().string("security_token", wrong));
+    let (status, _, _) =
+        management_request(&mut peer, hub_request().string("security_token", wrong));
     assert_eq!(status, Value::Int(401), "with a wrong one");
 
-    let asked = question().string("security_token", token());
-    let (status, told, body) = ask(&mut peer, asked);
-    assert_eq!(status, Value::Int(200), "{told}");
+    let request = hub_request().string("security_token", token());
+    let (status, description, body) = management_request(&mut peer, request);
+    assert_eq!(status, Value::Int(200), "{description}");
     assert_types(
         &body,
         &[
@@ -148,11 +149,12 @@ async fn a_management_request_may_carry_its_own_token() {
     );
 
     let partition = || {
-        let asked = read("com.microsoft:partition", &stream);
-        asked.string("security_token", token())
+        let request = read("com.microsoft:partition", &stream);
+        request.string("security_token", token())
     };
-    let (status, told, body) = ask(&mut peer, partition().string("partition", "3"));
-    assert_eq!(status, Value::Int(200), "{told}");
+    let (status, description, body) =
+        management_request(&mut peer, partition().string("partition", "3"));
+    assert_eq!(status, Value::Int(200), "{description}");
     assert_types(
         &body,
         &[
@@ -170,19 +172,27 @@ async fn a_management_request_may_carry_its_own_token() {
         ],
     );
 
-    let (status, told, _) = ask(&mut peer, partition().string("partition", "99"));
+    let (status, description, _) =
+        management_request(&mut peer, partition().string("partition", "99"));
     assert_eq!(status, Value::Int(404));
-    assert!(told.contains("partitions are 0 to 3"), "{told}");
+    assert!(
+        description.contains("partitions are 0 to 3"),
+        "{description}"
+    );
     let old = read("com.microsoft:eventhub", "iothub-ehub-old-1-2");
-    let (status, told, _) = ask(&mut peer, old.string("security_token", token()));
+    let (status, description, _) =
+        management_request(&mut peer, old.string("security_token", token()));
     assert_eq!(status, Value::Int(404));
-    assert!(told.contains(&format!("EntityPath={stream}")), "{told}");
+    assert!(
+        description.contains(&format!("EntityPath={stream}")),
+        "{description}"
+    );
 }
 
-/// Rust takes 202 only, `fe2o3-amqp-cbs/src/put_token.rs`; Node.js' device SDK 200 only, `amqp_cbs.ts`.
+/// The Rust client accepts only 202, `fe2o3-amqp-cbs/src/put_token.rs`; Node.js' device SDK only 200, `amqp_cbs.ts`.
 #[tokio::test]
-async fn a_token_is_accepted_with_the_status_that_its_sender_demands() {
-    let host = given("Endpoint=sb://").trim_end_matches('/');
+async fn a_token_is_accepted_with_the_status_that_the_client_requires() {
+    let host = connection_field("Endpoint=sb://").trim_end_matches('/');
     let stream = event_stream();
     let reader = format!("amqps://{host}/{stream}/ConsumerGroups/$Default/Partitions/0");
     let mut peer = RawAmqp::open(node(1));
@@ -203,7 +213,7 @@ async fn a_token_is_accepted_with_the_status_that_its_sender_demands() {
             body: Body::value(&Value::from(token())),
             ..Message::default()
         };
-        let told = peer.ask_cbs(&request.to_bytes()).unwrap();
-        assert_eq!(told, status, "{name}");
+        let actual = peer.ask_cbs(&request.to_bytes()).unwrap();
+        assert_eq!(actual, status, "{name}");
     }
 }

@@ -1,4 +1,4 @@
-//! As many devices on one connection as a field gateway has.
+//! Thousands of devices on one connection, as with a field gateway.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::fixture::{RawAmqp, file, node, owner};
 
 const DEVICES: usize = 2_000;
 /// Devices per batch. `$cbs` always has at least this much credit: three quarters of its window.
-const AT_ONCE: usize = 24;
+const BATCH_SIZE: usize = 24;
 /// Identities in one bulk call.
 const BULK: usize = 100;
 /// The link of the first device; the others follow.
@@ -58,12 +58,12 @@ fn put_tokens(peer: &mut Peer, host: &str, names: &[String]) {
     }
     peer.wire.flush().unwrap();
     for _ in names {
-        let answer = peer.await_said("an answer", |said| {
-            matches!(said.performative, Performative::Transfer(_))
+        let response = peer.await_said("a response", |frame| {
+            matches!(frame.performative, Performative::Transfer(_))
         });
-        let answer = Message::decode(&answer.unwrap().payload).unwrap();
-        let own = answer.application_properties.unwrap();
-        assert_eq!(own.get("status-code"), Some(&Item::Int(200)));
+        let response = Message::decode(&response.unwrap().payload).unwrap();
+        let headers = response.application_properties.unwrap();
+        assert_eq!(headers.get("status-code"), Some(&Item::Int(200)));
     }
 }
 
@@ -75,7 +75,7 @@ fn attach(peer: &mut Peer, first: u32, names: &[String]) {
     }
     peer.wire.flush().unwrap();
     for _ in names {
-        peer.await_said("credit", |said| match &said.performative {
+        peer.await_said("credit", |frame| match &frame.performative {
             Performative::Flow(flow) => flow.handle.is_some_and(|handle| handle >= first),
             _ => false,
         })
@@ -90,10 +90,10 @@ fn send(peer: &mut Peer, first: u32, names: &[String]) {
         .collect();
     peer.wire.flush().unwrap();
     while !waiting.is_empty() {
-        let said = peer.await_said("an outcome", |said| {
-            matches!(said.performative, Performative::Disposition(_))
+        let frame = peer.await_said("an outcome", |frame| {
+            matches!(frame.performative, Performative::Disposition(_))
         });
-        let Performative::Disposition(outcome) = said.unwrap().performative else {
+        let Performative::Disposition(outcome) = frame.unwrap().performative else {
             continue;
         };
         assert_eq!(outcome.state, Some(DeliveryState::Accepted));
@@ -105,17 +105,17 @@ fn send(peer: &mut Peer, first: u32, names: &[String]) {
 /// Puts a token and opens a link for each of the devices that [`bulk`] has created.
 pub(crate) fn attach_all(peer: &mut Peer, host: &str, names: &[String]) {
     peer.attach_cbs().unwrap();
-    for part in names.chunks(AT_ONCE) {
+    for part in names.chunks(BATCH_SIZE) {
         put_tokens(peer, host, part);
     }
-    for (first, part) in (FIRST..).step_by(AT_ONCE).zip(names.chunks(AT_ONCE)) {
+    for (first, part) in (FIRST..).step_by(BATCH_SIZE).zip(names.chunks(BATCH_SIZE)) {
         attach(peer, first, part);
     }
 }
 
 /// Has each attached device send a message, which must be accepted.
 pub(crate) fn send_all(peer: &mut Peer, names: &[String]) {
-    for (first, part) in (FIRST..).step_by(AT_ONCE).zip(names.chunks(AT_ONCE)) {
+    for (first, part) in (FIRST..).step_by(BATCH_SIZE).zip(names.chunks(BATCH_SIZE)) {
         send(peer, first, part);
     }
 }

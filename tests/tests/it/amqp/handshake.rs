@@ -10,18 +10,18 @@ use roost_chaos::harness::DevNode;
 use roost_chaos::harness::amqp::{AMQP_HEADER, Heard, SASL_HEADER, Wire, frames};
 use roost_model::SymmetricKey;
 
-use super::Witness;
+use super::Canary;
 use crate::fixture::{RawAmqp, TestDevice, node};
 
 /// The default of `amqp.handshake_timeout`.
-const HANDSHAKE: Duration = Duration::from_secs(30);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn an_invalid_protocol_header_is_answered_with_the_supported_one() {
-    let witness = Witness::at(0, "header").await;
+    let canary = Canary::at(0, "header").await;
     let tls_within = *b"AMQP\x02\x01\x00\x00";
     let version_0_9_1 = *b"AMQP\x00\x00\x09\x01";
-    for (what, bytes) in [
+    for (case, bytes) in [
         ("zeros", &[0; 8][..]),
         ("HTTP", b"GET / HTTP/1.1\r\nHost: hub\r\n\r\n"),
         ("MQTT", b"\x10\x20\x00\x04MQTT\x04\x02\x00\x3c"),
@@ -31,11 +31,11 @@ async fn an_invalid_protocol_header_is_answered_with_the_supported_one() {
         let mut wire = RawAmqp::dial(node(0));
         wire.queue(bytes);
         wire.flush().unwrap();
-        let told = wire.receive().unwrap();
-        assert_eq!(told, Some(Heard::Header(AMQP_HEADER)), "{what}");
-        assert_eq!(wire.receive().unwrap(), None, "{what}");
+        let header = wire.receive().unwrap();
+        assert_eq!(header, Some(Heard::Header(AMQP_HEADER)), "{case}");
+        assert_eq!(wire.receive().unwrap(), None, "{case}");
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 /// Exchanges SASL headers and reads the offered mechanisms.
@@ -68,19 +68,19 @@ pub(super) fn init(mechanism: &'static str, response: Bytes) -> SaslInit {
 }
 
 pub(super) fn outcome(wire: &mut Wire) -> Option<SaslCode> {
-    let heard = wire.receive().unwrap()?;
-    Some(heard.sasl::<SaslOutcome>().unwrap().code)
+    let received = wire.receive().unwrap()?;
+    Some(received.sasl::<SaslOutcome>().unwrap().code)
 }
 
 #[tokio::test]
 async fn invalid_credentials_fail_sasl() {
-    let witness = Witness::at(1, "sasl").await;
+    let canary = Canary::at(1, "sasl").await;
     let device = TestDevice::create("amqp-sasl").await;
     let token = device.credential.token();
     let unsigned = token.replace("sig=", "sig=AAAA");
     let other_key = SymmetricKey::from_base64("d3Jvbmcga2V5IHdyb25nIGtleQ==").unwrap();
-    let forged = device.password(&other_key, HANDSHAKE);
-    for (what, init) in [
+    let forged = device.password(&other_key, HANDSHAKE_TIMEOUT);
+    for (case, init) in [
         ("unknown mechanism", init("SCRAM-SHA-256", "n,,n=x".into())),
         ("lower case", init("plain", "\0a\0b".into())),
         ("no separators", init("PLAIN", "just a word".into())),
@@ -107,19 +107,19 @@ async fn invalid_credentials_fail_sasl() {
     ] {
         let mut wire = begin_sasl(node(1));
         wire.queue_sasl(&init);
-        // The server must not go on with it, whatever follows.
+        // The server must ignore frames that are pipelined after a failed authentication.
         wire.queue(&AMQP_HEADER);
         wire.queue_frame(0, &frames::open(), &[]);
         wire.flush().unwrap();
-        assert_eq!(outcome(&mut wire), Some(SaslCode::Auth), "{what}");
-        assert_eq!(wire.receive().unwrap(), None, "{what}");
+        assert_eq!(outcome(&mut wire), Some(SaslCode::Auth), "{case}");
+        assert_eq!(wire.receive().unwrap(), None, "{case}");
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn sasl_cannot_be_repeated_or_abandoned() {
-    let witness = Witness::at(2, "layers").await;
+    let canary = Canary::at(2, "layers").await;
     // AMQP in place of SASL.
     let mut wire = begin_sasl(node(2));
     wire.queue_frame(0, &frames::open(), &[]);
@@ -132,19 +132,19 @@ async fn sasl_cannot_be_repeated_or_abandoned() {
     wire.queue(&SASL_HEADER);
     wire.flush().unwrap();
     assert_eq!(outcome(&mut wire), Some(SaslCode::Ok));
-    let told = wire.receive().unwrap();
-    assert_eq!(told, Some(Heard::Header(AMQP_HEADER)));
+    let header = wire.receive().unwrap();
+    assert_eq!(header, Some(Heard::Header(AMQP_HEADER)));
     assert_eq!(wire.receive().unwrap(), None);
     // An oversized SASL frame.
     let mut wire = begin_sasl(node(2));
     wire.queue_sasl(&init("PLAIN", vec![b'x'; 5_000].into()));
     wire.flush().unwrap();
     assert_eq!(wire.receive().unwrap(), None);
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 /// Sends bytes one at a time, which must not extend the handshake timeout.
-fn drip(wire: &mut Wire, bytes: &[u8]) {
+fn send_bytewise(wire: &mut Wire, bytes: &[u8]) {
     for byte in bytes {
         wire.queue(&[*byte]);
         wire.flush().unwrap();
@@ -153,12 +153,12 @@ fn drip(wire: &mut Wire, bytes: &[u8]) {
 
 #[tokio::test]
 async fn an_incomplete_handshake_times_out() {
-    let witness = Witness::at(0, "slow").await;
-    let began = Instant::now();
-    let patience = HANDSHAKE * 4;
-    let dial = || RawAmqp::dial_with(node(0), patience);
+    let canary = Canary::at(0, "slow").await;
+    let started = Instant::now();
+    let timeout = HANDSHAKE_TIMEOUT * 4;
+    let dial = || RawAmqp::dial_with(node(0), timeout);
     let mut without_tls = TcpStream::connect(node(0).amqp_address()).unwrap();
-    without_tls.set_read_timeout(Some(patience)).unwrap();
+    without_tls.set_read_timeout(Some(timeout)).unwrap();
     without_tls.write_all(b"\x16\x03\x01").unwrap();
     let mut silent = dial();
     silent.queue(b"AM");
@@ -167,23 +167,23 @@ async fn an_incomplete_handshake_times_out() {
     undecided.queue(&SASL_HEADER);
     undecided.flush().unwrap();
     let mut dripping = dial();
-    drip(&mut dripping, &AMQP_HEADER);
-    drip(&mut dripping, &[0, 0, 0, 100, 2, 0, 0, 0, 0x00, 0x53, 0x10]);
+    send_bytewise(&mut dripping, &AMQP_HEADER);
+    send_bytewise(&mut dripping, &[0, 0, 0, 100, 2, 0, 0, 0, 0x00, 0x53, 0x10]);
     let mut alive = dial();
     alive.queue(&AMQP_HEADER);
     // Heartbeats do not count as an open frame.
     alive.queue(&[0, 0, 0, 8, 2, 0, 0, 0].repeat(100));
     alive.flush().unwrap();
 
-    for (what, mut wire) in [
+    for (case, mut wire) in [
         ("silent", silent),
         ("undecided", undecided),
         ("dripping", dripping),
         ("alive", alive),
     ] {
-        while let Some(heard) = wire.receive().unwrap_or_else(|e| panic!("{what}: {e:#}")) {
-            let is_frame = matches!(heard, Heard::Frame { .. });
-            assert!(!is_frame, "{what}: {heard:?}");
+        while let Some(received) = wire.receive().unwrap_or_else(|e| panic!("{case}: {e:#}")) {
+            let is_frame = matches!(received, Heard::Frame { .. });
+            assert!(!is_frame, "{case}: {received:?}");
         }
     }
     let ended = without_tls
@@ -193,6 +193,10 @@ async fn an_incomplete_handshake_times_out() {
         matches!(ended, Ok(0) | Err(ErrorKind::ConnectionReset)),
         "{ended:?}"
     );
-    assert!(began.elapsed() >= HANDSHAKE, "{:?}", began.elapsed());
-    witness.ends_unharmed().await;
+    assert!(
+        started.elapsed() >= HANDSHAKE_TIMEOUT,
+        "{:?}",
+        started.elapsed()
+    );
+    canary.assert_unaffected().await;
 }

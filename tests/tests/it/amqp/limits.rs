@@ -8,14 +8,14 @@ use roost_amqp::codec::{Encode as _, Role};
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_model::Limits;
 
-use super::Witness;
+use super::Canary;
 use crate::fixture::{
-    RawAmqp, Snapshot, TELEMETRY, TestDevice, accepted, ask_without_listening, assert_farewell,
-    leave, node, rejection, telemetry_of,
+    RawAmqp, Snapshot, TELEMETRY, TestDevice, assert_ended_with, detach_link, node, rejection,
+    send_telemetry, send_without_reading, telemetry_address,
 };
 
 const TOO_LARGE: &str = "amqp:link:message-size-exceeded";
-/// `message-format` of several messages in one.
+/// The `message-format` of a batch.
 const BATCH: u32 = 0x8001_3700;
 /// The default of `amqp.max_links`.
 const MAX_LINKS: u32 = 65_536;
@@ -34,22 +34,22 @@ fn batch(messages: Vec<Bytes>) -> Bytes {
 
 #[tokio::test]
 async fn the_message_size_limit_is_exact() {
-    let witness = Witness::at(1, "size").await;
+    let canary = Canary::at(1, "size").await;
     let device = TestDevice::create("amqp-size").await;
     let mut peer = RawAmqp::device(node(1), &device);
-    let most = Limits::default().max_message_bytes;
-    let state = peer.send(TELEMETRY, 0, &message(most)).unwrap();
+    let max = Limits::default().max_message_bytes;
+    let state = peer.send(TELEMETRY, 0, &message(max)).unwrap();
     assert_eq!(state, DeliveryState::Accepted);
     let events = device.wait_for_events(1).await;
-    assert_eq!(events[0].body().unwrap().len(), most);
+    assert_eq!(events[0].body().unwrap().len(), max);
 
     let before = Snapshot::of(&device).await;
-    let state = peer.send(TELEMETRY, 0, &message(most + 1)).unwrap();
+    let state = peer.send(TELEMETRY, 0, &message(max + 1)).unwrap();
     assert_eq!(rejection(&state), TOO_LARGE);
     // A message above the link's size limit is refused however it is split into frames.
-    let _ = peer.queue_message(TELEMETRY, 0, &message(most + 100_000));
+    let _ = peer.queue_message(TELEMETRY, 0, &message(max + 100_000));
     peer.wire.flush().unwrap();
-    assert_farewell(&mut peer, "beyond the link", "detach", TOO_LARGE);
+    assert_ended_with(&mut peer, "beyond the link", "detach", TOO_LARGE);
     let detach = Detach {
         handle: TELEMETRY,
         closed: true,
@@ -57,15 +57,15 @@ async fn the_message_size_limit_is_exact() {
     };
     peer.say(&detach).unwrap();
     before.assert_unchanged().await;
-    let again = frames::attach(TELEMETRY, Role::Sender, &telemetry_of(&device));
+    let again = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&device));
     peer.attached(&again).unwrap();
-    accepted(&mut peer, b"fine");
-    witness.ends_unharmed().await;
+    send_telemetry(&mut peer, b"fine");
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn the_batch_limits_are_exact() {
-    let witness = Witness::at(2, "batch").await;
+    let canary = Canary::at(2, "batch").await;
     let device = TestDevice::create("amqp-batch").await;
     let mut peer = RawAmqp::device(node(2), &device);
     let Limits {
@@ -74,10 +74,10 @@ async fn the_batch_limits_are_exact() {
         ..
     } = Limits::default();
     let mut stored = 0;
-    for (what, messages, taken) in [
-        ("as many", vec![message(1); count], true),
+    for (case, messages, is_accepted) in [
+        ("at the count limit", vec![message(1); count], true),
         ("one more", vec![message(1); count + 1], false),
-        ("as much", vec![message(bytes / 2); 2], true),
+        ("at the size limit", vec![message(bytes / 2); 2], true),
         (
             "one byte more",
             vec![message(bytes / 2), message(bytes / 2 + 1)],
@@ -91,14 +91,14 @@ async fn the_batch_limits_are_exact() {
     ] {
         let events = messages.len();
         let state = peer.send(TELEMETRY, BATCH, &batch(messages)).unwrap();
-        if taken {
+        if is_accepted {
             stored += events;
-            assert_eq!(state, DeliveryState::Accepted, "{what}");
+            assert_eq!(state, DeliveryState::Accepted, "{case}");
         } else {
-            assert_eq!(rejection(&state), TOO_LARGE, "{what}");
+            assert_eq!(rejection(&state), TOO_LARGE, "{case}");
         }
     }
-    for (what, payload) in [
+    for (case, payload) in [
         (
             "no message in it",
             batch(vec![Bytes::from_static(b"hello")]),
@@ -112,15 +112,15 @@ async fn the_batch_limits_are_exact() {
             .to_bytes(),
         ),
         (
-            "one that is none",
+            "an invalid message",
             batch(vec![message(1), Bytes::from_static(b"x")]),
         ),
     ] {
         let state = peer.send(TELEMETRY, BATCH, &payload).unwrap();
-        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{what}");
+        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{case}");
     }
     assert_eq!(device.wait_for_events(stored).await.len(), stored);
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 /// Attaches a receiver link for each handle.
@@ -132,8 +132,8 @@ fn attach_many(peer: &mut Peer, channel: u16, handles: std::ops::Range<u32>) {
     }
     peer.wire.flush().unwrap();
     for _ in 0..count {
-        peer.await_said("an attach", |said| {
-            matches!(said.performative, Performative::Attach(_))
+        peer.await_said("an attach", |frame| {
+            matches!(frame.performative, Performative::Attach(_))
         })
         .unwrap();
     }
@@ -141,12 +141,12 @@ fn attach_many(peer: &mut Peer, channel: u16, handles: std::ops::Range<u32>) {
 
 #[tokio::test]
 async fn the_link_limit_is_exact() {
-    let witness = Witness::at(0, "many-links").await;
+    let canary = Canary::at(0, "many-links").await;
     let device = TestDevice::create("amqp-many-links").await;
     let mut peer = RawAmqp::open(node(0));
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
     for handle in 0..2 {
-        leave(&mut peer, handle);
+        detach_link(&mut peer, handle);
     }
     for first in (0..MAX_LINKS).step_by(256) {
         attach_many(&mut peer, 0, first..first + 256);
@@ -156,17 +156,17 @@ async fn the_link_limit_is_exact() {
     peer.wire.queue_frame(1, &attach, &[]);
     peer.wire.flush().unwrap();
     let condition = "amqp:resource-limit-exceeded";
-    assert_farewell(&mut peer, "one more", "detach", condition);
-    witness.ends_unharmed().await;
+    assert_ended_with(&mut peer, "one more", "detach", condition);
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn a_client_that_reads_no_responses_gets_back_pressure() {
-    let witness = Witness::at(1, "deaf").await;
+    let canary = Canary::at(1, "deaf").await;
     let mut peer = RawAmqp::open(node(1));
     peer.attach_cbs().unwrap();
-    ask_without_listening(&mut peer).unwrap();
-    witness.ends_unharmed().await;
+    send_without_reading(&mut peer).unwrap();
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
@@ -176,18 +176,18 @@ async fn sixteen_links_wait_for_a_device_and_one_more_is_refused() {
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
     // All attach frames arrive in one read, before the device has a session.
     for handle in 10..=26 {
-        let attach = frames::attach(handle, Role::Sender, &telemetry_of(&device));
+        let attach = frames::attach(handle, Role::Sender, &telemetry_address(&device));
         peer.wire.queue_frame(0, &attach, &[]);
     }
     peer.wire.flush().unwrap();
-    assert_farewell(
+    assert_ended_with(
         &mut peer,
         "one more",
         "detach",
         "amqp:resource-limit-exceeded",
     );
     for _ in 10..25 {
-        assert_farewell(&mut peer, "an older link", "detach", "amqp:link:stolen");
+        assert_ended_with(&mut peer, "an older link", "detach", "amqp:link:stolen");
     }
     assert_eq!(
         peer.send(25, 0, &message(1)).unwrap(),

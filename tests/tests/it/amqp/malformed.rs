@@ -5,9 +5,9 @@ use roost_amqp::codec::message::Message;
 use roost_amqp::codec::{Encode, Map, Role};
 use roost_chaos::harness::amqp::{AMQP_HEADER, Peer, Raw, frames};
 
-use super::Witness;
+use super::Canary;
 use crate::fixture::{
-    RawAmqp, Snapshot, TELEMETRY, TestDevice, accepted, assert_closed, node, rejection,
+    RawAmqp, Snapshot, TELEMETRY, TestDevice, assert_closed, node, rejection, send_telemetry,
 };
 
 const FRAMING: &str = "amqp:connection:framing-error";
@@ -43,14 +43,14 @@ fn open_with(properties: &[u8]) -> Raw {
 
 #[tokio::test]
 async fn a_malformed_frame_closes_the_connection() {
-    let witness = Witness::at(0, "frames").await;
-    for (what, bytes) in [
+    let canary = Canary::at(0, "frames").await;
+    for (case, bytes) in [
         ("one byte too large", [0, 1, 0, 1, 2, 0, 0, 0]),
         ("4 GB", [0xff, 0xff, 0xff, 0xff, 2, 0, 0, 0]),
         ("smaller than its header", [0, 0, 0, 7, 2, 0, 0, 0]),
         ("no size", [0; 8]),
         ("a body in the header", [0, 0, 0, 8, 1, 0, 0, 0]),
-        ("a body behind the frame", [0, 0, 0, 8, 3, 0, 0, 0]),
+        ("a body offset past the frame", [0, 0, 0, 8, 3, 0, 0, 0]),
         ("an unknown type", [0, 0, 0, 8, 2, 2, 0, 0]),
         ("SASL", [0, 0, 0, 8, 2, 1, 0, 0]),
         ("text", *b"GET / HT"),
@@ -58,14 +58,14 @@ async fn a_malformed_frame_closes_the_connection() {
         let mut peer = RawAmqp::open(node(0));
         peer.wire.queue(&bytes);
         peer.wire.flush().unwrap();
-        assert_closed(peer, what, FRAMING);
+        assert_closed(peer, case, FRAMING);
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn a_malformed_performative_closes_the_connection() {
-    let witness = Witness::at(1, "performatives").await;
+    let canary = Canary::at(1, "performatives").await;
     let whole = frames::attach(0, Role::Sender, "$cbs").to_bytes();
     let mut deep = frames::attach(0, Role::Sender, "$cbs");
     deep.properties = Some(Map::new());
@@ -73,7 +73,7 @@ async fn a_malformed_performative_closes_the_connection() {
     // Replace the trailing empty map with nested lists.
     let mut fields = deep[6..deep.len() - 3].to_vec();
     fields.extend(nested(DEPTH));
-    for (what, body) in [
+    for (case, body) in [
         ("nothing but a constructor", Raw(vec![0x00])),
         ("not described", Raw(vec![0x40])),
         ("a list without descriptor", Raw(vec![0x45])),
@@ -102,41 +102,41 @@ async fn a_malformed_performative_closes_the_connection() {
     ] {
         let mut peer = RawAmqp::open(node(1));
         peer.say(&body).unwrap();
-        assert_closed(peer, what, DECODE);
+        assert_closed(peer, case, DECODE);
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn nesting_in_an_open_ends_the_connection_after_an_open() {
-    let witness = Witness::at(2, "open").await;
+    let canary = Canary::at(2, "open").await;
     let mut as_map = vec![0xd1];
     as_map.put_u32(60_006);
     as_map.put_u32(2);
     as_map.put_u8(0x40);
     as_map.extend(nested(DEPTH));
-    for (what, properties) in [("a descriptor", nested(DEPTH)), ("a map", as_map)] {
+    for (case, properties) in [("a descriptor", nested(DEPTH)), ("a map", as_map)] {
         let mut wire = RawAmqp::dial(node(2));
         wire.queue(&AMQP_HEADER);
         wire.queue_frame(0, &open_with(&properties), &[]);
         wire.flush().unwrap();
         wire.receive().unwrap().expect("a header");
         // A close may not be the first frame.
-        assert_closed(Peer::on(wire), what, DECODE);
+        assert_closed(Peer::on(wire), case, DECODE);
     }
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
 async fn a_malformed_message_is_rejected_and_closes_nothing() {
-    let witness = Witness::at(0, "messages").await;
+    let canary = Canary::at(0, "messages").await;
     let device = TestDevice::create("amqp-malformed").await;
     let mut peer = RawAmqp::device(node(0), &device);
     let before = Snapshot::of(&device).await;
     let section = |code: u8, value: &[u8]| [&[0x00, 0x53, code][..], value].concat();
     let data = Message::data("x").to_bytes();
     let twice = [section(0x73, &[0x45]), section(0x73, &[0x45])].concat();
-    for (what, message) in [
+    for (case, message) in [
         ("no section", b"hello".to_vec()),
         ("an unknown section", section(0x79, &[0x45])),
         ("a nested value", section(0x77, &nested(DEPTH_OF_REQUEST))),
@@ -149,9 +149,9 @@ async fn a_malformed_message_is_rejected_and_closes_nothing() {
         ("properties twice", twice),
     ] {
         let state = peer.send(TELEMETRY, 0, &message).unwrap();
-        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{what}");
+        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{case}");
         let state = peer.send_cbs(&message).unwrap();
-        assert_eq!(rejection(&state), DECODE, "{what}");
+        assert_eq!(rejection(&state), DECODE, "{case}");
     }
     // Longer than a request may be.
     for code in [0x77, 0x72] {
@@ -159,15 +159,15 @@ async fn a_malformed_message_is_rejected_and_closes_nothing() {
         let state = peer.send(TELEMETRY, 0, &message).unwrap();
         assert_eq!(rejection(&state), "com.microsoft:argument-error");
     }
-    for (what, body) in [
+    for (case, body) in [
         ("a list", section(0x77, &[0x45])),
         ("a sequence", section(0x76, &[0x45])),
     ] {
         let state = peer.send(TELEMETRY, 0, &body).unwrap();
-        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{what}");
-        assert_eq!(peer.ask_cbs(&body).unwrap(), 400, "{what}");
+        assert_eq!(rejection(&state), "com.microsoft:argument-error", "{case}");
+        assert_eq!(peer.ask_cbs(&body).unwrap(), 400, "{case}");
     }
     before.assert_unchanged().await;
-    accepted(&mut peer, b"fine");
-    witness.ends_unharmed().await;
+    send_telemetry(&mut peer, b"fine");
+    canary.assert_unaffected().await;
 }

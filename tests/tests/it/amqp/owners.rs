@@ -8,12 +8,12 @@ use roost_chaos::harness::{now, until};
 use roost_model::Timestamp;
 use serde_json::{Value, json};
 
-use crate::fixture::{RawAmqp, SOON, event_stream, leave, node, owner};
+use crate::fixture::{RawAmqp, WAIT_TIMEOUT, detach_link, event_stream, node, owner};
 
 const STOLEN: &str = "amqp:link:stolen";
 const LIMIT: &str = "amqp:resource-limit-exceeded";
 const PARTITION: u16 = 3;
-const MOST: u32 = 5;
+const MAX_READERS: u32 = 5;
 
 /// A connection of the hub's owner at the node with this index.
 fn back_end(index: usize) -> Peer {
@@ -35,12 +35,12 @@ fn reader(group: &str, handle: u32, level: Option<i64>) -> Attach {
     }
 }
 
-async fn make_group(name: &str) {
+async fn create_group(name: &str) {
     let path = format!("/messages/events/consumerGroups/{name}");
     let owner = owner(0);
     let body = json!({});
-    let made = owner.call::<Value>(Method::PUT, &path, Some(&body));
-    made.await.unwrap();
+    let created = owner.call::<Value>(Method::PUT, &path, Some(&body));
+    created.await.unwrap();
 }
 
 async fn delete_group(name: &str) {
@@ -56,7 +56,7 @@ fn refused(peer: &mut Peer, attach: &Attach) -> Farewell {
 #[tokio::test]
 async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_ones_out() {
     let group = "owners";
-    make_group(group).await;
+    create_group(group).await;
     let [mut first, mut second, mut third] = [back_end(0), back_end(1), back_end(2)];
     first.attached(&reader(group, 20, None)).unwrap();
     third.attached(&reader(group, 20, None)).unwrap();
@@ -67,9 +67,9 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
         assert_eq!((stolen.what, stolen.condition.as_str()), ("detach", STOLEN));
     }
     for (peer, level) in [(&mut first, Some(2)), (&mut third, None)] {
-        let told = refused(peer, &reader(group, 22, level));
-        assert_eq!(told.condition, STOLEN, "{level:?}");
-        assert!(told.description.contains("owner level 3"), "{told:?}");
+        let error = refused(peer, &reader(group, 22, level));
+        assert_eq!(error.condition, STOLEN, "{level:?}");
+        assert!(error.description.contains("owner level 3"), "{error:?}");
     }
 
     // At equal owner levels the newest reader wins. A higher level displaces it.
@@ -77,12 +77,12 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
     assert_eq!(second.farewell().unwrap().condition, STOLEN);
     first.attached(&reader(group, 24, Some(i64::MAX))).unwrap();
     assert_eq!(third.farewell().unwrap().condition, STOLEN);
-    let told = refused(&mut second, &reader(group, 25, Some(4)));
-    assert_eq!(told.condition, STOLEN);
+    let error = refused(&mut second, &reader(group, 25, Some(4)));
+    assert_eq!(error.condition, STOLEN);
 
     // Ownership is per consumer group and is released on detach.
     second.attached(&reader("$Default", 26, None)).unwrap();
-    leave(&mut first, 24);
+    detach_link(&mut first, 24);
     second.attached(&reader(group, 27, None)).unwrap();
     third.attached(&reader(group, 28, None)).unwrap();
     delete_group(group).await;
@@ -91,30 +91,32 @@ async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_
 #[tokio::test]
 async fn the_reader_limit_is_cluster_wide() {
     let group = "crowd";
-    make_group(group).await;
+    create_group(group).await;
     let mut peers = [back_end(0), back_end(1), back_end(2)];
-    for number in 0..MOST {
+    for number in 0..MAX_READERS {
         let at = number as usize % 3;
         peers[at]
             .attached(&reader(group, 30 + number, None))
             .unwrap();
     }
     for peer in &mut peers {
-        let told = refused(peer, &reader(group, 50, None));
-        assert_eq!(told.condition, LIMIT, "{told:?}");
+        let error = refused(peer, &reader(group, 50, None));
+        assert_eq!(error.condition, LIMIT, "{error:?}");
     }
-    leave(&mut peers[0], 30);
+    detach_link(&mut peers[0], 30);
     peers[2].attached(&reader(group, 51, None)).unwrap();
     // Dropping a connection releases its readers.
     let [first, second, third] = peers;
     drop((first, third));
-    let sat = until("a seat", SOON, async || {
-        match back_end(1).attach(&reader(group, 60, None)) {
+    let attached = until(
+        "a free reader slot",
+        WAIT_TIMEOUT,
+        async || match back_end(1).attach(&reader(group, 60, None)) {
             Ok(Ok(())) => Ok(()),
             other => Err(format!("{other:?}")),
-        }
-    });
-    sat.await.unwrap();
+        },
+    );
+    attached.await.unwrap();
     drop(second);
     delete_group(group).await;
 }

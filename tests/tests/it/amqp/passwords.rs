@@ -9,20 +9,20 @@ use roost_chaos::harness::amqp::{Peer, Wire, frames};
 use roost_chaos::harness::{DevNode, from_now};
 use roost_model::Identity;
 
-use super::Witness;
+use super::Canary;
 use super::handshake::{begin_sasl, init, outcome, plain, sasl_on};
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestCertificate, TestDevice, accepted, assert_closed, assert_farewell,
-    node, owner,
+    RawAmqp, TELEMETRY, TestCertificate, TestDevice, assert_closed, assert_ended_with, node, owner,
+    send_telemetry,
 };
 use crate::security::tools::{create, self_signed};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const UNAUTHORIZED: &str = "amqp:unauthorized-access";
 
 /// Completes SASL and opens the connection.
-fn open(mut wire: Wire, said: &SaslInit) -> Peer {
-    wire.queue_sasl(said);
+fn open(mut wire: Wire, sasl_init: &SaslInit) -> Peer {
+    wire.queue_sasl(sasl_init);
     wire.flush().unwrap();
     assert_eq!(outcome(&mut wire), Some(SaslCode::Ok));
     Peer::open_on(wire, &frames::open()).unwrap()
@@ -33,20 +33,20 @@ fn with_password(node: &DevNode, user: &str, password: &str) -> Peer {
 }
 
 #[tokio::test]
-async fn a_device_with_a_token_for_its_password_sends_at_once() {
+async fn a_device_with_a_token_as_its_password_sends_without_cbs() {
     let device = TestDevice::create("amqp-plain").await;
     let user = format!("{}@sas.hub", device.id);
     let mut peer = with_password(node(1), &user, &device.credential.token());
-    let address = crate::fixture::telemetry_of(&device);
+    let address = crate::fixture::telemetry_address(&device);
     let attach = frames::attach(TELEMETRY, Role::Sender, &address);
     peer.attached(&attach).unwrap();
-    accepted(&mut peer, b"without cbs");
+    send_telemetry(&mut peer, b"without cbs");
     assert_eq!(device.wait_for_events(1).await.len(), 1);
 }
 
 #[tokio::test]
 async fn a_connection_closes_when_its_password_expires() {
-    let witness = Witness::at(2, "password").await;
+    let canary = Canary::at(2, "password").await;
     let short = owner(2).token(&[], from_now(Duration::from_secs(6)));
     let user = "iothubowner@sas.root.hub";
     let idle = with_password(node(2), user, &short);
@@ -54,9 +54,9 @@ async fn a_connection_closes_when_its_password_expires() {
     let commands = frames::attach(5, Role::Sender, "/messages/devicebound");
     busy.attached(&commands).unwrap();
     assert_closed(idle, "without a link", UNAUTHORIZED);
-    assert_farewell(&mut busy, "its link", "detach", UNAUTHORIZED);
+    assert_ended_with(&mut busy, "its link", "detach", UNAUTHORIZED);
     assert_closed(busy, "with a link", UNAUTHORIZED);
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }
 
 #[tokio::test]
@@ -65,28 +65,28 @@ async fn a_device_with_a_certificate_can_use_sasl_external() {
     let [_, sha256] = certificate.thumbprints();
     let Identity { device, .. } = create("amqp-external", self_signed(&sha256, None)).await;
     let tls = certificate.tls(rustls::ALL_VERSIONS);
-    let wire = Wire::connect(node(0).amqp_address(), tls, PATIENCE).unwrap();
+    let wire = Wire::connect(node(0).amqp_address(), tls, TIMEOUT).unwrap();
     let mut peer = open(sasl_on(wire), &init("EXTERNAL", Bytes::new()));
     let address = format!("/devices/{device}/messages/events");
     peer.attached(&frames::attach(TELEMETRY, Role::Sender, &address))
         .unwrap();
-    accepted(&mut peer, b"with a certificate");
+    send_telemetry(&mut peer, b"with a certificate");
 }
 
 #[tokio::test]
-async fn a_gateway_shows_a_certificate_and_connects_devices_with_the_token_of_a_policy() {
+async fn a_gateway_presents_a_certificate_and_connects_devices_with_the_token_of_a_policy() {
     let device = TestDevice::create("amqp-gateway").await;
     let tls = TestCertificate::self_signed("gateway").tls(rustls::ALL_VERSIONS);
-    let mut peer = Peer::open(node(1).amqp_address(), tls, PATIENCE).unwrap();
-    let token = owner(1).token(&["devices"], from_now(PATIENCE * 10));
+    let mut peer = Peer::open(node(1).amqp_address(), tls, TIMEOUT).unwrap();
+    let token = owner(1).token(&["devices"], from_now(TIMEOUT * 10));
     assert_eq!(peer.put_token(&token).unwrap(), 200);
-    let address = crate::fixture::telemetry_of(&device);
+    let address = crate::fixture::telemetry_address(&device);
     peer.attached(&frames::attach(TELEMETRY, Role::Sender, &address))
         .unwrap();
-    accepted(&mut peer, b"by the gateway");
+    send_telemetry(&mut peer, b"by the gateway");
     // Without a token the hub checks the certificate, which is not the device's.
     let tls = TestCertificate::self_signed("gateway").tls(rustls::ALL_VERSIONS);
-    let mut peer = Peer::open(node(1).amqp_address(), tls, PATIENCE).unwrap();
+    let mut peer = Peer::open(node(1).amqp_address(), tls, TIMEOUT).unwrap();
     let attach = frames::attach(TELEMETRY, Role::Sender, &address);
     let refused = peer.attach(&attach).unwrap().unwrap_err();
     assert_eq!(refused.condition, UNAUTHORIZED, "{refused:?}");
@@ -94,26 +94,26 @@ async fn a_gateway_shows_a_certificate_and_connects_devices_with_the_token_of_a_
 
 #[tokio::test]
 async fn an_unauthenticated_connection_has_a_low_session_limit() {
-    let most = u16::try_from(roost_amqp::limits::MAX_UNPROVEN_SESSIONS).unwrap();
+    let max = u16::try_from(roost_amqp::limits::MAX_UNPROVEN_SESSIONS).unwrap();
     let mut peer = RawAmqp::open(node(0));
     // The connection already has one session.
-    for channel in 1..=most {
+    for channel in 1..=max {
         peer.wire.queue_frame(channel, &frames::begin(), &[]);
     }
     peer.wire.flush().unwrap();
     let condition = "amqp:resource-limit-exceeded";
-    assert_farewell(&mut peer, "one more session", "close", condition);
+    assert_ended_with(&mut peer, "one more session", "close", condition);
 }
 
 #[tokio::test]
 async fn an_unauthenticated_connection_has_a_low_link_limit() {
-    let witness = Witness::at(0, "unproven").await;
-    let most = u32::try_from(roost_amqp::limits::MAX_UNPROVEN_LINKS).unwrap();
+    let canary = Canary::at(0, "unproven").await;
+    let max = u32::try_from(roost_amqp::limits::MAX_UNPROVEN_LINKS).unwrap();
     let device = TestDevice::create("amqp-unproven").await;
     let mut peer = RawAmqp::open(node(0));
-    // Two of them are those to `$cbs`.
+    // The two `$cbs` links count toward the limit.
     peer.attach_cbs().unwrap();
-    for handle in 10..10 + most - 2 {
+    for handle in 10..10 + max - 2 {
         let attach = frames::attach(handle, Role::Sender, "$cbs");
         peer.attached(&attach).unwrap();
     }
@@ -123,5 +123,5 @@ async fn an_unauthenticated_connection_has_a_low_link_limit() {
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
     let more = frames::attach(8, Role::Receiver, "$cbs");
     peer.attached(&more).unwrap();
-    witness.ends_unharmed().await;
+    canary.assert_unaffected().await;
 }

@@ -24,6 +24,6 @@ async fn a_message_of_the_pypi_service_sdk_goes_to_the_device_that_it_names() {
         "--prefix".into(),
         "percent-pypi".into(),
     ];
-    let told = python::run("amqp_percent.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("amqp_percent.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }

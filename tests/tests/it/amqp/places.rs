@@ -8,7 +8,9 @@ use roost_amqp::codec::{Described, Map, Role, Symbol, Value};
 use roost_chaos::harness::amqp::{Farewell, Peer, frames};
 use roost_chaos::harness::from_now;
 
-use crate::fixture::{RawAmqp, TestDevice, accepted, event_stream, file, group_at, node, owner};
+use crate::fixture::{
+    RawAmqp, TestDevice, create_consumer_group, event_stream, file, node, owner, send_telemetry,
+};
 use crate::sdk::{node_js, python};
 
 const ARGUMENT: &str = "com.microsoft:argument-error";
@@ -26,11 +28,11 @@ fn back_end(product: &str) -> Peer {
     peer
 }
 
-/// Returns the attach frame of a reader that starts at the position `place`.
-fn reader(handle: u32, address: &str, place: &str) -> Attach {
+/// Returns the attach frame of a reader that starts at `position`.
+fn reader(handle: u32, address: &str, position: &str) -> Attach {
     let filter = Described {
         descriptor: Value::Symbol(Symbol::constant(FILTER)),
-        value: format!("amqp.annotation.{place}").into(),
+        value: format!("amqp.annotation.{position}").into(),
     };
     Attach {
         source: Some(Source {
@@ -48,9 +50,9 @@ fn refused(peer: &mut Peer, attach: &Attach) -> Farewell {
 #[tokio::test]
 async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
     let device = TestDevice::create("amqp-places").await;
-    accepted(&mut RawAmqp::device(node(0), &device), b"the last one");
+    send_telemetry(&mut RawAmqp::device(node(0), &device), b"the last one");
     let end = owner(0).end_of(device.partition).await.unwrap();
-    let address = group_at(1, "places", device.partition).await;
+    let address = create_consumer_group(1, "places", device.partition).await;
     let mut peer = back_end("MSJSClient");
     let first = Attach {
         properties: Some(Map::new().symbol("com.microsoft:epoch", 1_i64)),
@@ -60,7 +62,7 @@ async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
 
     // An offset from a recreated or different hub.
     let beyond = end + 1_000_000;
-    for (handle, place) in [
+    for (handle, position) in [
         format!("x-opt-offset > '{beyond}'"),
         format!("x-opt-offset >= {beyond}"),
         format!("x-opt-sequence-number > '{beyond}'"),
@@ -70,25 +72,28 @@ async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
     .enumerate()
     {
         let handle = 20 + u32::try_from(handle).unwrap();
-        // With a higher level it would take the partition from the first.
+        // If it were accepted, its higher owner level would displace the first reader.
         let attach = Attach {
             properties: Some(Map::new().symbol("com.microsoft:epoch", 2_i64)),
-            ..reader(handle, &address, &place)
+            ..reader(handle, &address, &position)
         };
-        let told = refused(&mut peer, &attach);
-        assert_eq!(told.condition, ARGUMENT, "{place}: {told:?}");
-        assert!(told.description.contains("last offset is"), "{told:?}");
+        let refusal = refused(&mut peer, &attach);
+        assert_eq!(refusal.condition, ARGUMENT, "{position}: {refusal:?}");
+        assert!(
+            refusal.description.contains("last offset is"),
+            "{refusal:?}"
+        );
     }
 
     let lower = Attach {
         properties: Some(Map::new().symbol("com.microsoft:epoch", 0_i64)),
         ..reader(25, &address, "x-opt-offset > '-1'")
     };
-    let told = refused(&mut peer, &lower);
-    assert!(told.description.contains("owner level 1"), "{told:?}");
+    let refusal = refused(&mut peer, &lower);
+    assert!(refusal.description.contains("owner level 1"), "{refusal:?}");
 
-    let address = group_at(1, "places-at-the-end", device.partition).await;
-    for (handle, place) in [
+    let address = create_consumer_group(1, "places-at-the-end", device.partition).await;
+    for (handle, position) in [
         format!("x-opt-offset > '{}'", end - 1),
         format!("x-opt-sequence-number >= '{end}'"),
         "x-opt-offset > '@latest'".to_owned(),
@@ -98,37 +103,37 @@ async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
     .enumerate()
     {
         let handle = 30 + u32::try_from(handle).unwrap();
-        let attached = peer.attached(&reader(handle, &address, &place));
-        attached.unwrap_or_else(|error| panic!("{place}: {error:#}"));
+        let attached = peer.attached(&reader(handle, &address, &position));
+        attached.unwrap_or_else(|error| panic!("{position}: {error:#}"));
     }
 }
 
 #[tokio::test]
 async fn a_client_that_swallows_refusals_gets_the_error_another_way() {
     let device = TestDevice::create("amqp-places-told").await;
-    accepted(&mut RawAmqp::device(node(0), &device), b"the last one");
+    send_telemetry(&mut RawAmqp::device(node(0), &device), b"the last one");
     let stream = event_stream();
     let number = device.partition;
     let partition = format!("{stream}/ConsumerGroups/$Default/Partitions/{number}");
-    let nobody = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
+    let unknown = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
     let old = "iothub-ehub-old-1-2/ConsumerGroups/$Default/Partitions/0";
     let beyond = "x-opt-offset > '9000000000000'";
     let stolen = "amqp:link:stolen";
     let missing = "amqp:not-found";
-    for (product, place, group, entity) in [
+    for (product, position, group, entity) in [
         ("MSJSClient", ARGUMENT, missing, missing),
         ("azsdk-python-eventhubs", stolen, stolen, stolen),
         ("MSGolangClient", missing, missing, missing),
     ] {
         let mut peer = back_end(product);
         for (handle, address, condition, reason) in [
-            (10, partition.as_str(), place, "last offset"),
-            (11, nobody.as_str(), group, "$Default"),
+            (10, partition.as_str(), position, "last offset"),
+            (11, unknown.as_str(), group, "$Default"),
             (12, old, entity, stream.as_str()),
         ] {
-            let told = refused(&mut peer, &reader(handle, address, beyond));
-            assert_eq!(told.condition, condition, "{product}: {told:?}");
-            assert!(told.description.contains(reason), "{product}: {told:?}");
+            let error = refused(&mut peer, &reader(handle, address, beyond));
+            assert_eq!(error.condition, condition, "{product}: {error:?}");
+            assert!(error.description.contains(reason), "{product}: {error:?}");
         }
     }
 }
@@ -152,10 +157,10 @@ async fn the_npm_event_hubs_client_reports_missing_resources() {
 
 #[tokio::test]
 async fn the_pypi_event_hubs_client_reports_missing_resources() {
-    let mut given = vec!["--ca".to_owned(), file().ca.display().to_string()];
+    let mut options = vec!["--ca".to_owned(), file().ca.display().to_string()];
     for (name, value) in arguments() {
-        given.extend([format!("--{name}"), value]);
+        options.extend([format!("--{name}"), value]);
     }
-    let told = python::run("amqp_places.py", &given).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("amqp_places.py", &options).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }

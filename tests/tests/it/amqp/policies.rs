@@ -9,7 +9,8 @@ use roost_chaos::harness::amqp::{Peer, frames};
 use roost_chaos::harness::{ServiceClient, from_now};
 
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestDevice, accepted, assert_farewell, file, node, owner, telemetry_of,
+    RawAmqp, TELEMETRY, TestDevice, assert_ended_with, file, node, owner, send_telemetry,
+    telemetry_address,
 };
 
 const UNAUTHORIZED: &str = "amqp:unauthorized-access";
@@ -49,7 +50,7 @@ async fn tokens_of_two_policies_are_independent() {
     put(&mut renewed, &service, &[], SHORT);
     renewed.attached(&commands).unwrap();
     put(&mut renewed, &service, &[], LONG);
-    assert_farewell(&mut expiring, "an expired token", "detach", UNAUTHORIZED);
+    assert_ended_with(&mut expiring, "an expired token", "detach", UNAUTHORIZED);
     // A message without a recipient is rejected, which shows that the link is still attached.
     let outcome = renewed.send(10, 0, b"nonsense").unwrap();
     assert_eq!(
@@ -59,37 +60,37 @@ async fn tokens_of_two_policies_are_independent() {
 }
 
 #[tokio::test]
-async fn a_policy_connects_all_devices_and_they_go_on_when_its_token_is_renewed() {
+async fn a_policy_connects_all_devices_and_they_stay_connected_when_its_token_is_renewed() {
     let [_, policy] = policies();
-    let stays = TestDevice::create("amqp-policy-stays").await;
-    let goes = TestDevice::create("amqp-policy-goes").await;
-    let mut peers = [&stays, &goes].map(|device| {
+    let renewing = TestDevice::create("amqp-policy-stays").await;
+    let expiring = TestDevice::create("amqp-policy-goes").await;
+    let mut peers = [&renewing, &expiring].map(|device| {
         let mut peer = RawAmqp::open(node(1));
         put(&mut peer, &policy, &["devices"], SHORT);
-        let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_of(device));
+        let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(device));
         peer.attached(&attach).unwrap();
-        accepted(&mut peer, b"first");
+        send_telemetry(&mut peer, b"first");
         peer
     });
     put(&mut peers[0], &policy, &["devices"], LONG);
     // After `sessions.token_grace`.
-    assert_farewell(&mut peers[1], "not renewed", "detach", UNAUTHORIZED);
-    accepted(&mut peers[0], b"second");
-    assert_eq!(stays.wait_for_events(2).await.len(), 2);
-    let state = owner(0).device(&stays.id).await.unwrap();
+    assert_ended_with(&mut peers[1], "not renewed", "detach", UNAUTHORIZED);
+    send_telemetry(&mut peers[0], b"second");
+    assert_eq!(renewing.wait_for_events(2).await.len(), 2);
+    let state = owner(0).device(&renewing.id).await.unwrap();
     assert_eq!(state["connectionState"], "Connected");
 }
 
 #[tokio::test]
-async fn devices_go_on_with_the_last_of_many_tokens_even_if_they_were_still_connecting() {
+async fn devices_use_the_last_of_many_tokens_even_if_they_were_still_connecting() {
     let [_, policy] = policies();
     let attach = async |handle, name| {
         let device = TestDevice::create(name).await;
-        frames::attach(handle, Role::Sender, &telemetry_of(&device))
+        frames::attach(handle, Role::Sender, &telemetry_address(&device))
     };
     let early = attach(10, "amqp-burst-early").await;
     let late = attach(11, "amqp-burst-late").await;
-    let goes = attach(10, "amqp-burst-goes").await;
+    let expiring = attach(10, "amqp-burst-goes").await;
 
     let mut peer = RawAmqp::open(node(1));
     put(&mut peer, &policy, &["devices"], SHORT);
@@ -109,8 +110,8 @@ async fn devices_go_on_with_the_last_of_many_tokens_even_if_they_were_still_conn
         &["devices"],
         SHORT + Duration::from_secs(2),
     );
-    control.attached(&goes).unwrap();
-    assert_farewell(&mut control, "not renewed", "detach", UNAUTHORIZED);
+    control.attached(&expiring).unwrap();
+    assert_ended_with(&mut control, "not renewed", "detach", UNAUTHORIZED);
     for link in [early, late] {
         let outcome = peer.send(link.handle, 0, &Message::data("here").to_bytes());
         assert_eq!(outcome.unwrap(), DeliveryState::Accepted);

@@ -12,7 +12,7 @@ use roost_mqtt::client::{Client, QoS};
 use crate::fixture::TestCluster;
 
 const NODES: usize = 4;
-const PATIENCE: Patience = Patience::seconds(180);
+const TIMEOUT: Patience = Patience::seconds(180);
 const LINK: u32 = 20;
 const PAGES: usize = 20;
 
@@ -38,13 +38,11 @@ impl Scenario {
         let mut partitions = status.partitions.iter();
         let placement = partitions.find(|one| one.id == partition).unwrap();
         let leader = placement.replicas[0];
-        let settled = until("the preferred leader", PATIENCE, async || match leader_of(
-            &file, partition,
-        )
-        .await
-        {
-            now if now == leader => Ok(()),
-            now => Err(format!("{now} leads")),
+        let settled = until("the preferred leader", TIMEOUT, async || {
+            match leader_of(&file, partition).await {
+                now if now == leader => Ok(()),
+                now => Err(format!("{now} leads")),
+            }
         });
         settled.await.unwrap();
         let mut ids = file.nodes.iter().map(|node| node.id);
@@ -112,9 +110,9 @@ impl Scenario {
     }
 }
 
-/// The leader that a replica of the partition knows.
+/// Waits until any node reports the partition's leader, and returns it.
 async fn leader_of(file: &DevFile, partition: u16) -> u64 {
-    until("a leader", PATIENCE, async || {
+    until("a leader", TIMEOUT, async || {
         for node in &file.nodes {
             let Ok(owner) = ServiceClient::owner(file, node) else {
                 continue;
@@ -193,7 +191,7 @@ async fn followers_serve_up_to_date_reads(scenario: &Scenario) {
 }
 
 /// The leader is killed: readers at a follower and at a node without a replica stay attached and receive
-/// new events, and the new leader knows who owns the partition.
+/// new events, and the new leader still enforces partition ownership.
 async fn readers_survive_leader_failure(scenario: &mut Scenario) -> Peer {
     let [reading, other] = scenario.followers[..] else {
         panic!("{:?}", scenario.followers);
@@ -233,7 +231,7 @@ async fn ownership_is_released_when_the_readers_node_dies(scenario: &mut Scenari
         .unwrap();
     drop(peer);
     let at = scenario.followers[0];
-    let attached = until("a reader to attach", PATIENCE, async || {
+    let attached = until("a reader to attach", TIMEOUT, async || {
         let result = scenario.back_end(at).attach(&scenario.reader(LINK, None));
         match result {
             Ok(Ok(())) => Ok(()),

@@ -1,5 +1,5 @@
 //! The Event Hubs client for Rust. Its program is a crate of its own, `tests/clients/rust`, with some hundred
-//! dependencies that nothing else here needs; this runs it where it is built and `ROOST_RUST_CLIENT` names it.
+//! dependencies that nothing else here needs; `ROOST_RUST_CLIENT` must be the path of the built program.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::process::Command;
 use crate::fixture::{TestDevice, file, node};
 
 const EVENTS: usize = 20;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 #[ignore = "needs ROOST_RUST_CLIENT: the program built from tests/clients/rust"]
@@ -31,10 +31,10 @@ async fn the_event_hubs_client_for_rust_reads_a_partition() {
         .env("SSL_CERT_FILE", &file().ca)
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(PATIENCE, running).await;
-    let output = output.expect("it ends").unwrap();
-    let told = String::from_utf8_lossy(&output.stdout);
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}\n{trouble}");
-    assert_eq!(told.lines().last(), Some("ok"), "{told}\n{trouble}");
+    let output = tokio::time::timeout(TIMEOUT, running).await;
+    let output = output.expect("the client exits in time").unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stdout}\n{stderr}");
+    assert_eq!(stdout.lines().last(), Some("ok"), "{stdout}\n{stderr}");
 }

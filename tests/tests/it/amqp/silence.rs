@@ -6,7 +6,7 @@ use roost_chaos::harness::amqp::Peer;
 
 use crate::fixture::TestCluster;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// rhea reconnects after a dropped connection or `amqp:connection:forced`, but not after any other close error:
 /// amqp/rhea, `lib/connection.js` (`non_fatal_errors`).
@@ -15,11 +15,14 @@ async fn an_idle_client_is_dropped_without_a_fatal_error() {
     let hub = TestCluster::start("silence", 1, &[("AMQP__IDLE_TIMEOUT", "2s")]).await;
     let device = hub.device("sleeper").await;
     let address = hub.node(1).amqp_address();
-    let mut peer = Peer::open(address, hub.trust().config(), PATIENCE).unwrap();
+    let mut peer = Peer::open(address, hub.trust().config(), TIMEOUT).unwrap();
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
     // Respond to nothing, including heartbeats and flow frames.
-    while let Some(said) = peer.hear().unwrap() {
-        let what = said.performative.name();
-        assert!(!["close", "end", "detach"].contains(&what), "{said:?}");
+    while let Some(frame) = peer.hear().unwrap() {
+        let performative = frame.performative.name();
+        assert!(
+            !["close", "end", "detach"].contains(&performative),
+            "{frame:?}"
+        );
     }
 }

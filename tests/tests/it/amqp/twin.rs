@@ -30,10 +30,10 @@ fn queue(peer: &mut Peer, operation: &'static str) {
 /// The body of the next response or change; null if it is empty.
 fn next_body(peer: &mut Peer) -> Value {
     peer.wire.flush().unwrap();
-    let said = peer.await_said("a twin message", |said| {
-        matches!(said.performative, Performative::Transfer(_))
+    let frame = peer.await_said("a twin message", |frame| {
+        matches!(frame.performative, Performative::Transfer(_))
     });
-    let Body::Data(sections) = Message::decode(&said.unwrap().payload).unwrap().body else {
+    let Body::Data(sections) = Message::decode(&frame.unwrap().payload).unwrap().body else {
         return Value::Null;
     };
     serde_json::from_slice(&sections.concat()).unwrap_or_default()
@@ -70,7 +70,7 @@ async fn keep_changing(device: &TestDevice) -> Infallible {
 }
 
 #[tokio::test]
-async fn no_change_falls_between_a_subscription_and_the_read_behind_it() {
+async fn no_change_falls_between_a_subscription_and_the_following_read() {
     let device = TestDevice::create("amqp-pipelined").await;
     let mut peer = RawAmqp::device(node(1), &device);
     let address = format!("/devices/{}/twin", device.id);

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use roost_chaos::harness::until;
 
-use crate::fixture::{RawAmqp, SOON, TestDevice, accepted, cluster, node};
+use crate::fixture::{RawAmqp, TestDevice, WAIT_TIMEOUT, cluster, node, send_telemetry};
 
 /// The send interval: short enough to detect a stall, long enough that all messages can be read back.
-const PACE: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(100);
 
 /// A device that keeps sending telemetry, to show that a test does not affect the node's other clients.
-pub(super) struct Witness {
+pub(super) struct Canary {
     device: TestDevice,
     node: usize,
     process: String,
@@ -21,22 +21,22 @@ pub(super) struct Witness {
     sender: JoinHandle<()>,
 }
 
-impl Witness {
+impl Canary {
     pub(super) async fn at(index: usize, name: &str) -> Self {
         let device = TestDevice::create(&format!("witness-{name}")).await;
         let process = process(index);
         let (stop, stopped) = mpsc::sync_channel(1);
         let sent = Arc::new(AtomicUsize::new(0));
-        let own = device.clone();
+        let sending_device = device.clone();
         let counter = Arc::clone(&sent);
         let sender = std::thread::spawn(move || {
-            let mut peer = RawAmqp::device(node(index), &own);
-            while stopped.recv_timeout(PACE) == Err(RecvTimeoutError::Timeout) {
-                accepted(&mut peer, b"still here");
+            let mut peer = RawAmqp::device(node(index), &sending_device);
+            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                send_telemetry(&mut peer, b"still here");
                 counter.fetch_add(1, Ordering::SeqCst);
             }
         });
-        let witness = Self {
+        let canary = Self {
             device,
             node: index,
             process,
@@ -44,25 +44,25 @@ impl Witness {
             stop,
             sender,
         };
-        witness.wait_for(1).await;
-        witness
+        canary.wait_for(1).await;
+        canary
     }
 
     /// Asserts that the device still sends, all its messages are stored, and the node has not restarted or panicked.
-    pub(super) async fn ends_unharmed(self) {
+    pub(super) async fn assert_unaffected(self) {
         self.wait_for(self.sent.load(Ordering::SeqCst) + 2).await;
         drop(self.stop);
-        self.sender.join().expect("the witness was not disturbed");
+        self.sender.join().expect("the canary was not disturbed");
         let sent = self.sent.load(Ordering::SeqCst);
         assert_eq!(self.device.events().await.len(), sent);
-        assert_eq!(process(self.node), self.process, "it is another process");
+        assert_eq!(process(self.node), self.process, "the node restarted");
         let log = cluster().node_log(node(self.node).id);
         let panic = log.lines().find(|line| line.contains("panicked"));
         assert_eq!(panic, None);
     }
 
     async fn wait_for(&self, count: usize) {
-        let found = until("telemetry of the witness", SOON, async || {
+        let found = until("telemetry of the canary", WAIT_TIMEOUT, async || {
             let sent = self.sent.load(Ordering::SeqCst);
             let alive = !self.sender.is_finished();
             if sent >= count {
@@ -71,7 +71,7 @@ impl Witness {
                 Err(format!("{sent} of {count}, sender alive: {alive}"))
             }
         });
-        found.await.expect("the witness goes on");
+        found.await.expect("the canary keeps sending");
     }
 }
 

@@ -6,7 +6,7 @@ use reqwest::{Method, Response};
 use roost_chaos::harness::until;
 use serde_json::Value;
 
-use crate::fixture::{RawMqtt, SOON, TestDevice, assert_error, owner};
+use crate::fixture::{RawMqtt, TestDevice, WAIT_TIMEOUT, assert_error, owner};
 
 /// Sends a message to a device through node index `at`, without checking the response.
 pub(crate) async fn send(
@@ -30,9 +30,9 @@ pub(crate) async fn enqueue(
     headers: &[(&str, &str)],
     body: &str,
 ) -> u64 {
-    let answer = send(at, device.id.as_str(), headers, body.to_owned()).await;
-    assert_eq!(answer.status(), 201, "{body}");
-    let document: Value = answer.json().await.unwrap();
+    let response = send(at, device.id.as_str(), headers, body.to_owned()).await;
+    assert_eq!(response.status(), 201, "{body}");
+    let document: Value = response.json().await.unwrap();
     document["sequenceNumber"].as_u64().unwrap()
 }
 
@@ -52,31 +52,31 @@ impl Received {
 }
 
 /// Polls for a message as the device at node index `at` and returns the response.
-pub(crate) async fn ask(at: usize, device: &TestDevice, query: &str) -> Response {
+pub(crate) async fn poll(at: usize, device: &TestDevice, query: &str) -> Response {
     let path = format!("/devices/{}/messages/deviceBound{query}", device.id);
     let request = owner(at).request(Method::GET, &path);
     let request = request.header("Authorization", device.credential.token());
     request.send().await.unwrap()
 }
 
-/// The next message of a device; none when the hub says that there is none.
+/// Receives a device's next message, or `None` if no message is available.
 pub(crate) async fn receive(at: usize, device: &TestDevice, query: &str) -> Option<Received> {
-    let answer = ask(at, device, query).await;
-    if answer.status() == 204 {
+    let response = poll(at, device, query).await;
+    if response.status() == 204 {
         return None;
     }
-    assert_eq!(answer.status(), 200);
-    let headers = answer.headers().clone();
+    assert_eq!(response.status(), 200);
+    let headers = response.headers().clone();
     let tag = headers.get("ETag").unwrap().to_str().unwrap();
     let lock = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"'));
     Some(Received {
         lock: lock.expect("the tag is quoted").to_owned(),
-        body: answer.bytes().await.unwrap().to_vec(),
+        body: response.bytes().await.unwrap().to_vec(),
         headers,
     })
 }
 
-/// Settles a message as its device; `end` is what follows the token in the path.
+/// Settles a message as its device; `end` is appended to the lock token in the path.
 pub(crate) async fn settle(
     at: usize,
     device: &TestDevice,
@@ -91,14 +91,14 @@ pub(crate) async fn settle(
 }
 
 pub(crate) async fn complete(at: usize, device: &TestDevice, lock: &str) -> u16 {
-    let answer = settle(at, device, Method::DELETE, lock, "?api-version=2019-10-01").await;
-    answer.status().as_u16()
+    let response = settle(at, device, Method::DELETE, lock, "?api-version=2019-10-01").await;
+    response.status().as_u16()
 }
 
-/// A refusal must name its code in the body and in the header.
-pub(crate) async fn assert_refused(answer: Response, number: u64, name: &str) {
+/// Asserts that the response has this error code in the body and in the header.
+pub(crate) async fn assert_refused(response: Response, number: u64, name: &str) {
     let status = u16::try_from(number / 1000).unwrap();
-    assert_error(name, answer, status, name, number).await;
+    assert_error(name, response, status, name, number).await;
 }
 
 /// The list `queue` or `deadletters` of a device.
@@ -109,7 +109,7 @@ pub(crate) async fn list(at: usize, device: &TestDevice, which: &str) -> Vec<Val
 
 /// Waits for `count` dead letters and returns their reasons.
 pub(crate) async fn dead_letters(device: &TestDevice, count: usize) -> Vec<String> {
-    let found = until("dead letters", SOON, async || {
+    let found = until("dead letters", WAIT_TIMEOUT, async || {
         let letters = list(1, device, "deadletters").await;
         let reasons = letters.iter().map(|letter| letter["reason"].as_str());
         let reasons: Vec<String> = reasons.map(|reason| reason.unwrap().to_owned()).collect();
@@ -124,7 +124,7 @@ pub(crate) async fn dead_letters(device: &TestDevice, count: usize) -> Vec<Strin
 
 /// Waits until the device's queue is empty.
 pub(crate) async fn wait_until_empty(device: &TestDevice) {
-    let empty = until("an empty queue", SOON, async || {
+    let empty = until("an empty queue", WAIT_TIMEOUT, async || {
         let document = owner(0)
             .device(&device.id)
             .await
@@ -144,7 +144,7 @@ pub(crate) fn filter(device: &TestDevice) -> String {
     format!("devices/{}/messages/devicebound/#", device.id)
 }
 
-/// Waits on another thread for what the hub sends.
+/// Runs blocking `work` on another thread, and returns the connection with the result.
 pub(crate) async fn blocking<T: Send + 'static>(
     connection: RawMqtt,
     work: impl FnOnce(&mut RawMqtt) -> T + Send + 'static,

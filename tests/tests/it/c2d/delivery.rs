@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use crate::c2d::back_end::{blocking, enqueue, filter, list, receive, wait_until_empty};
-use crate::fixture::{Packet, Places, TestDevice, node, owner};
+use crate::fixture::{NodeRoles, Packet, TestDevice, node, owner};
 
 /// How long to wait before concluding that nothing was sent. A wrong delivery would arrive immediately.
-const QUIET: Duration = Duration::from_millis(700);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(700);
 
 #[tokio::test]
 async fn messages_go_through_three_nodes_in_order_and_are_completed_by_their_acknowledgements() {
     let device = TestDevice::create("c2d-order").await;
-    let places = Places::apart(&device).await;
-    let mut connection = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut connection = device.attach(node(nodes.device));
     assert_eq!(connection.subscribed(&[(&filter(&device), 1)]), [1]);
     // More than a session holds at once.
     for number in 0..40 {
-        enqueue(places.service, &device, &[], &number.to_string()).await;
+        enqueue(nodes.service, &device, &[], &number.to_string()).await;
     }
     let (_, bodies) = blocking(connection, |connection| {
         let mut bodies = Vec::new();
@@ -78,7 +78,7 @@ async fn nothing_is_sent_to_a_device_that_has_not_subscribed() {
     let connection = device.attach(node(1));
     enqueue(0, &device, &[], "waits").await;
     let (mut connection, ()) = blocking(connection, |connection| {
-        connection.expect_silence(QUIET);
+        connection.expect_silence(SILENCE_TIMEOUT);
     })
     .await;
     let waiting = list(2, &device, "queue").await;
@@ -98,11 +98,11 @@ async fn queued_messages_arrive_immediately_on_subscription() {
     let mut connections = Vec::new();
     for number in 0..48 {
         let device = TestDevice::create(&format!("c2d-first-{number}")).await;
-        let places = Places::apart(&device).await;
+        let nodes = NodeRoles::distinct(&device).await;
         let at = if number % 2 == 0 {
-            places.device
+            nodes.device
         } else {
-            places.service
+            nodes.service
         };
         enqueue(at, &device, &[], "waits").await;
         connections.push((device.attach(node(at)), filter(&device)));
@@ -127,7 +127,7 @@ async fn unacknowledged_messages_are_redelivered_immediately_on_reconnect() {
     let message = first.expect_message();
     assert_eq!(message.payload, b"a");
     drop(first);
-    // The hub remembers what the device has subscribed to.
+    // The subscription persists across connections.
     let mut second = device.attach(node(2));
     for body in [b"a", b"b"] {
         let message = second.expect_message();
@@ -156,14 +156,14 @@ async fn a_qos_0_subscription_completes_messages_on_delivery() {
 }
 
 #[tokio::test]
-async fn a_device_that_stops_listening_gets_nothing_more() {
+async fn a_device_that_unsubscribes_gets_nothing_more() {
     let device = TestDevice::create("c2d-unsubscribed").await;
     let mut connection = device.attach(node(0));
     connection.subscribed(&[(&filter(&device), 1)]);
     connection.unsubscribed(&[&filter(&device)]);
     enqueue(1, &device, &[], "waits").await;
     let (connection, ()) = blocking(connection, |connection| {
-        connection.expect_silence(QUIET);
+        connection.expect_silence(SILENCE_TIMEOUT);
     })
     .await;
     connection.disconnect();
@@ -187,7 +187,7 @@ async fn a_takeover_moves_locked_messages_to_the_new_session() {
 }
 
 #[tokio::test]
-async fn a_deleted_device_takes_its_messages_with_it() {
+async fn deleting_a_device_deletes_its_messages() {
     let device = TestDevice::create("c2d-deleted").await;
     enqueue(0, &device, &[], "old").await;
     let path = format!("/devices/{}", device.id);

@@ -12,9 +12,9 @@ use crate::fixture::{FEEDBACK, TestDevice, owner};
 
 const PATH: &str = "/messages/serviceBound/feedback";
 /// Longer than the lock on a batch of feedback.
-const LATER: Patience = Patience::seconds(120);
+const FEEDBACK_TIMEOUT: Patience = Patience::seconds(120);
 
-async fn ask(at: usize) -> Response {
+async fn poll(at: usize) -> Response {
     owner(at)
         .authorized(Method::GET, PATH)
         .send()
@@ -27,19 +27,19 @@ async fn settle_batch(at: usize, method: Method, lock: &str, end: &str) -> Respo
     owner(at).authorized(method, &path).send().await.unwrap()
 }
 
-fn lock_of(answer: &Response) -> String {
-    let tag = answer.headers().get("ETag").unwrap().to_str().unwrap();
+fn lock_of(response: &Response) -> String {
+    let tag = response.headers().get("ETag").unwrap().to_str().unwrap();
     tag.trim_matches('"').to_owned()
 }
 
 #[tokio::test]
 async fn feedback_is_sent_only_for_the_requested_outcomes() {
-    let _alone = FEEDBACK.lock().await;
+    let _guard = FEEDBACK.lock().await;
     let device = TestDevice::create("c2d-feedback").await;
     let mut expected = BTreeMap::new();
 
     // Every outcome for every kind of acknowledgement.
-    for (ack, wants_good, wants_bad) in [
+    for (ack, reports_success, reports_failure) in [
         ("none", false, false),
         ("positive", true, false),
         ("negative", false, true),
@@ -49,13 +49,13 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
             let id = format!("{ack}-{outcome}");
             let headers = [("iothub-messageid", id.as_str()), ("iothub-ack", ack)];
             enqueue(0, &device, &headers, "").await;
-            come_to(&device, outcome).await;
-            let wanted = if outcome == "Success" {
-                wants_good
+            drive_to(&device, outcome).await;
+            let is_reported = if outcome == "Success" {
+                reports_success
             } else {
-                wants_bad
+                reports_failure
             };
-            if wanted {
+            if is_reported {
                 expected.insert(id, outcome.to_owned());
             }
         }
@@ -69,7 +69,7 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
             .await
             .unwrap();
         assert_eq!(purged.status(), 200);
-        if wants_bad {
+        if reports_failure {
             expected.insert(id, "Purged".to_owned());
         }
         let id = format!("{ack}-Expired");
@@ -80,32 +80,32 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
             ("iothub-expiry", past.as_str()),
         ];
         enqueue(0, &device, &headers, "").await;
-        if wants_bad {
+        if reports_failure {
             expected.insert(id, "Expired".to_owned());
         }
     }
 
-    let mut told = BTreeMap::new();
+    let mut received = BTreeMap::new();
     let mut abandoned = false;
-    while told.len() < expected.len() {
-        let answer = until("feedback", LATER, async || {
-            let answer = ask(told.len() % 3).await;
-            if answer.status() == 200 {
-                Ok(answer)
+    while received.len() < expected.len() {
+        let response = until("feedback", FEEDBACK_TIMEOUT, async || {
+            let response = poll(received.len() % 3).await;
+            if response.status() == 200 {
+                Ok(response)
             } else {
-                Err(format!("{}", answer.status()))
+                Err(format!("{}", response.status()))
             }
         });
-        let answer = answer.await.unwrap();
-        let content_type = answer.headers().get("Content-Type").unwrap();
+        let response = response.await.unwrap();
+        let content_type = response.headers().get("Content-Type").unwrap();
         assert_eq!(
             content_type,
             "application/vnd.microsoft.iothub.feedback.json"
         );
         for name in ["iothub-userid", "iothub-enqueuedtime"] {
-            assert!(answer.headers().contains_key(name), "{name}");
+            assert!(response.headers().contains_key(name), "{name}");
         }
-        let lock = lock_of(&answer);
+        let lock = lock_of(&response);
         if !abandoned {
             // An abandoned batch can be received again.
             let back = settle_batch(0, Method::POST, &lock, "/abandon").await;
@@ -115,7 +115,7 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
             abandoned = true;
             continue;
         }
-        let records: Vec<Value> = answer.json().await.unwrap();
+        let records: Vec<Value> = response.json().await.unwrap();
         assert!(records.len() <= 64);
         for record in records {
             if record["deviceId"] != "c2d-feedback" {
@@ -126,16 +126,20 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
             assert_eq!(record["description"], record["statusCode"]);
             let id = record["originalMessageId"].as_str().unwrap().to_owned();
             let status = record["statusCode"].as_str().unwrap().to_owned();
-            assert_eq!(told.insert(id.clone(), status), None, "{id} is told once");
+            assert_eq!(
+                received.insert(id.clone(), status),
+                None,
+                "duplicate feedback for {id}"
+            );
         }
         let done = settle_batch(2, Method::DELETE, &lock, "").await;
         assert_eq!(done.status(), 204);
     }
-    assert_eq!(told, expected);
+    assert_eq!(received, expected);
 }
 
 /// Drives the device's next message to `outcome`.
-async fn come_to(device: &TestDevice, outcome: &str) {
+async fn drive_to(device: &TestDevice, outcome: &str) {
     let deliveries = if outcome == "DeliveryCountExceeded" {
         10
     } else {
@@ -160,14 +164,14 @@ async fn come_to(device: &TestDevice, outcome: &str) {
 }
 
 #[tokio::test]
-async fn a_batch_that_is_not_there_cannot_be_settled() {
+async fn an_unknown_batch_cannot_be_settled() {
     let unknown = "00000000-0abc-8001-8fed-cba987654321";
     for (method, end) in [(Method::DELETE, ""), (Method::POST, "/abandon")] {
-        let answer = settle_batch(0, method, unknown, end).await;
-        assert_refused(answer, 412_002, "DeviceMessageLockLost").await;
+        let response = settle_batch(0, method, unknown, end).await;
+        assert_refused(response, 412_002, "DeviceMessageLockLost").await;
     }
     // A partition that the hub does not have.
     let elsewhere = "00000000-0abc-8fff-8fed-cba987654321";
-    let answer = settle_batch(0, Method::DELETE, elsewhere, "").await;
-    assert_refused(answer, 412_002, "DeviceMessageLockLost").await;
+    let response = settle_batch(0, Method::DELETE, elsewhere, "").await;
+    assert_refused(response, 412_002, "DeviceMessageLockLost").await;
 }

@@ -1,4 +1,4 @@
-//! The life of a message, with a device that polls over HTTPS.
+//! The lifecycle of a message, with a device that polls over HTTPS.
 
 use std::time::Duration;
 
@@ -68,8 +68,8 @@ async fn every_form_of_a_rejection_makes_a_dead_letter_that_can_be_sent_again() 
     {
         enqueue(0, &device, &[], query).await;
         let received = receive(1, &device, "").await.unwrap();
-        let answer = settle(2, &device, Method::DELETE, &received.lock, query).await;
-        assert_eq!(answer.status(), 204, "{query}");
+        let response = settle(2, &device, Method::DELETE, &received.lock, query).await;
+        assert_eq!(response.status(), 204, "{query}");
         assert_eq!(dead_letters(&device, count + 1).await[count], "Rejected");
     }
     let letters = list(0, &device, "deadletters").await;
@@ -102,15 +102,15 @@ async fn every_form_of_a_rejection_makes_a_dead_letter_that_can_be_sent_again() 
 }
 
 #[tokio::test]
-async fn an_abandoned_message_comes_again_until_it_was_abandoned_ten_times() {
+async fn an_abandoned_message_is_redelivered_until_it_was_abandoned_ten_times() {
     let device = TestDevice::create("c2d-abandon").await;
     enqueue(0, &device, &[], "a").await;
     for count in 0..10 {
         let received = receive(count % 3, &device, "").await.unwrap();
         let counted = received.header("iothub-deliverycount");
         assert_eq!(counted, count.to_string());
-        let answer = settle(1, &device, Method::POST, &received.lock, "/abandon").await;
-        assert_eq!(answer.status(), 204);
+        let response = settle(1, &device, Method::POST, &received.lock, "/abandon").await;
+        assert_eq!(response.status(), 204);
     }
     assert!(receive(0, &device, "").await.is_none());
     assert_eq!(dead_letters(&device, 1).await, ["DeliveryCountExceeded"]);
@@ -123,12 +123,15 @@ async fn an_expired_lock_is_lost_and_does_not_count_as_a_delivery() {
     let first = receive(0, &device, "?iothub-messagelocktimeout=1")
         .await
         .unwrap();
-    let again =
-        roost_chaos::harness::until("the next delivery", crate::fixture::SOON, async || {
+    let again = roost_chaos::harness::until(
+        "the next delivery",
+        crate::fixture::WAIT_TIMEOUT,
+        async || {
             receive(1, &device, "")
                 .await
                 .ok_or_else(|| "held".to_owned())
-        });
+        },
+    );
     let second = again.await.unwrap();
     assert_eq!(second.header("iothub-deliverycount"), "0");
     let late = settle(0, &device, Method::DELETE, &first.lock, "").await;

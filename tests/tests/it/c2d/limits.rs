@@ -6,15 +6,15 @@ use roost_model::Limits;
 use roost_model::limits::{DEVICEBOUND_LOCK_RANGE, MAX_MESSAGE_ID_CHARS};
 
 use crate::c2d::back_end::{
-    ask, assert_refused, complete, enqueue, expiry, receive, send, wait_until_empty,
+    assert_refused, complete, enqueue, expiry, poll, receive, send, wait_until_empty,
 };
 use crate::fixture::TestDevice;
 
 #[tokio::test]
 async fn a_queue_holds_at_most_fifty_messages() {
     let device = TestDevice::create("c2d-depth").await;
-    let most = Limits::default().max_devicebound_messages;
-    for number in 0..most {
+    let max = Limits::default().max_devicebound_messages;
+    for number in 0..max {
         enqueue(number as usize % 3, &device, &[], &number.to_string()).await;
     }
     let name = "DeviceMaximumQueueDepthExceeded";
@@ -31,10 +31,10 @@ async fn a_queue_holds_at_most_fifty_messages() {
 #[tokio::test]
 async fn the_message_size_limit_is_exact() {
     let device = TestDevice::create("c2d-size").await;
-    let most = Limits::default().max_devicebound_bytes;
+    let max = Limits::default().max_devicebound_bytes;
     // The size includes system property values, and application property names and values.
     let headers = [("iothub-messageid", "id"), ("iothub-app-ab", "cde")];
-    let fits = vec![b'x'; most - 2 - 5];
+    let fits = vec![b'x'; max - 2 - 5];
     let taken = send(0, device.id.as_str(), &headers, fits.clone()).await;
     assert_eq!(taken.status(), 201);
     let larger = [fits.as_slice(), b"x"].concat();
@@ -49,26 +49,26 @@ async fn the_message_size_limit_is_exact() {
 #[tokio::test]
 async fn a_message_waits_for_two_days_at_most() {
     let device = TestDevice::create("c2d-ttl").await;
-    let most = Duration::from_secs(Limits::default().max_devicebound_ttl_seconds.into());
-    let longest = expiry(most);
+    let max = Duration::from_secs(Limits::default().max_devicebound_ttl_seconds.into());
+    let longest = expiry(max);
     enqueue(0, &device, &[("iothub-expiry", &longest)], "a").await;
-    let longer = expiry(most + Duration::from_secs(60));
+    let longer = expiry(max + Duration::from_secs(60));
     let refused = send(0, device.id.as_str(), &[("iothub-expiry", &longer)], "b").await;
     assert_refused(refused, 403_009, "InvalidMessageExpiryTime").await;
 }
 
 #[tokio::test]
-async fn a_request_holds_a_message_for_one_to_three_hundred_seconds() {
+async fn a_request_locks_a_message_for_one_to_three_hundred_seconds() {
     let device = TestDevice::create("c2d-hold").await;
-    let (least, most) = DEVICEBOUND_LOCK_RANGE;
-    for seconds in [least, most] {
+    let (min, max) = DEVICEBOUND_LOCK_RANGE;
+    for seconds in [min, max] {
         let query = format!("?iothub-messagelocktimeout={seconds}");
-        assert_eq!(ask(0, &device, &query).await.status(), 204);
+        assert_eq!(poll(0, &device, &query).await.status(), 204);
     }
-    let past = [least - 1, most + 1].map(|seconds| seconds.to_string());
+    let past = [min - 1, max + 1].map(|seconds| seconds.to_string());
     for seconds in past.iter().map(String::as_str).chain(["-1", "x", ""]) {
         let query = format!("?iothub-messagelocktimeout={seconds}");
-        let refused = ask(0, &device, &query).await;
+        let refused = poll(0, &device, &query).await;
         assert_refused(refused, 400_004, "ArgumentInvalid").await;
     }
 }

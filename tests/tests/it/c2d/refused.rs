@@ -7,7 +7,7 @@ use crate::c2d::back_end::{assert_refused, enqueue, receive, send, settle};
 use crate::fixture::{TestDevice, file, node, owner};
 
 #[tokio::test]
-async fn nothing_can_be_sent_to_a_device_that_is_not_there() {
+async fn nothing_can_be_sent_to_an_unknown_device() {
     for (method, path) in [
         (Method::POST, "/devices/c2d-nobody/messages/devicebound"),
         (Method::DELETE, "/devices/c2d-nobody/commands"),
@@ -19,8 +19,8 @@ async fn nothing_can_be_sent_to_a_device_that_is_not_there() {
             "/devices/c2d-nobody/messages/deadletters/1/resubmit",
         ),
     ] {
-        let answer = owner(0).authorized(method, path).send().await.unwrap();
-        assert_refused(answer, 404_001, "DeviceNotFound").await;
+        let response = owner(0).authorized(method, path).send().await.unwrap();
+        assert_refused(response, 404_001, "DeviceNotFound").await;
     }
 }
 
@@ -32,8 +32,8 @@ async fn invalid_headers_are_refused() {
         ("iothub-expiry", "tomorrow"),
         ("iothub-app-", "x"),
     ] {
-        let answer = send(0, device.id.as_str(), &[header], "").await;
-        assert_refused(answer, 400_004, "ArgumentInvalid").await;
+        let response = send(0, device.id.as_str(), &[header], "").await;
+        assert_refused(response, 400_004, "ArgumentInvalid").await;
     }
     assert!(receive(0, &device, "").await.is_none());
 }
@@ -49,8 +49,8 @@ async fn only_the_device_itself_receives_and_settles_its_messages() {
         .header("Authorization", other.credential.token());
     let refused = foreign.send().await.unwrap();
     assert_refused(refused, 401_003, "IotHubUnauthorized").await;
-    let nobody = owner(0).request(Method::GET, &path).send().await.unwrap();
-    assert_refused(nobody, 401_003, "IotHubUnauthorized").await;
+    let anonymous = owner(0).request(Method::GET, &path).send().await.unwrap();
+    assert_refused(anonymous, 401_003, "IotHubUnauthorized").await;
     let received = receive(0, &device, "").await.unwrap();
     let foreign = settle(0, &other, Method::DELETE, &received.lock, "").await;
     assert_refused(foreign, 412_002, "DeviceMessageLockLost").await;
@@ -89,6 +89,6 @@ async fn a_disabled_device_receives_nothing() {
         .header("If-Match", "*")
         .json(&body);
     assert_eq!(disabled.send().await.unwrap().status(), 200);
-    let refused = crate::c2d::back_end::ask(1, &device, "").await;
+    let refused = crate::c2d::back_end::poll(1, &device, "").await;
     assert_refused(refused, 403_012, "DeviceDisabled").await;
 }

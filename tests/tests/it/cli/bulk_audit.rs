@@ -4,7 +4,7 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{assert_refused, folder, roost, run, within};
+use super::{assert_refused, folder, path_in, roost, run};
 use crate::fixture::owner;
 
 /// Waits until the stored changes that mention `filter` contain every expected string, and returns them.
@@ -43,7 +43,7 @@ async fn the_audit_log_names_every_device_of_a_bulk_call_and_an_import() {
     assert!(request.send().await.unwrap().status().is_success());
     stored_changes("created: listed-", &ids).await;
 
-    let file = within(&folder("bulk-audit"), "devices.txt");
+    let file = path_in(&folder("bulk-audit"), "devices.txt");
     let targets = ids.iter().map(String::as_str).chain(["listed-absent"]);
     let lines = targets.map(|id| json!({"id": id, "importMode": "delete"}).to_string());
     fs::write(&file, Vec::from_iter(lines).join("\n")).unwrap();

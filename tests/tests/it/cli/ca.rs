@@ -1,21 +1,21 @@
-use super::{assert_refused, folder, roost, within};
+use super::{assert_refused, folder, path_in, roost};
 use crate::fixture::AUTHORITIES;
 
 /// Returns whether the CA is verified and how many certificates it has revoked.
 async fn listed() -> (String, String) {
-    let told = roost(&["ca", "list"]).await;
-    let line = told.lines().find(|line| line.starts_with("cli-factory"));
-    let line = line.unwrap_or_else(|| panic!("{told}"));
+    let output = roost(&["ca", "list"]).await;
+    let line = output.lines().find(|line| line.starts_with("cli-factory"));
+    let line = line.unwrap_or_else(|| panic!("{output}"));
     let words: Vec<&str> = line.split_whitespace().collect();
     (words[1].to_owned(), words[words.len() - 1].to_owned())
 }
 
 #[tokio::test]
 async fn a_ca_is_added_verified_given_a_crl_and_deleted() {
-    let _room = AUTHORITIES.lock().await;
+    let _guard = AUTHORITIES.lock().await;
     let folder = folder("ca");
     let pki = folder.to_str().unwrap();
-    let certificate = within(&folder, "ca.pem");
+    let certificate = path_in(&folder, "ca.pem");
     roost(&["pki", "device-ca", "--pki", pki]).await;
     roost(&["ca", "add", "cli-factory", &certificate]).await;
     assert_eq!(listed().await, ("no".to_owned(), "-".to_owned()));
@@ -24,20 +24,20 @@ async fn a_ca_is_added_verified_given_a_crl_and_deleted() {
     assert_refused(&wrong, "ArgumentInvalid (400)").await;
     let code = roost(&["ca", "verify", "cli-factory"]).await;
     roost(&["pki", "proof", code.trim(), "--pki", pki]).await;
-    let proof = within(&folder, "proof.pem");
+    let proof = path_in(&folder, "proof.pem");
     roost(&["ca", "verify", "cli-factory", "--proof", &proof]).await;
     assert_eq!(listed().await.0, "yes");
     roost(&["ca", "verify", "cli-factory", "--pki", pki]).await;
 
     roost(&["pki", "device-cert", "cli-lamp", "--pki", pki]).await;
-    let lamp = within(&folder, "cli-lamp.pem");
+    let lamp = path_in(&folder, "cli-lamp.pem");
     roost(&["pki", "revoke", &lamp, "--pki", pki]).await;
-    let list = within(&folder, "crl.pem");
-    let told = roost(&["ca", "crl", "cli-factory", &list]).await;
-    assert_eq!(told, "in force: 1 entries\n");
+    let list = path_in(&folder, "crl.pem");
+    let output = roost(&["ca", "crl", "cli-factory", &list]).await;
+    assert_eq!(output, "in force: 1 entries\n");
     assert_eq!(listed().await, ("yes".to_owned(), "1".to_owned()));
 
-    let absent = within(&folder, "absent.pem");
+    let absent = path_in(&folder, "absent.pem");
     assert_refused(&["ca", "add", "cli-other", &absent], "cannot read").await;
     let no_list = ["ca", "crl", "cli-factory", &certificate];
     assert_refused(&no_list, "ArgumentInvalid (400)").await;

@@ -1,19 +1,19 @@
 use reqwest::Method;
 use roost_model::DeviceId;
 
-use super::{assert_refused, folder, roost, roost_given, run, within};
+use super::{assert_refused, folder, path_in, roost, roost_with_input, run};
 use crate::fixture::{ACCEPTED, NOT_AUTHORIZED, TestDevice, connack, owner};
 
 #[tokio::test]
 async fn devices_are_created_shown_rekeyed_and_deleted() {
-    let told = roost(&[
+    let output = roost(&[
         "device", "create", "cli-one", "cli-two", "--reason", "a trial",
     ])
     .await;
     let own = roost(&["device", "connection-string", "cli-one"]).await;
     assert!(
-        told.contains(&format!("created cli-one\n  {own}")),
-        "{told}"
+        output.contains(&format!("created cli-one\n  {own}")),
+        "{output}"
     );
     assert!(own.contains(";DeviceId=cli-one;SharedAccessKey="), "{own}");
 
@@ -25,11 +25,11 @@ async fn devices_are_created_shown_rekeyed_and_deleted() {
     assert!(listed.contains("\"deviceId\":\"cli-two\""), "{listed}");
 
     let swap = ["device", "regenerate-key", "cli-one", "--key", "swap"];
-    let told = roost(&swap).await;
-    let line = told.lines().find(|line| line.contains("secondary"));
+    let output = roost(&swap).await;
+    let line = output.lines().find(|line| line.contains("secondary"));
     assert!(
         line.is_some_and(|line| line.ends_with(own.trim())),
-        "{told}"
+        "{output}"
     );
 
     assert_refused(
@@ -51,16 +51,16 @@ async fn keys_and_connection_strings_come_from_files_and_pipes() {
     let folder = folder("keys");
     let first = "MDEyMzQ1Njc4OWFiY2RlZg==";
     let second = "ZmVkY2JhOTg3NjU0MzIxMA==";
-    let file = within(&folder, "secondary");
+    let file = path_in(&folder, "secondary");
     std::fs::write(&file, format!("{second}\r\n")).unwrap();
     let create = ["device", "create", "cli-keys", "--primary-key"];
-    let words = [&create[..], &["-", "--secondary-key", &file, "--json"]].concat();
-    let told = roost_given(&words, format!("{first}\n").as_bytes()).await;
+    let arguments = [&create[..], &["-", "--secondary-key", &file, "--json"]].concat();
+    let stdout = roost_with_input(&arguments, format!("{first}\n").as_bytes()).await;
     for key in [first, second] {
-        assert!(told.contains(key), "{told}");
+        assert!(stdout.contains(key), "{stdout}");
     }
 
-    let owner = within(&folder, "owner");
+    let owner = path_in(&folder, "owner");
     std::fs::write(
         &owner,
         &crate::fixture::file().connection_strings.iothubowner,
@@ -70,7 +70,7 @@ async fn keys_and_connection_strings_come_from_files_and_pipes() {
     roost(&["device", "delete", "cli-keys", "--connection-string", &by]).await;
 
     let cut = first.trim_end_matches('=');
-    for (given, other, why) in [
+    for (given, other, cause) in [
         (cut, second, "--primary-key takes a key, a file with one"),
         ("-", "-", "another argument is `-` as well"),
         (
@@ -79,14 +79,14 @@ async fn keys_and_connection_strings_come_from_files_and_pipes() {
             "--secondary-key: cannot read /no/such/key",
         ),
     ] {
-        let words = [&create[..], &[given, "--secondary-key", other]].concat();
-        let output = run(&words, format!("{first}\n").as_bytes()).await;
-        let trouble = String::from_utf8_lossy(&output.stderr);
+        let arguments = [&create[..], &[given, "--secondary-key", other]].concat();
+        let output = run(&arguments, format!("{first}\n").as_bytes()).await;
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            !output.status.success() && trouble.contains(why),
-            "{trouble}"
+            !output.status.success() && stderr.contains(cause),
+            "{stderr}"
         );
-        assert!(!trouble.contains(cut), "{trouble}");
+        assert!(!stderr.contains(cut), "{stderr}");
     }
 }
 
@@ -94,10 +94,10 @@ async fn keys_and_connection_strings_come_from_files_and_pipes() {
 async fn a_generated_token_authenticates_its_subject() {
     let device = TestDevice::create("cli-sas").await;
     let token = roost(&["sas"]).await;
-    let answer = owner(0)
+    let response = owner(0)
         .request(Method::GET, "/devices/cli-sas")
         .header("Authorization", token.trim());
-    assert_eq!(answer.send().await.unwrap().status(), 200);
+    assert_eq!(response.send().await.unwrap().status(), 200);
 
     let connect_with = |token: &str| {
         let mut connect = device.connect_packet();

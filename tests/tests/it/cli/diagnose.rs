@@ -3,7 +3,7 @@ use std::fs;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::{assert_refused, folder, roost, within};
+use super::{assert_refused, folder, path_in, roost};
 use crate::fixture::file;
 
 /// Returns the contents of the archive's files that match a pattern.
@@ -16,7 +16,7 @@ async fn extract(archive: &str, pattern: &str) -> String {
 
 #[tokio::test]
 async fn a_diagnosis_covers_all_nodes_and_has_no_keys() {
-    let archive = within(&folder("diagnose"), "report.tar.gz");
+    let archive = path_in(&folder("diagnose"), "report.tar.gz");
     let command = ["cluster", "diagnose", "--out", &archive];
     roost(&command).await;
     let metrics = extract(&archive, "*/metrics.txt").await;
@@ -39,10 +39,10 @@ async fn a_diagnosis_covers_all_nodes_and_has_no_keys() {
 }
 
 #[tokio::test]
-async fn a_diagnosis_records_what_it_could_not_fetch() {
+async fn a_diagnosis_records_failed_requests() {
     let folder = folder("diagnose-hung");
-    let archive = within(&folder, "report.tar.gz");
-    let config = within(&folder, "node.toml");
+    let archive = path_in(&folder, "report.tar.gz");
+    let config = path_in(&folder, "node.toml");
     fs::write(&config, "authorization = hush-hush").unwrap();
     let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let via = format!("--via={}", hung.local_addr().unwrap());

@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{assert_refused, folder, roost, roost_given, run, within};
+use super::{assert_refused, folder, path_in, roost, roost_with_input, run};
 use crate::fixture::owner;
 
 fn line(id: &str) -> String {
@@ -27,7 +27,7 @@ fn utf16(text: &str) -> Vec<u8> {
 #[tokio::test]
 async fn files_saved_by_other_programs_are_imported() {
     let folder = folder("files");
-    let file = within(&folder, "devices.txt");
+    let file = path_in(&folder, "devices.txt");
     let doubled = |id: &str| format!("\"{}\"\r\n", line(id).replace('"', "\"\""));
     let pretty = |id: &str| {
         let value: Value = serde_json::from_str(&line(id)).unwrap();
@@ -37,7 +37,7 @@ async fn files_saved_by_other_programs_are_imported() {
         "identity": {"status": "enabled", "capabilities": {"iotEdge": false}},
         "twin": {"tags": {"ort": "Köln"}, "properties": {"desired": {}}},
     }}});
-    for (id, bytes, told) in [
+    for (id, bytes, expected) in [
         ("cli-form-shell", utf16(&line("cli-form-shell")), "1 line"),
         (
             "cli-form-excel",
@@ -57,10 +57,10 @@ async fn files_saved_by_other_programs_are_imported() {
         ("cli-form-state", state.to_string().into_bytes(), "1 device"),
     ] {
         fs::write(&file, bytes).unwrap();
-        let answer = roost(&["import", &file]).await;
+        let response = roost(&["import", &file]).await;
         assert!(
-            answer.starts_with(&format!("imported {told}")),
-            "{id}: {answer}"
+            response.starts_with(&format!("imported {expected}")),
+            "{id}: {response}"
         );
         assert_eq!(town_of(id).await, "Köln", "{id}");
     }
@@ -69,7 +69,7 @@ async fn files_saved_by_other_programs_are_imported() {
 #[tokio::test]
 async fn a_file_that_cannot_be_read_is_named_once_and_changes_nothing() {
     let folder = folder("unreadable");
-    let file = within(&folder, "devices.txt");
+    let file = path_in(&folder, "devices.txt");
     let mut ansi = format!("{}\n", json!({"id": "cli-ansi-1"})).into_bytes();
     ansi.extend(b"{\"id\":\"cli-ansi-2\",\"tags\":{\"ort\":\"K\xf6ln\"}}\n");
     fs::write(&file, ansi).unwrap();
@@ -79,9 +79,9 @@ async fn a_file_that_cannot_be_read_is_named_once_and_changes_nothing() {
     fs::write(&file, "cli-one\ncli-two\ncli-three\n").unwrap();
     assert_refused(&["import", &file], "line 1 is neither a JSON document").await;
     fs::write(&file, "{'id':'cli-1'}\n{'id':'cli-2'}\n").unwrap();
-    let told =
+    let output =
         "2 × ArgumentInvalid: column 2: JSON has double quotes (\"), not single ones (lines 1, 2)";
-    assert_refused(&["import", &file], told).await;
+    assert_refused(&["import", &file], output).await;
     let place = folder.to_str().unwrap();
     assert_refused(&["import", place], "it is a folder, not a file").await;
     assert_refused(&["export", place], "it is a folder, not a file").await;
@@ -90,18 +90,18 @@ async fn a_file_that_cannot_be_read_is_named_once_and_changes_nothing() {
 #[tokio::test]
 async fn devices_go_through_pipes_and_links() {
     let folder = folder("pipes");
-    let errors = within(&folder, "errors");
-    let words = ["import", "-", "--errors", &errors];
-    let told = roost_given(&words, line("cli-piped").as_bytes()).await;
-    assert!(told.starts_with("imported 1 line"), "{told}");
+    let errors = path_in(&folder, "errors");
+    let arguments = ["import", "-", "--errors", &errors];
+    let output = roost_with_input(&arguments, line("cli-piped").as_bytes()).await;
+    assert!(output.starts_with("imported 1 line"), "{output}");
     assert!(
         roost(&["export", "-"])
             .await
             .contains("\"id\":\"cli-piped\"")
     );
 
-    let link = within(&folder, "latest");
-    let target = within(&folder, "today");
+    let link = path_in(&folder, "latest");
+    let target = path_in(&folder, "today");
     fs::write(&target, "old").unwrap();
     symlink("today", &link).unwrap();
     roost(&["export", &link]).await;
@@ -113,9 +113,9 @@ async fn devices_go_through_pipes_and_links() {
         0o600
     );
 
-    let pipe = within(&folder, "pipe");
-    let made = std::process::Command::new("mkfifo").arg(&pipe).status();
-    assert!(made.unwrap().success());
+    let pipe = path_in(&folder, "pipe");
+    let created = std::process::Command::new("mkfifo").arg(&pipe).status();
+    assert!(created.unwrap().success());
     let reading = {
         let pipe = pipe.clone();
         tokio::task::spawn_blocking(move || fs::read_to_string(pipe))
@@ -129,10 +129,10 @@ async fn devices_go_through_pipes_and_links() {
 #[tokio::test]
 async fn export_and_import_round_trip() {
     let folder = folder("again");
-    let file = within(&folder, "devices.txt");
+    let file = path_in(&folder, "devices.txt");
     let gate = json!({"id": "cli-again-gate", "capabilities": {"iotEdge": true}});
     let module = json!({"id": "cli-again-gate", "moduleId": "filter"});
-    roost_given(&["import", "-"], format!("{gate}\n{module}\n").as_bytes()).await;
+    roost_with_input(&["import", "-"], format!("{gate}\n{module}\n").as_bytes()).await;
     let own = |text: &str| {
         let lines = text.lines().filter(|line| line.contains("cli-again-gate"));
         let mut lines: Vec<String> = lines.map(str::to_owned).collect();
@@ -164,16 +164,16 @@ async fn export_and_import_round_trip() {
 #[tokio::test]
 async fn json_is_passed_inline_or_as_a_file() {
     let folder = folder("json");
-    let file = within(&folder, "desired.json");
+    let file = path_in(&folder, "desired.json");
     roost(&["device", "create", "cli-json"]).await;
     fs::write(&file, utf16("{\r\n  \"interval\": 10\r\n}\r\n")).unwrap();
     let update = ["twin", "update", "cli-json", "--desired"];
-    let told = roost(&[&update[..], &[&file]].concat()).await;
-    assert!(told.contains("\"interval\": 10"), "{told}");
+    let stdout = roost(&[&update[..], &[&file]].concat()).await;
+    assert!(stdout.contains("\"interval\": 10"), "{stdout}");
     let output = run(&[&update[..], &["-"]].concat(), b"{interval:10}").await;
-    let trouble = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
-        trouble.contains("names and strings need double quotes"),
-        "{trouble}"
+        stderr.contains("names and strings need double quotes"),
+        "{stderr}"
     );
 }

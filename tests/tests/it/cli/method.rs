@@ -10,7 +10,7 @@ async fn a_device_is_called_and_its_answer_printed() {
 
     let mut connection = device.attach(node(2));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
-    let answering = tokio::task::spawn_blocking(move || {
+    let responder = tokio::task::spawn_blocking(move || {
         for _ in 0..2 {
             let (rid, payload) = request(&mut connection, "reboot");
             assert_eq!(payload, br#"{"delay":1}"#);
@@ -18,16 +18,19 @@ async fn a_device_is_called_and_its_answer_printed() {
         }
     });
     let invoke = [&invoke[..], &["--payload", r#"{"delay":1}"#]].concat();
-    let told = roost(&invoke).await;
-    assert!(told.starts_with("cli-method answered 201 after "), "{told}");
-    assert!(told.ends_with("{\n  \"ok\": true\n}\n"), "{told}");
-    let told = roost(&[&invoke[..], &["--json"]].concat()).await;
-    assert_eq!(told, "{\"status\":201,\"payload\":{\"ok\":true}}\n");
-    answering.await.unwrap();
+    let output = roost(&invoke).await;
+    assert!(
+        output.starts_with("cli-method answered 201 after "),
+        "{output}"
+    );
+    assert!(output.ends_with("{\n  \"ok\": true\n}\n"), "{output}");
+    let output = roost(&[&invoke[..], &["--json"]].concat()).await;
+    assert_eq!(output, "{\"status\":201,\"payload\":{\"ok\":true}}\n");
+    responder.await.unwrap();
 
     let invoke = ["method", "invoke", "cli-method", "reboot", "--payload"];
     let text = [&invoke[..], &["now"]].concat();
     assert_refused(&text, "the payload is not JSON").await;
-    let hasty = [&invoke[..], &["1", "--response-timeout", "1s"]].concat();
-    assert_refused(&hasty, "ArgumentInvalid (400)").await;
+    let short_timeout = [&invoke[..], &["1", "--response-timeout", "1s"]].concat();
+    assert_refused(&short_timeout, "ArgumentInvalid (400)").await;
 }

@@ -5,7 +5,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use super::{assert_refused, command, roost};
 use crate::fixture::{TestDevice, owner};
 
-async fn say(device: &TestDevice, body: &str) {
+async fn send_event(device: &TestDevice, body: &str) {
     let path = format!("/devices/{}/messages/events", device.id);
     let request = owner(0)
         .request(Method::POST, &path)
@@ -22,19 +22,21 @@ async fn events_are_printed_from_the_beginning_and_live() {
     let monitor = ["monitor-events", "--device", "cli-events"];
     let monitor = [&monitor[..], &["--partition", &partition]].concat();
     for body in ["one", "two"] {
-        say(&device, body).await;
+        send_event(&device, body).await;
     }
     let earliest = [&monitor[..], &["--from", "earliest", "--count"]].concat();
-    let told = roost(&[&earliest[..], &["3", "--json"]].concat()).await;
-    let events = told.lines().map(|line| serde_json::from_str(line).unwrap());
+    let stdout = roost(&[&earliest[..], &["3", "--json"]].concat()).await;
+    let events = stdout
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap());
     let bodies: Vec<Value> = events
         .map(|event: Value| event["bodyText"].clone())
         .collect();
     // The first event is the device's creation.
     assert_eq!(bodies[1..], ["one", "two"]);
-    let told = roost(&[&earliest[..], &["2"]].concat()).await;
+    let stdout = roost(&[&earliest[..], &["2"]].concat()).await;
     for part in ["cli-events", "one", "hall"] {
-        assert!(told.contains(part), "{part}: {told}");
+        assert!(stdout.contains(part), "{part}: {stdout}");
     }
 
     let mut live = command(&[&monitor[..], &["--count", "1"]].concat())
@@ -43,10 +45,13 @@ async fn events_are_printed_from_the_beginning_and_live() {
     let mut notices = BufReader::new(live.stderr.take().unwrap()).lines();
     let notice = notices.next_line().await.unwrap().unwrap();
     assert!(notice.starts_with("reading 1 partitions from now on"));
-    say(&device, "three").await;
+    send_event(&device, "three").await;
     let output = live.wait_with_output().await.unwrap();
-    let told = String::from_utf8(output.stdout).unwrap();
-    assert!(told.contains("three") && !told.contains("two"), "{told}");
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        stdout.contains("three") && !stdout.contains("two"),
+        "{stdout}"
+    );
 
     let unknown = ["monitor-events", "--partition", "99"];
     assert_refused(&unknown, "there is no partition 99; the hub has 4").await;

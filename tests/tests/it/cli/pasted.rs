@@ -29,14 +29,14 @@ async fn a_connection_string_error_is_reported_once() {
     let own = &file().connection_strings.iothubowner;
     let first = own.split(';').next().unwrap();
     let cut = own.strip_suffix('=').unwrap();
-    for (pasted, told) in [
+    for (pasted, expected) in [
         (first, "the shell ends it at the first ;"),
         (cut, "such as a = at its end"),
         (&file().event_hub, "the Event Hubs-compatible endpoint"),
     ] {
         let output = listed(&[("ROOST_CONNECTION_STRING", pasted)]).await;
-        let trouble = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(trouble.matches(told).count(), 1, "{trouble}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(stderr.matches(expected).count(), 1, "{stderr}");
     }
 }
 

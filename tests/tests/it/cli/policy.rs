@@ -2,32 +2,34 @@ use super::{assert_refused, roost};
 use crate::fixture::POLICIES;
 
 /// The connection string with one of a policy's keys, as a command has printed it.
-fn printed<'a>(told: &'a str, key: &str) -> &'a str {
-    let line = told.lines().find_map(|line| line.trim().strip_prefix(key));
-    line.unwrap_or_else(|| panic!("{told}")).trim()
+fn printed<'a>(output: &'a str, key: &str) -> &'a str {
+    let line = output
+        .lines()
+        .find_map(|line| line.trim().strip_prefix(key));
+    line.unwrap_or_else(|| panic!("{output}")).trim()
 }
 
 #[tokio::test]
 async fn a_policy_is_made_used_changed_and_deleted() {
-    let _room = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let create = ["policy", "create", "cli-viewer", "--rights"];
-    let told = roost(&[&create[..], &["ServiceConnect"]].concat()).await;
-    let first = printed(&told, "primary").to_owned();
-    assert_eq!(roost(&["policy", "show", "cli-viewer"]).await, told);
+    let output = roost(&[&create[..], &["ServiceConnect"]].concat()).await;
+    let first = printed(&output, "primary").to_owned();
+    assert_eq!(roost(&["policy", "show", "cli-viewer"]).await, output);
     let listed = roost(&["policy", "list"]).await;
     let line = listed.lines().find(|line| line.starts_with("cli-viewer"));
     assert!(line.is_some_and(|line| line.ends_with("ServiceConnect")));
 
     let list = ["device", "list", "--top", "1", "--connection-string"];
-    let words = [&list[..], &[first.as_str()]].concat();
-    assert_refused(&words, "IotHubUnauthorizedAccess (401)").await;
+    let arguments = [&list[..], &[first.as_str()]].concat();
+    assert_refused(&arguments, "IotHubUnauthorizedAccess (401)").await;
     let rights = "ServiceConnect,RegistryRead";
     roost(&["policy", "update", "cli-viewer", "--rights", rights]).await;
-    roost(&words).await;
+    roost(&arguments).await;
 
-    let told = roost(&["policy", "rotate-key", "cli-viewer", "primary"]).await;
-    assert_ne!(printed(&told, "primary"), first);
-    assert_refused(&words, "IotHubUnauthorized (401)").await;
+    let output = roost(&["policy", "rotate-key", "cli-viewer", "primary"]).await;
+    assert_ne!(printed(&output, "primary"), first);
+    assert_refused(&arguments, "IotHubUnauthorized (401)").await;
 
     let again = [&create[..], &["ServiceConnect"]].concat();
     assert_refused(&again, "there is a policy named cli-viewer already").await;

@@ -18,8 +18,8 @@ async fn rows_are_printed_as_a_table_or_as_json() {
     }
     let query = "SELECT deviceId, tags.line AS line FROM devices \
                  WHERE tags.line = 'cli-query' ORDER BY deviceId";
-    let told = roost(&["query", query]).await;
-    let lines: Vec<Vec<&str>> = told
+    let output = roost(&["query", query]).await;
+    let lines: Vec<Vec<&str>> = output
         .lines()
         .map(|line| line.split_whitespace().collect())
         .collect();
@@ -31,13 +31,13 @@ async fn rows_are_printed_as_a_table_or_as_json() {
     ];
     assert_eq!(lines, expected);
 
-    let told = roost(&["query", query, "--max", "1", "--json"]).await;
+    let output = roost(&["query", query, "--max", "1", "--json"]).await;
     assert_eq!(
-        told,
+        output,
         "{\"deviceId\":\"cli-query-a\",\"line\":\"cli-query\"}\n"
     );
-    let told = roost(&["query", query, "--max", "1"]).await;
-    assert!(told.ends_with("(1 rows; there are more, see --max)\n"));
+    let output = roost(&["query", query, "--max", "1"]).await;
+    assert!(output.ends_with("(1 rows; there are more, see --max)\n"));
 
     assert_refused(&["query", "SELECT * FORM devices"], "invalid query").await;
     let unknown = ["query", "SELECT * FROM devices", "--via", "127.0.10.99"];

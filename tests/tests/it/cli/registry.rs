@@ -1,4 +1,4 @@
-//! Updates of devices, modules and consumer groups, and what a terminal shows of them.
+//! Updates of devices, modules and consumer groups, and their terminal output.
 
 use std::process::Stdio;
 

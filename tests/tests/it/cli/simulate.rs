@@ -11,60 +11,60 @@ use crate::fixture::{TestDevice, node, owner};
 async fn simulated_devices_connect_send_and_disconnect() {
     let simulate = ["simulate", "--prefix", "cli-sim-", "--devices", "3"];
     let rest = ["--rate", "20", "--duration", "3s", "--json", "--cleanup"];
-    let told = roost(&[&simulate[..], &rest].concat()).await;
-    let summary: Value = serde_json::from_str(&told).unwrap();
+    let output = roost(&[&simulate[..], &rest].concat()).await;
+    let summary: Value = serde_json::from_str(&output).unwrap();
     assert!(summary["sent"].as_u64() > Some(0), "{summary}");
     assert_eq!(summary["sent"], summary["acknowledged"]);
     let device: DeviceId = "cli-sim-0001".parse().unwrap();
     assert!(owner(0).device(&device).await.is_err());
 
-    let hurried = [&simulate[..], &["--rate", "0"]].concat();
-    assert_refused(&hurried, "write a number from 0.001 to 10000, or max").await;
+    let zero_rate = [&simulate[..], &["--rate", "0"]].concat();
+    assert_refused(&zero_rate, "write a number from 0.001 to 10000, or max").await;
 }
 
 /// A proxy between the device and its node drops a message, and then some connections.
 #[tokio::test]
-async fn what_is_in_flight_at_the_end_is_acknowledged_over_another_connection() {
+async fn messages_in_flight_at_shutdown_are_acknowledged_over_another_connection() {
     let device = TestDevice::create("cli-end-0001").await;
     let (node, via) = (node(1), node(1).address.to_string());
-    let between = TcpListener::bind((node.address, 0)).await.unwrap();
-    let port = between.local_addr().unwrap().port().to_string();
+    let proxy = TcpListener::bind((node.address, 0)).await.unwrap();
+    let port = proxy.local_addr().unwrap().port().to_string();
     let simulate = ["simulate", "--prefix", "cli-end-", "--devices", "1"];
     let rest = ["--rate", "50", "--duration", "forever"];
-    let place = ["--json", "--via", &via, "--port", &port];
-    let simulation = command(&[&simulate[..], &rest, &place].concat())
+    let target = ["--json", "--via", &via, "--port", &port];
+    let simulation = command(&[&simulate[..], &rest, &target].concat())
         .spawn()
         .unwrap();
 
-    let (mut outside, _) = between.accept().await.unwrap();
-    let mut inside = TcpStream::connect(node.mqtt_address()).await.unwrap();
+    let (mut downstream, _) = proxy.accept().await.unwrap();
+    let mut upstream = TcpStream::connect(node.mqtt_address()).await.unwrap();
     tokio::select! {
-        ended = copy_bidirectional(&mut outside, &mut inside) => panic!("{ended:?}"),
+        ended = copy_bidirectional(&mut downstream, &mut upstream) => panic!("{ended:?}"),
         _ = device.wait_for_events(1) => {}
     }
     let mut lost = [0; 64];
-    assert!(outside.read(&mut lost).await.unwrap() > 0);
+    assert!(downstream.read(&mut lost).await.unwrap() > 0);
     let interrupt = ["-INT", &simulation.id().unwrap().to_string()];
-    let told = Command::new("kill").args(interrupt).status().await;
-    assert!(told.unwrap().success());
-    drop((outside, inside));
+    let status = Command::new("kill").args(interrupt).status().await;
+    assert!(status.unwrap().success());
+    drop((downstream, upstream));
     for _ in 0..3 {
-        drop(between.accept().await.unwrap());
+        drop(proxy.accept().await.unwrap());
     }
-    let carry_on = async {
+    let relay = async {
         loop {
-            let (mut outside, _) = between.accept().await.unwrap();
-            let mut inside = TcpStream::connect(node.mqtt_address()).await.unwrap();
-            // It ends when the device has gone.
-            let _ = copy_bidirectional(&mut outside, &mut inside).await;
+            let (mut downstream, _) = proxy.accept().await.unwrap();
+            let mut upstream = TcpStream::connect(node.mqtt_address()).await.unwrap();
+            // The copy ends when the device disconnects.
+            let _ = copy_bidirectional(&mut downstream, &mut upstream).await;
         }
     };
     let output = tokio::select! {
         output = simulation.wait_with_output() => output.unwrap(),
-        () = carry_on => unreachable!("it has no end"),
+        () = relay => unreachable!("the relay never returns"),
     };
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{trouble}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(summary["sent"], summary["acknowledged"]);
     assert!(summary["resent"].as_u64() > Some(0), "{summary}");

@@ -4,15 +4,15 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use super::{assert_refused, command, folder, roost, roost_given, within};
-use crate::fixture::{NOTIFICATIONS, SOON, TestDevice, owner};
+use super::{assert_refused, command, folder, path_in, roost, roost_with_input};
+use crate::fixture::{NOTIFICATIONS, TestDevice, WAIT_TIMEOUT, owner};
 
 #[tokio::test]
 async fn a_file_is_put_listed_fetched_and_deleted() {
     let folder = folder("stored-files");
     let name = "cli-files/März 100%+.bin";
-    let source = within(&folder, "fw.bin");
-    let copy = within(&folder, "copy.bin");
+    let source = path_in(&folder, "fw.bin");
+    let copy = path_in(&folder, "copy.bin");
     let bytes = b"firmware 2.1\n".repeat(100_000);
     std::fs::write(&source, &bytes).unwrap();
 
@@ -25,7 +25,7 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
     roost(&["files", "get", name, &copy]).await;
     assert!(std::fs::read(&copy).unwrap() == bytes);
 
-    roost_given(
+    roost_with_input(
         &[
             "files",
             "put",
@@ -61,7 +61,7 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
         assert_eq!(
             output.status.success(),
             is_first,
-            "a file that nobody has named is not replaced: {output:?}"
+            "the default output file must not be overwritten: {output:?}"
         );
     }
     assert_eq!(
@@ -87,7 +87,7 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
 
 #[tokio::test]
 async fn watch_prints_an_upload_when_its_device_reports_it() {
-    let _alone = NOTIFICATIONS.lock().await;
+    let _guard = NOTIFICATIONS.lock().await;
     let hub = owner(0);
     let device = TestDevice::create("cli-watch").await;
     let mut watch = command(&["files", "watch"]).spawn().unwrap();
@@ -95,11 +95,11 @@ async fn watch_prints_an_upload_when_its_device_reports_it() {
         let request = hub
             .request(Method::POST, &format!("/devices/cli-watch/{path}"))
             .json(&body);
-        let answer = request
+        let response = request
             .header("Authorization", device.credential.token())
             .send()
             .await;
-        answer.unwrap().error_for_status().unwrap()
+        response.unwrap().error_for_status().unwrap()
     };
     let info: Value = post("files", json!({ "blobName": "a.txt" }))
         .await
@@ -135,6 +135,8 @@ async fn watch_prints_an_upload_when_its_device_reports_it() {
             .ends_with(" 3 B  cli-watch/a.txt")
         {}
     };
-    tokio::time::timeout(SOON.limit, printed).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT.limit, printed)
+        .await
+        .unwrap();
     watch.kill().await.unwrap();
 }

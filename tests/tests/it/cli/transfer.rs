@@ -3,7 +3,7 @@ use std::fs;
 use roost_model::DeviceId;
 use serde_json::{Value, json};
 
-use super::{assert_refused, folder, roost, run, within};
+use super::{assert_refused, folder, path_in, roost, run};
 use crate::fixture::{POLICIES, owner};
 
 /// The lines of an export that are about the devices of this test.
@@ -18,8 +18,8 @@ fn own_lines(file: &str) -> Vec<Value> {
 #[tokio::test]
 async fn devices_are_imported_and_exported() {
     let folder = folder("transfer");
-    let devices = within(&folder, "in.txt");
-    let export = within(&folder, "out.txt");
+    let devices = path_in(&folder, "in.txt");
+    let export = path_in(&folder, "out.txt");
     let lines = [
         json!({"id": "cli-moved-1", "importMode": "create", "status": "enabled"}),
         json!({"id": "cli moved", "importMode": "create", "status": "enabled"}),
@@ -32,8 +32,8 @@ async fn devices_are_imported_and_exported() {
     let error: Value = serde_json::from_str(&errors).unwrap();
     assert_eq!(error["line"], 2, "{error}");
 
-    let told = roost(&["export", &export]).await;
-    assert!(told.starts_with("exported "), "{told}");
+    let output = roost(&["export", &export]).await;
+    assert!(output.starts_with("exported "), "{output}");
     let mut moved = own_lines(&export);
     moved.sort_by_key(|line| line["id"].to_string());
     let state = |line: &Value| (line["id"].clone(), line["status"].clone());
@@ -60,17 +60,17 @@ async fn devices_are_imported_and_exported() {
     let device: DeviceId = "cli-moved-1".parse().unwrap();
     assert!(owner(0).device(&device).await.is_err());
 
-    let absent = within(&folder, "absent.txt");
+    let absent = path_in(&folder, "absent.txt");
     assert_refused(&["import", &absent], "cannot read").await;
-    let nowhere = within(&folder, "nowhere/out.txt");
+    let nowhere = path_in(&folder, "nowhere/out.txt");
     assert_refused(&["export", &nowhere], "nowhere").await;
 }
 
 #[tokio::test]
-async fn an_export_says_what_its_policy_may_not_see() {
-    let _room = POLICIES.lock().await;
+async fn an_export_reports_data_that_its_policy_cannot_read() {
+    let _guard = POLICIES.lock().await;
     let folder = folder("inventory");
-    let export = within(&folder, "out.txt");
+    let export = path_in(&folder, "out.txt");
     let create = [
         "policy",
         "create",
@@ -78,16 +78,16 @@ async fn an_export_says_what_its_policy_may_not_see() {
         "--rights",
         "RegistryRead",
     ];
-    let told = roost(&create).await;
-    let own = told
+    let stdout = roost(&create).await;
+    let own = stdout
         .lines()
         .find_map(|line| line.trim().strip_prefix("primary"));
     let own = own.unwrap().trim();
     let output = run(&["export", &export, "--connection-string", own], b"").await;
-    let trouble = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{trouble}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     let notice = "without twins: the connection string's policy lacks ServiceConnect\n";
-    assert!(trouble.ends_with(notice), "{trouble}");
+    assert!(stderr.ends_with(notice), "{stderr}");
     let output = run(&["export", &export], b"").await;
     assert!(output.stderr.is_empty(), "{output:?}");
     roost(&["policy", "delete", "cli-inventory"]).await;

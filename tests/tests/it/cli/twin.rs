@@ -1,7 +1,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{assert_refused, roost, roost_given};
+use super::{assert_refused, roost, roost_with_input};
 use crate::fixture::{TestDevice, owner};
 
 async fn twin(device: &TestDevice) -> Value {
@@ -14,23 +14,23 @@ async fn a_twin_is_changed_replaced_and_shown() {
     let device = TestDevice::create("cli-twin").await;
     let tags = r#"{"site":"north","floor":3}"#;
     let desired = r#"{"interval":10}"#;
-    let words = ["twin", "update", "cli-twin", "--tags", tags];
-    let told = roost(&[&words[..], &["--desired", desired]].concat()).await;
-    assert!(told.contains("\"interval\": 10"), "{told}");
+    let arguments = ["twin", "update", "cli-twin", "--tags", tags];
+    let output = roost(&[&arguments[..], &["--desired", desired]].concat()).await;
+    assert!(output.contains("\"interval\": 10"), "{output}");
 
-    let words = ["twin", "update", "cli-twin", "--replace", "--json"];
-    let words = [&words[..], &["--desired", "-"]].concat();
-    let told = roost_given(&words, b"\xef\xbb\xbf{\"only\":\"this\"}").await;
-    let told: Value = serde_json::from_str(&told).unwrap();
+    let arguments = ["twin", "update", "cli-twin", "--replace", "--json"];
+    let arguments = [&arguments[..], &["--desired", "-"]].concat();
+    let output = roost_with_input(&arguments, b"\xef\xbb\xbf{\"only\":\"this\"}").await;
+    let output: Value = serde_json::from_str(&output).unwrap();
     let now = twin(&device).await;
-    assert_eq!(told, now);
+    assert_eq!(output, now);
     assert_eq!(now["tags"], json!({"site": "north", "floor": 3}));
     assert_eq!(now["properties"]["desired"]["only"], "this");
     assert_eq!(now["properties"]["desired"]["interval"], Value::Null);
 
-    let told = roost(&["twin", "show", "cli-twin"]).await;
-    assert!(told.contains("desired (version 3)"), "{told}");
-    assert!(!told.contains("$metadata"), "{told}");
+    let output = roost(&["twin", "show", "cli-twin"]).await;
+    assert!(output.contains("desired (version 3)"), "{output}");
+    assert!(!output.contains("$metadata"), "{output}");
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn an_invalid_update_leaves_the_twin_unchanged() {
     let device = TestDevice::create("cli-twin-wrong").await;
     let before = twin(&device).await;
     let update = ["twin", "update", "cli-twin-wrong"];
-    for (rest, why) in [
+    for (rest, cause) in [
         (
             &["--tags", "null", "--if-match", "AAAA"][..],
             "PreconditionFailed (412)",
@@ -48,7 +48,7 @@ async fn an_invalid_update_leaves_the_twin_unchanged() {
         (&["--desired", r#"{"a.b":1}"#], "(400)"),
         (&[], "--tags <JSON>"),
     ] {
-        assert_refused(&[&update[..], rest].concat(), why).await;
+        assert_refused(&[&update[..], rest].concat(), cause).await;
     }
     assert_eq!(twin(&device).await, before);
     assert_refused(&["twin", "show", "cli-nobody"], "DeviceNotFound (404)").await;

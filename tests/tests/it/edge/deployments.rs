@@ -49,7 +49,7 @@ async fn hub_with_gateway(name: &str) -> TestCluster {
     hub
 }
 
-/// Gives the agent keys, and reports as it does once it has tried a deployment.
+/// Sets the Edge agent's keys, and reports a deployment result as the agent.
 async fn report_status(hub: &TestCluster, code: u16) {
     let key = SymmetricKey::from_bytes(vec![7; 32]).unwrap();
     let keys = json!({"primaryKey": key.to_base64(), "secondaryKey": key.to_base64()});
@@ -169,7 +169,7 @@ async fn layers_apply_to_the_highest_priority_base_and_are_removed_with_their_mo
         .unwrap();
     let last = wait_for(&hub, AGENT, "/properties/desired/modules", json!({})).await;
 
-    println!("without a base the device keeps what it has, and layers do nothing");
+    println!("without a base the device keeps its modules, and layers do nothing");
     roost(&hub, &["configuration", "delete", "base"])
         .await
         .unwrap();

@@ -32,7 +32,7 @@ async fn node_reads_and_patches_a_digital_twin_and_invokes_commands() {
     node_js::run("digital_twin.js", &arguments).await.unwrap();
 }
 
-/// Applies a JSON Patch as strictly as RFC 6902 asks.
+/// Applies a JSON Patch strictly according to RFC 6902.
 fn apply(document: &mut Value, patch: &Value) {
     for operation in patch.as_array().unwrap() {
         let (parent, name) = operation["path"]
@@ -97,8 +97,8 @@ async fn change_events_applied_in_order_give_the_digital_twin_also_through_a_rou
     let first = hub.owner().end_of(oven.partition).await.unwrap();
 
     let patch = async |path: &str, body: Value| {
-        let answer = hub.request(Method::PATCH, path).json(&body).send().await;
-        answer.unwrap().error_for_status().unwrap();
+        let response = hub.request(Method::PATCH, path).json(&body).send().await;
+        response.unwrap().error_for_status().unwrap();
     };
     report(
         &mut session,

@@ -1,4 +1,4 @@
-//! The calls and sessions of the IoT Edge runtime; the stories are in `node/edge.js`.
+//! The calls and sessions of the IoT Edge runtime; the scenarios are in `node/edge.js`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use roost_chaos::harness::{ServiceClient, from_now};
 use crate::fixture::{TestCluster, file, owner};
 use crate::sdk::node_js;
 
-async fn run_at(story: &str, nodes: &str, owner: &ServiceClient, ca: &Path) {
+async fn run_at(scenario: &str, nodes: &str, owner: &ServiceClient, ca: &Path) {
     let token = owner.token(&[], from_now(Duration::from_secs(3600)));
     let arguments = [
-        ("story", story),
+        ("story", scenario),
         ("nodes", nodes),
         ("token", token.as_str()),
         ("trust", ca.to_str().unwrap()),
@@ -19,10 +19,10 @@ async fn run_at(story: &str, nodes: &str, owner: &ServiceClient, ca: &Path) {
     node_js::run("edge.js", &arguments).await.unwrap();
 }
 
-async fn run(story: &str) {
+async fn run(scenario: &str) {
     let nodes = file().nodes.iter().map(|node| node.address.to_string());
     run_at(
-        story,
+        scenario,
         &Vec::from_iter(nodes).join(","),
         &owner(0),
         &file().ca,
@@ -46,7 +46,7 @@ async fn a_gateway_never_acts_for_a_device_that_is_not_below_it() {
 }
 
 #[tokio::test]
-async fn revoking_a_gateway_cuts_all_below_it_before_the_answer() {
+async fn revoking_a_gateway_disconnects_its_descendants_before_the_response() {
     run("revocation").await;
 }
 

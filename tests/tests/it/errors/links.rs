@@ -9,16 +9,20 @@ use roost_chaos::harness::from_now;
 use roost_model::ErrorCode;
 
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestDevice, event_stream, group_at, node, owner, telemetry_of,
+    RawAmqp, TELEMETRY, TestDevice, create_consumer_group, event_stream, node, owner,
+    telemetry_address,
 };
 
-fn assert_told(what: &str, farewell: &Farewell, condition: &str, code: ErrorCode) {
-    assert_eq!(farewell.what, "detach", "{what}: {farewell:?}");
-    assert_eq!(farewell.condition, condition, "{what}: {farewell:?}");
-    assert_eq!(farewell.code, code.name(), "{what}: {farewell:?}");
+fn assert_detached(case: &str, farewell: &Farewell, condition: &str, code: ErrorCode) {
+    assert_eq!(farewell.what, "detach", "{case}: {farewell:?}");
+    assert_eq!(farewell.condition, condition, "{case}: {farewell:?}");
+    assert_eq!(farewell.code, code.name(), "{case}: {farewell:?}");
     let text = format!("ErrorCode:{};", code.name());
-    let told = farewell.description.strip_prefix(&text);
-    assert!(told.is_some_and(|told| !told.is_empty()), "{farewell:?}");
+    let description = farewell.description.strip_prefix(&text);
+    assert!(
+        description.is_some_and(|description| !description.is_empty()),
+        "{farewell:?}"
+    );
 }
 
 /// Connects as the hub's owner.
@@ -31,10 +35,10 @@ fn back_end(index: usize) -> Peer {
 }
 
 #[tokio::test]
-async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
+async fn a_link_to_an_unknown_address_and_one_in_the_wrong_direction_get_different_errors() {
     let mut peer = back_end(0);
     let stream = event_stream();
-    let nobody = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
+    let unknown = format!("{stream}/ConsumerGroups/nobody/Partitions/0");
     let beyond = format!("{stream}/ConsumerGroups/$Default/Partitions/9999");
     let missing = "amqp:not-found";
     let not_allowed = "amqp:not-allowed";
@@ -42,7 +46,7 @@ async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
         (
             10,
             Role::Receiver,
-            nobody.as_str(),
+            unknown.as_str(),
             missing,
             ErrorCode::AmqpAddressNotFound,
         ),
@@ -77,14 +81,14 @@ async fn a_link_to_nothing_and_one_in_the_wrong_direction_are_told_apart() {
     ] {
         let attach = frames::attach(handle, role, address);
         let refused = peer.attach(&attach).unwrap().unwrap_err();
-        assert_told(address, &refused, condition, code);
+        assert_detached(address, &refused, condition, code);
     }
 }
 
 #[tokio::test]
 async fn a_reader_with_a_lower_owner_level_is_refused_or_displaced() {
     let mut peer = back_end(1);
-    let address = group_at(1, "errors-levels", 2).await;
+    let address = create_consumer_group(1, "errors-levels", 2).await;
     let with_level = |handle: u32, level: i64| Attach {
         properties: Some(Map::new().symbol("com.microsoft:epoch", level)),
         ..frames::attach(handle, Role::Receiver, &address)
@@ -92,11 +96,11 @@ async fn a_reader_with_a_lower_owner_level_is_refused_or_displaced() {
     let code = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
     peer.attached(&with_level(10, 7)).unwrap();
     let refused = peer.attach(&with_level(11, 6)).unwrap().unwrap_err();
-    assert_told("a lower level", &refused, "amqp:link:stolen", code);
+    assert_detached("a lower level", &refused, "amqp:link:stolen", code);
     let mut other = back_end(1);
     other.attached(&with_level(10, 8)).unwrap();
     let stolen = peer.farewell().unwrap();
-    assert_told("a higher level", &stolen, "amqp:link:stolen", code);
+    assert_detached("a higher level", &stolen, "amqp:link:stolen", code);
 }
 
 #[tokio::test]
@@ -106,16 +110,16 @@ async fn a_reconnecting_device_replaces_its_previous_connection() {
     let _second = RawAmqp::device(node(1), &device);
     let superseded = first.farewell().unwrap();
     let code = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
-    assert_told("the first", &superseded, "amqp:link:stolen", code);
+    assert_detached("the first", &superseded, "amqp:link:stolen", code);
 }
 
 #[tokio::test]
 async fn a_duplicate_link_replaces_the_first_and_the_device_stays_connected() {
     let device = TestDevice::create("errors-second-link").await;
     let mut peer = RawAmqp::device(node(2), &device);
-    let again = frames::attach(TELEMETRY + 1, Role::Sender, &telemetry_of(&device));
+    let again = frames::attach(TELEMETRY + 1, Role::Sender, &telemetry_address(&device));
     peer.say(&again).unwrap();
     let replaced = peer.farewell().unwrap();
     let code = ErrorCode::LinkCreationConflict;
-    assert_told("the first", &replaced, "amqp:link:stolen", code);
+    assert_detached("the first", &replaced, "amqp:link:stolen", code);
 }

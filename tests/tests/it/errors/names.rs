@@ -5,11 +5,12 @@ use roost_chaos::harness::until;
 use roost_model::ErrorCode;
 
 use crate::fixture::{
-    Connect, NOT_AUTHORIZED, SOON, Snapshot, TestDevice, ask, cluster, node, owner, refused,
+    Connect, NOT_AUTHORIZED, Snapshot, TestDevice, WAIT_TIMEOUT, cluster, mqtt_connect, node,
+    owner, refused,
 };
 
 #[tokio::test]
-async fn a_device_that_names_another_hub_is_told_that_there_is_none() {
+async fn a_device_that_names_an_unknown_hub_gets_hub_not_found() {
     let device = TestDevice::create("errors-hub").await;
     let before = Snapshot::of(&device).await;
     let code = ErrorCode::IotHubNotFound;
@@ -27,16 +28,20 @@ async fn a_device_that_names_another_hub_is_told_that_there_is_none() {
         username: Some(username.replace(host, "elsewhere.example.com")),
         ..packet
     };
-    assert_eq!(ask(node(1), &connect).1, Some(NOT_AUTHORIZED));
-    let told = until("a line in the log", SOON, async || {
+    assert_eq!(mqtt_connect(node(1), &connect).1, Some(NOT_AUTHORIZED));
+    let logged = until("a line in the log", WAIT_TIMEOUT, async || {
         let log = cluster().node_log(node(1).id);
-        let told = log.lines().any(|line| {
+        let logged = log.lines().any(|line| {
             line.contains("errors-hub")
                 && line.contains("no hub named")
                 && line.contains("elsewhere")
         });
-        if told { Ok(()) } else { Err("it is not told") }
+        if logged {
+            Ok(())
+        } else {
+            Err("not logged yet")
+        }
     });
-    told.await.unwrap();
+    logged.await.unwrap();
     before.assert_unchanged().await;
 }

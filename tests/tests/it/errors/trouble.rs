@@ -22,7 +22,7 @@ async fn the_hub_is_unavailable_until_a_majority_returns() {
     let device = hub.device("before").await;
     let code = ErrorCode::ServiceUnavailable;
 
-    println!("two nodes stand still");
+    println!("pause two nodes");
     hub.pause(2);
     hub.pause(3);
     let during = || hub.request(Method::PUT, "/devices/during").json(&json!({}));
@@ -47,11 +47,11 @@ async fn the_hub_is_unavailable_until_a_majority_returns() {
     let (_, connack) = hub.connack(1, &device);
     assert_eq!(connack, Some(UNAVAILABLE));
 
-    println!("they go on");
+    println!("resume both nodes");
     hub.resume(2);
     hub.resume(3);
-    until_it_serves(&hub, &path).await;
-    let attached = until("a device that comes in", RECOVERY, async || {
+    wait_until_available(&hub, &path).await;
+    let attached = until("an accepted connection", RECOVERY, async || {
         match hub.connack(1, &device).1 {
             Some(ACCEPTED) => Ok(()),
             other => Err(format!("{other:?}")),
@@ -82,13 +82,13 @@ async fn burst(owner: &ServiceClient, device: &TestDevice) -> Option<Response> {
     let mut sent: FuturesUnordered<_> = (0..BURST)
         .map(|_| owner.authorized(Method::POST, &path).body("x").send())
         .collect();
-    while let Some(answer) = sent.next().await {
-        let is_busy = |answer: &Response| {
-            let told = answer.headers().get("iothub-errorcode");
-            told.is_some_and(|told| told == ErrorCode::ServerBusy.name())
+    while let Some(response) = sent.next().await {
+        let is_busy = |response: &Response| {
+            let code = response.headers().get("iothub-errorcode");
+            code.is_some_and(|code| code == ErrorCode::ServerBusy.name())
         };
-        if let Some(answer) = answer.ok().filter(is_busy) {
-            return Some(answer);
+        if let Some(response) = response.ok().filter(is_busy) {
+            return Some(response);
         }
     }
     None
@@ -109,25 +109,25 @@ async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
         let owner = hub.owner_at(leader);
         // Open the connections for the burst in advance.
         let path = format!("/devices/{}", device.id);
-        let looks = (0..BURST).map(|_| owner.authorized(Method::GET, &path).send());
-        join_all(looks).await;
+        let requests = (0..BURST).map(|_| owner.authorized(Method::GET, &path).send());
+        join_all(requests).await;
         // Without a majority, entries cannot commit and the messages stay in flight.
         followers().for_each(|node| hub.pause(node));
         let busy = burst(&owner, &device).await;
         followers().for_each(|node| hub.resume(node));
-        until_it_serves(&hub, &path).await;
+        wait_until_available(&hub, &path).await;
         if let Some(busy) = busy {
             assert_refusal("a burst", busy, ErrorCode::ServerBusy).await;
             return;
         }
-        assert!(attempt < 10, "nobody was told that the hub is busy");
+        assert!(attempt < 10, "no request was refused as busy");
     }
 }
 
-async fn until_it_serves(hub: &TestCluster, path: &str) {
+async fn wait_until_available(hub: &TestCluster, path: &str) {
     let serves = until("a hub that serves", RECOVERY, async || {
-        let answer = hub.request(Method::GET, path).send().await;
-        let status = answer.map_err(|error| error.to_string())?.status();
+        let response = hub.request(Method::GET, path).send().await;
+        let status = response.map_err(|error| error.to_string())?.status();
         if status == 200 {
             Ok(())
         } else {

@@ -4,7 +4,7 @@ use roost_chaos::harness::until;
 use roost_model::ErrorCode;
 
 use super::*;
-use crate::fixture::{NOTIFICATIONS, SOON, file, node, owner, refused};
+use crate::fixture::{NOTIFICATIONS, WAIT_TIMEOUT, file, node, owner, refused};
 
 const QUEUE: &str = "/messages/serviceBound/fileNotifications";
 
@@ -15,24 +15,24 @@ fn service(index: usize) -> ServiceClient {
 /// Locks the device's next notification: its path, delivery count and body. Completes those of other tests.
 async fn receive(hub: &ServiceClient, device: &TestDevice) -> (String, String, Value) {
     let next = async || loop {
-        let answer = hub.authorized(Method::GET, QUEUE).send().await.unwrap();
-        if answer.status() != 200 {
-            return Err(answer.status());
+        let response = hub.authorized(Method::GET, QUEUE).send().await.unwrap();
+        if response.status() != 200 {
+            return Err(response.status());
         }
-        let path = format!("{QUEUE}/{}", header(&answer, "etag").trim_matches('"'));
-        let count = header(&answer, "iothub-deliverycount").to_owned();
-        let body: Value = answer.json().await.unwrap();
+        let path = format!("{QUEUE}/{}", header(&response, "etag").trim_matches('"'));
+        let count = header(&response, "iothub-deliverycount").to_owned();
+        let body: Value = response.json().await.unwrap();
         if body["deviceId"] == device.id.as_str() {
             return Ok((path, count, body));
         }
         expect(hub.authorized(Method::DELETE, &path), 204).await;
     };
-    until("a notification", SOON, next).await.unwrap()
+    until("a notification", WAIT_TIMEOUT, next).await.unwrap()
 }
 
 #[tokio::test]
 async fn a_success_is_notified_once_and_its_uri_is_readable_with_a_policy() {
-    let _alone = NOTIFICATIONS.lock().await;
+    let _guard = NOTIFICATIONS.lock().await;
     let hub = service(1);
     let device = TestDevice::create("files-notified").await;
     for (name, reports) in [

@@ -1,4 +1,4 @@
-//! What the SDKs for C, C# and Java send, and many devices at once.
+//! The request sequences of the C, C# and Java SDKs, and concurrent uploads.
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -107,7 +107,7 @@ async fn the_csharp_sdk_writes_250_mb_in_one_put_or_five_blocks_at_once() {
 }
 
 #[tokio::test]
-async fn the_java_sdk_looks_first_and_repeats_a_put_whose_answer_was_lost() {
+async fn the_java_sdk_checks_existence_and_retries_a_put_whose_response_was_lost() {
     let device = TestDevice::create("files-java").await;
     let mut upload = Upload::start(owner(2), &device, "a b.txt").await;
     upload.path = "/files/files-java%2Fa+b.txt".to_owned();

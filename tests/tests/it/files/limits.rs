@@ -7,7 +7,7 @@ use roost_chaos::harness::until;
 use roost_model::ErrorCode;
 
 use super::*;
-use crate::fixture::{SOON, TestCluster, refused};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT, refused};
 
 async fn set(hub: &TestCluster, files: Value) {
     hub.call(
@@ -46,8 +46,11 @@ async fn sizes_and_times_are_limited_by_the_settings() {
     expect(upload.put(data(1_000_000)), 201).await;
 
     let second = Upload::start(hub.owner(), &device, "b").await;
-    let no_room = blob_error(second.put(data(600_000)), 413, "RequestBodyTooLarge").await;
-    assert!(no_room.contains("files.max_total_size"), "{no_room}");
+    let quota_error = blob_error(second.put(data(600_000)), 413, "RequestBodyTooLarge").await;
+    assert!(
+        quota_error.contains("files.max_total_size"),
+        "{quota_error}"
+    );
     delete(&hub.owner(), "camera/a").await;
     expect(second.put(data(600_000)), 201).await;
 
@@ -62,7 +65,9 @@ async fn sizes_and_times_are_limited_by_the_settings() {
             .status();
         (status == 403).then_some(()).ok_or(status)
     };
-    until("the token expires", SOON, has_expired).await.unwrap();
+    until("the token expires", WAIT_TIMEOUT, has_expired)
+        .await
+        .unwrap();
     blob_error(short.put("late"), 403, "AuthorizationFailure").await;
     // The hub forgets an upload soon after it has expired.
     let report = expect(short.report(&device, true), 400).await;
@@ -77,7 +82,7 @@ async fn sizes_and_times_are_limited_by_the_settings() {
     );
 
     // On a busy machine the URL may expire before the request begins.
-    let slow = until("a slow upload", SOON, || outlast_url(&hub, &device))
+    let slow = until("a slow upload", WAIT_TIMEOUT, || outlast_url(&hub, &device))
         .await
         .unwrap();
     blob_error(slow.put("late"), 403, "AuthorizationFailure").await;
@@ -104,7 +109,7 @@ async fn uncommitted_blocks_count_toward_the_total_size() {
     let status = hub.call(Method::GET, "/admin/files-status", None).await;
     assert_eq!(status["localBytes"], 1_800_000);
 
-    println!("the blocks of a failed upload give way");
+    println!("the blocks of a failed upload are evicted");
     expect(first.report(&device, false), 204).await;
     expect(third.put_block("a", data(900_000)), 201).await;
     expect(third.put_list(&["a"]), 201).await;

@@ -1,4 +1,4 @@
-//! Files that go on to an object store, and routes that write to the hub's own files.
+//! Files that are moved to an object store, and routes that write to the hub's own files.
 
 use roost_chaos::harness::{Patience, Target, until};
 
@@ -7,10 +7,10 @@ use crate::fixture::TestCluster;
 
 const TIMEOUT: Patience = Patience::seconds(180);
 
-async fn status_until(hub: &TestCluster, what: &str, holds: impl Fn(&Value) -> bool) {
-    let reached = until(what, TIMEOUT, async || {
+async fn status_until(hub: &TestCluster, description: &str, condition: impl Fn(&Value) -> bool) {
+    let reached = until(description, TIMEOUT, async || {
         let status = hub.call(Method::GET, "/admin/files-status", None).await;
-        holds(&status).then_some(()).ok_or(status)
+        condition(&status).then_some(()).ok_or(status)
     });
     reached.await.unwrap();
 }
@@ -36,7 +36,7 @@ async fn a_file_waits_for_its_object_store_and_then_leaves_the_nodes() {
             .await;
         let settings = json!({"files": {"object_store": store.name}});
         hub.call(Method::PATCH, "/admin/hub", Some(&settings)).await;
-        // The second one finds its key taken, and has several parts.
+        // The second file's object key already exists, and the file has several parts.
         for bytes in [data(10), data(9_000_000)] {
             store.down().await.unwrap();
             let upload = Upload::start(hub.owner(), &device, "März 1.log").await;

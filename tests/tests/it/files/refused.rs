@@ -12,7 +12,7 @@ async fn a_token_allows_its_own_file_and_nothing_else() {
     let device = TestDevice::create("files-token").await;
     let other = TestDevice::create("files-token-2").await;
     let upload = Upload::start(owner(0), &device, "a.txt").await;
-    let with = |path: &str, token: &str| {
+    let put_with_token = |path: &str, token: &str| {
         owner(1)
             .request(Method::PUT, &format!("{path}{token}"))
             .body("x")
@@ -20,7 +20,7 @@ async fn a_token_allows_its_own_file_and_nothing_else() {
     let token = upload.field("sasToken");
 
     let foreign = blob_error(
-        with("/files/files-token-2/a.txt", token),
+        put_with_token("/files/files-token-2/a.txt", token),
         403,
         "AuthorizationFailure",
     )
@@ -36,9 +36,19 @@ async fn a_token_allows_its_own_file_and_nothing_else() {
         "?sig=",
         "?sv=2021-08-06&sig=c2lnbmVk",
     ] {
-        blob_error(with(&upload.path, token), 403, "AuthorizationFailure").await;
+        blob_error(
+            put_with_token(&upload.path, token),
+            403,
+            "AuthorizationFailure",
+        )
+        .await;
     }
-    blob_error(with(&upload.path, ""), 401, "InvalidAuthenticationInfo").await;
+    blob_error(
+        put_with_token(&upload.path, ""),
+        401,
+        "InvalidAuthenticationInfo",
+    )
+    .await;
     refused(
         "another device's report",
         upload.report(&other, false),

@@ -1,4 +1,4 @@
-//! An upload's URL ends with the credential that requested it.
+//! An upload's URL is revoked with the credential that requested it.
 
 use reqwest::Method;
 
@@ -7,7 +7,7 @@ use crate::cli::roost;
 use crate::fixture::{TestDevice, owner};
 
 #[tokio::test]
-async fn an_upload_url_ends_with_the_key_that_requested_it() {
+async fn an_upload_url_is_revoked_with_the_key_that_requested_it() {
     let device = TestDevice::create("files-key").await;
     let upload = Upload::start(owner(1), &device, "log").await;
     roost(&[
@@ -30,7 +30,7 @@ async fn an_upload_url_ends_with_the_key_that_requested_it() {
 }
 
 #[tokio::test]
-async fn a_gateways_upload_url_for_its_child_ends_with_the_gateway() {
+async fn a_gateways_upload_url_for_its_child_is_revoked_with_the_gateway() {
     let mut child = TestDevice::create("files-child").await;
     child.credential = child.add_gateway("files-gateway").await;
     let upload = Upload::start(owner(1), &child, "log").await;

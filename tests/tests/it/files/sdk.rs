@@ -38,7 +38,7 @@ async fn python_uploads_with_its_storage_client() {
 
 #[tokio::test]
 async fn node_uploads_and_its_back_end_is_notified() {
-    let _alone = NOTIFICATIONS.lock().await;
+    let _guard = NOTIFICATIONS.lock().await;
     let device = TestDevice::create("files-node").await;
     let own = device.credential.connection_string();
     let service = &file().connection_strings.service;

@@ -7,7 +7,7 @@ use roost_chaos::harness::from_now;
 use roost_model::{Limits, SymmetricKey};
 use serde_json::{Value, json};
 
-use super::connections::talk_tls;
+use super::connections::exchange_tls;
 use crate::fixture::{Snapshot, TestDevice, node, owner};
 
 const BATCH: &str = "application/vnd.microsoft.iothub.json";
@@ -18,7 +18,7 @@ fn post(device: &TestDevice, index: usize) -> RequestBuilder {
 }
 
 #[tokio::test]
-async fn a_message_is_stored_with_its_headers_whatever_node_takes_it() {
+async fn a_message_is_stored_with_its_headers_through_any_node() {
     let device = TestDevice::create("https-single").await;
     for index in 0..3 {
         let request = post(&device, index)
@@ -101,7 +101,7 @@ async fn invalid_telemetry_is_refused_and_not_stored() {
             400,
         ),
         (
-            "one bad item behind a good one",
+            "one bad item after a good one",
             batch(json!([{ "body": "eA==" }, { "body": 7 }])),
             400,
         ),
@@ -111,14 +111,14 @@ async fn invalid_telemetry_is_refused_and_not_stored() {
             400,
         ),
     ];
-    for (what, request, status) in cases {
-        let answer = request.send().await.unwrap();
-        let found = answer.status().as_u16();
-        let body = answer.text().await.unwrap();
+    for (case, request, status) in cases {
+        let response = request.send().await.unwrap();
+        let found = response.status().as_u16();
+        let body = response.text().await.unwrap();
         // The documentation gives 413 for a batch that is too long in messages or in bytes.
         assert!(
             found == status || (status == 400 && found == 413),
-            "{what}: {found} {body}"
+            "{case}: {found} {body}"
         );
     }
     before.assert_unchanged().await;
@@ -129,7 +129,7 @@ async fn a_device_without_a_valid_token_is_refused() {
     let device = TestDevice::create("https-tokens").await;
     let other = TestDevice::create("https-tokens-other").await;
     let before = Snapshot::of(&device).await;
-    let stranger =
+    let wrong_key =
         SymmetricKey::from_base64("c3RyYW5nZXItc3RyYW5nZXItc3RyYW5nZXItMDAwMDA=").unwrap();
     let hour = Duration::from_secs(3600);
     let expired = {
@@ -144,7 +144,7 @@ async fn a_device_without_a_valid_token_is_refused() {
         ("no token", request()),
         (
             "another key",
-            request().header("Authorization", device.password(&stranger, hour)),
+            request().header("Authorization", device.password(&wrong_key, hour)),
         ),
         (
             "an expired token",
@@ -155,8 +155,8 @@ async fn a_device_without_a_valid_token_is_refused() {
             request().header("Authorization", other.credential.token()),
         ),
     ];
-    for (what, request) in cases {
-        assert_eq!(request.send().await.unwrap().status(), 401, "{what}");
+    for (case, request) in cases {
+        assert_eq!(request.send().await.unwrap().status(), 401, "{case}");
     }
     before.assert_unchanged().await;
 }
@@ -171,30 +171,30 @@ async fn unauthenticated_clients_cannot_probe_for_device_ids() {
     let disable = disable.header("If-Match", "*").json(&body);
     assert_eq!(disable.send().await.unwrap().status(), 200);
 
-    let strangers = SymmetricKey::from_bytes(vec![9; 32]).unwrap();
+    let wrong_key = SymmetricKey::from_bytes(vec![9; 32]).unwrap();
     let host = &known.credential.host;
     let end = from_now(Duration::from_secs(600));
     for has_token in [false, true] {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for id in ["https-known", "https-disabled", "https-nobody"] {
             let resource = roost_model::encode_resource(host, &["devices", id]);
             let token = if has_token {
-                roost_model::sign(&resource, &strangers, end, None)
+                roost_model::sign(&resource, &wrong_key, end, None)
             } else {
                 "x".to_owned()
             };
             let path = format!("/devices/{id}/messages/events");
             let request = owner(1).request(Method::POST, &path).body("x");
-            let answer = request.header("Authorization", token).send().await.unwrap();
-            let status = answer.status().as_u16();
-            let answer: Value = answer.json().await.unwrap();
-            let message = answer["Message"].as_str().unwrap().replace(id, "ID");
-            answers.push((status, answer["errorCode"].clone(), message));
+            let response = request.header("Authorization", token).send().await.unwrap();
+            let status = response.status().as_u16();
+            let response: Value = response.json().await.unwrap();
+            let message = response["Message"].as_str().unwrap().replace(id, "ID");
+            responses.push((status, response["errorCode"].clone(), message));
         }
-        assert_eq!((answers[0].0, &answers[0].1), (401, &json!(401_003)));
+        assert_eq!((responses[0].0, &responses[0].1), (401, &json!(401_003)));
         assert!(
-            answers.iter().all(|answer| *answer == answers[0]),
-            "{answers:?}"
+            responses.iter().all(|response| *response == responses[0]),
+            "{responses:?}"
         );
     }
     let genuine = disabled.post(&owner(2)).body("x").send().await.unwrap();
@@ -217,15 +217,15 @@ async fn a_message_comes_with_headers_in_the_letter_case_that_devices_look_for()
         node(1).address,
         device.credential.token()
     );
-    let (_, answer) = talk_tls(head.as_bytes());
+    let (_, response) = exchange_tls(head.as_bytes());
     for part in [
         "\r\nETag: \"",
         "\r\nContentType: text/plain\r\n",
         "\r\niothub-app-Color: red\r\n",
     ] {
-        assert!(answer.contains(part), "{part:?}: {answer}");
+        assert!(response.contains(part), "{part:?}: {response}");
     }
-    assert!(answer.ends_with(body), "{answer}");
+    assert!(response.ends_with(body), "{response}");
 }
 
 #[tokio::test]
@@ -246,8 +246,8 @@ async fn a_property_outside_ascii_is_written_as_its_device_reads_it() {
             .request(Method::GET, path)
             .header("User-Agent", agent);
         let get = get.header("Authorization", device.credential.token());
-        let answer = get.send().await.unwrap();
-        let property = |name| answer.headers()[format!("iothub-app-{name}")].as_bytes();
+        let response = get.send().await.unwrap();
+        let property = |name| response.headers()[format!("iothub-app-{name}")].as_bytes();
         assert_eq!(["ort", "preis"].map(property), [town, price]);
     }
 }
@@ -279,6 +279,6 @@ async fn an_unauthenticated_request_is_refused_before_its_body_is_read() {
         other.credential.token()
     );
     // The body is never sent.
-    let (_, answer) = talk_tls(head.as_bytes());
-    assert!(answer.starts_with("HTTP/1.1 401 "), "{answer}");
+    let (_, response) = exchange_tls(head.as_bytes());
+    assert!(response.starts_with("HTTP/1.1 401 "), "{response}");
 }

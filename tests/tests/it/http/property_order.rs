@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use reqwest::Method;
 use roost_chaos::harness::from_now;
 
-use super::connections::talk_tls;
+use super::connections::exchange_tls;
 use crate::cli::roost;
-use crate::fixture::{SOON, TestDevice, node, owner};
+use crate::fixture::{TestDevice, WAIT_TIMEOUT, node, owner};
 
 const BATCH: &str = "application/vnd.microsoft.iothub.json";
 
@@ -24,16 +24,16 @@ const PROPERTIES: [(&str, &str); 9] = [
     ("p-e", "9"),
 ];
 
-/// The answer to a request without a body, whose headers end with `headers`.
+/// Sends a request with the extra `headers` and no body, and returns the response.
 fn request(line: &str, token: &str, headers: &str) -> String {
     let head = format!(
         "{line} HTTP/1.1\r\nHost: {}\r\nAuthorization: {token}\r\nContent-Length: 0\r\n\
          Connection: close\r\n{headers}\r\n",
         node(1).address
     );
-    let (_, answer) = talk_tls(head.as_bytes());
-    assert!(answer.starts_with("HTTP/1.1 2"), "{answer}");
-    answer
+    let (_, response) = exchange_tls(head.as_bytes());
+    assert!(response.starts_with("HTTP/1.1 2"), "{response}");
+    response
 }
 
 fn as_headers() -> String {
@@ -55,29 +55,29 @@ fn as_json() -> String {
 }
 
 async fn get(path: &str) -> String {
-    let answer = owner(2).authorized(Method::GET, path).send().await;
-    answer.unwrap().text().await.unwrap()
+    let response = owner(2).authorized(Method::GET, path).send().await;
+    response.unwrap().text().await.unwrap()
 }
 
 #[tokio::test]
 async fn a_device_receives_properties_in_the_order_of_headers_a_batch_or_the_command_line() {
     let device = TestDevice::create("order-c2d").await;
     let path = "/devices/order-c2d/messages/devicebound";
-    let token = owner(0).token(&[], from_now(SOON.limit * 30));
+    let token = owner(0).token(&[], from_now(WAIT_TIMEOUT.limit * 30));
     request(&format!("POST {path}"), &token, &as_headers());
     let post = owner(0).authorized(Method::POST, path);
     let post = post.header("Content-Type", BATCH).body(as_batch());
     assert_eq!(post.send().await.unwrap().status(), 201);
     let options = PROPERTIES.map(|(name, value)| format!("--property={name}={value}"));
-    let mut words = vec!["c2d", "send", "order-c2d", "x"];
-    words.extend(options.iter().map(String::as_str));
-    roost(&words).await;
+    let mut arguments = vec!["c2d", "send", "order-c2d", "x"];
+    arguments.extend(options.iter().map(String::as_str));
+    roost(&arguments).await;
 
     let queue = get("/devices/order-c2d/messages/queue").await;
     assert_eq!(queue.matches(&as_json()).count(), 3, "{queue}");
     for _ in 0..3 {
-        let answer = request(&format!("GET {path}"), &device.credential.token(), "");
-        assert!(answer.contains(&as_headers()), "{answer}");
+        let response = request(&format!("GET {path}"), &device.credential.token(), "");
+        assert!(response.contains(&as_headers()), "{response}");
     }
 }
 

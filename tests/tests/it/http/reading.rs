@@ -81,9 +81,9 @@ async fn an_offset_past_the_end_is_refused_immediately_with_the_last_offset() {
         for accept in ["application/json", "text/event-stream"] {
             let path = format!("{path}?{query}&wait={LONG_WAIT}");
             let request = owner(0).authorized(Method::GET, &path);
-            let answer = request.header("Accept", accept).send().await.unwrap();
-            assert_eq!(answer.status(), 400, "{query} {accept}");
-            let text = answer.text().await.unwrap();
+            let response = request.header("Accept", accept).send().await.unwrap();
+            assert_eq!(response.status(), 400, "{query} {accept}");
+            let text = response.text().await.unwrap();
             assert!(text.contains("last offset is"), "{text}");
         }
     }
@@ -91,7 +91,7 @@ async fn an_offset_past_the_end_is_refused_immediately_with_the_last_offset() {
     let page = read(&device, &format!("from=sequence&value={end}")).await;
     assert!(
         page.next_sequence_number >= end,
-        "the end itself is a place"
+        "the end is a valid position"
     );
 }
 
@@ -106,7 +106,7 @@ async fn sequence_numbers_have_no_gaps_and_times_never_go_back() {
 }
 
 #[tokio::test]
-async fn a_long_poll_answers_as_soon_as_there_is_something() {
+async fn a_long_poll_returns_as_soon_as_an_event_arrives() {
     let device = TestDevice::create("reading-poll").await;
     let client = device.client(node(1)).await.unwrap();
     let end = owner(2).end_of(device.partition).await.unwrap();
@@ -124,7 +124,7 @@ async fn a_long_poll_answers_as_soon_as_there_is_something() {
 }
 
 #[tokio::test]
-async fn a_long_poll_with_nothing_to_read_waits_as_long_as_it_was_asked_to() {
+async fn a_long_poll_with_nothing_to_read_waits_for_the_requested_time() {
     const WAIT: Duration = Duration::from_secs(2);
     let device = TestDevice::create("reading-patience").await;
     let mut next = owner(2).end_of(device.partition).await.unwrap();
@@ -146,23 +146,23 @@ async fn a_waiting_reader_gets_no_events_after_its_token_expires() {
     let device = TestDevice::create("reading-token").await;
     let path = format!("/messages/events/partitions/{}", device.partition);
     let token = owner(0).token(&[], from_now(Duration::from_secs(8)));
-    let ask = |accept: &str| {
+    let start_read = |accept: &str| {
         let request =
             owner(1).request(Method::GET, &format!("{path}?from=latest&wait={LONG_WAIT}"));
         let request = request.header("Authorization", &token);
         request.header("Accept", accept).send()
     };
     let stream = async {
-        let answer = ask("text/event-stream").await.unwrap();
-        assert_eq!(answer.status(), 200);
-        answer.text().await.unwrap()
+        let response = start_read("text/event-stream").await.unwrap();
+        assert_eq!(response.status(), 200);
+        response.text().await.unwrap()
     };
     let poll = async {
         // Devices of other tests may write to the same partition.
         loop {
-            let answer = ask("application/json").await.unwrap();
-            if answer.status() != 200 {
-                return answer.status();
+            let response = start_read("application/json").await.unwrap();
+            if response.status() != 200 {
+                return response.status();
             }
         }
     };
@@ -176,11 +176,11 @@ async fn a_waiting_reader_gets_no_events_after_its_token_expires() {
 async fn a_consumer_groups_checkpoint_is_visible_at_every_node() {
     let device = device_with_messages("reading-group", 10).await;
     let group = "/messages/events/consumerGroups/reading";
-    let made: Value = owner(0)
+    let created: Value = owner(0)
         .call(Method::PUT, group, Some(&json!({})))
         .await
         .unwrap();
-    println!("{made}");
+    println!("{created}");
     let checkpoint = format!("{group}/partitions/{}/checkpoint", device.partition);
     let fourth = device.events().await[4].sequence_number;
     let body = json!({ "sequenceNumber": fourth });
@@ -218,7 +218,11 @@ async fn server_sent_events_resume_where_the_client_stopped() {
     let mut text = String::new();
     let mut found = Vec::new();
     while found.len() < 6 {
-        let chunk = stream.chunk().await.unwrap().expect("the stream goes on");
+        let chunk = stream
+            .chunk()
+            .await
+            .unwrap()
+            .expect("the stream stays open");
         text.push_str(std::str::from_utf8(&chunk).unwrap());
         while let Some((message, rest)) = text.split_once("\n\n") {
             let data = message.lines().find_map(|line| line.strip_prefix("data:"));

@@ -13,17 +13,17 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 /// Asserts that the response is this error, in the format that every SDK parses.
 pub(crate) async fn expect(
-    what: &str,
+    case: &str,
     request: RequestBuilder,
     status: u16,
     name: &str,
     code: u64,
 ) {
-    let answer = request
+    let response = request
         .send()
         .await
-        .unwrap_or_else(|error| panic!("{what}: {error:?}"));
-    assert_error(what, answer, status, name, code).await;
+        .unwrap_or_else(|error| panic!("{case}: {error:?}"));
+    assert_error(case, response, status, name, code).await;
 }
 
 fn policy(connection_string: &str) -> ServiceClient {
@@ -38,7 +38,7 @@ async fn a_wrong_token_is_401_and_changes_nothing() {
     let path = "/devices/refused-tokens";
     let expired = owner.token(&[], from_now(Duration::ZERO).saturating_sub(HOUR));
     let host = device.credential.host.clone();
-    let stranger =
+    let wrong_key =
         SymmetricKey::from_base64("c3RyYW5nZXItc3RyYW5nZXItc3RyYW5nZXItMDAwMDA=").unwrap();
     let resource = roost_model::encode_resource(&host, &[]);
     let sign = |key: &SymmetricKey, name: &str| {
@@ -64,11 +64,11 @@ async fn a_wrong_token_is_401_and_changes_nothing() {
             ),
             (
                 "another key",
-                request().header("Authorization", sign(&stranger, "iothubowner")),
+                request().header("Authorization", sign(&wrong_key, "iothubowner")),
             ),
             (
                 "an unknown policy",
-                request().header("Authorization", sign(&stranger, "nobody")),
+                request().header("Authorization", sign(&wrong_key, "nobody")),
             ),
             (
                 "a device's token",
@@ -79,16 +79,16 @@ async fn a_wrong_token_is_401_and_changes_nothing() {
                 request().header("Authorization", &narrow),
             ),
         ];
-        for (what, request) in cases {
-            let answer = request.send().await.unwrap();
-            let error = answer.headers()["iothub-errorcode"]
+        for (case, request) in cases {
+            let response = request.send().await.unwrap();
+            let error = response.headers()["iothub-errorcode"]
                 .to_str()
                 .unwrap()
                 .to_owned();
-            assert_eq!(answer.status(), 401, "{method} with {what}");
+            assert_eq!(response.status(), 401, "{method} with {case}");
             assert!(
                 error.starts_with("IotHubUnauthorized"),
-                "{method} with {what}: {error}"
+                "{method} with {case}: {error}"
             );
         }
     }
@@ -96,7 +96,7 @@ async fn a_wrong_token_is_401_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_policy_may_do_what_it_says_and_no_more() {
+async fn a_policy_grants_only_its_listed_rights() {
     let device = TestDevice::create("refused-policy").await;
     let before = Snapshot::of(&device).await;
     let strings = &file().connection_strings;
@@ -151,7 +151,7 @@ async fn a_body_that_cannot_be_read_is_refused_and_changes_nothing() {
         expect(body, put(body), 400, "DeserializationError", 400_012).await;
     }
     expect("no body", put(""), 400, "ArgumentNull", 400_005).await;
-    for (what, body) in [
+    for (case, body) in [
         ("another id", r#"{"deviceId":"somebody"}"#),
         (
             "an unknown status",
@@ -166,7 +166,7 @@ async fn a_body_that_cannot_be_read_is_refused_and_changes_nothing() {
             r#"{"authentication":{"symmetricKey":{"primaryKey":"?","secondaryKey":"?"}}}"#,
         ),
     ] {
-        expect(what, put(body), 400, "ArgumentInvalid", 400_004).await;
+        expect(case, put(body), 400, "ArgumentInvalid", 400_004).await;
     }
     let form = owner
         .authorized(Method::PUT, "/devices/refused-body")
@@ -174,8 +174,8 @@ async fn a_body_that_cannot_be_read_is_refused_and_changes_nothing() {
     let form = form
         .header("Content-Type", "application/x-www-form-urlencoded")
         .body("status=x");
-    let answer = form.send().await.unwrap();
-    assert_eq!(answer.status(), 415);
+    let response = form.send().await.unwrap();
+    assert_eq!(response.status(), 415);
     before.assert_unchanged().await;
 }
 
@@ -243,9 +243,9 @@ async fn unknown_paths_methods_and_parameters_are_reported() {
     let owner = owner(0);
     let get = |path: &str| owner.authorized(Method::GET, path);
     for path in ["/", "/nowhere", "/devices/a/b/c", "/messages"] {
-        let answer = get(path).send().await.unwrap();
-        assert_eq!(answer.status(), 404, "{path}");
-        let body: Value = answer.json().await.unwrap();
+        let response = get(path).send().await.unwrap();
+        assert_eq!(response.status(), 404, "{path}");
+        let body: Value = response.json().await.unwrap();
         assert!(
             body["Message"].as_str().unwrap().starts_with("ErrorCode:"),
             "{path}: {body}"
@@ -288,7 +288,7 @@ async fn fields_that_would_change_the_meaning_of_a_request_are_refused_by_name()
     let before = Snapshot::of(&device).await;
     let own = "/devices/refused-members";
     let checkpoint = "/messages/events/consumerGroups/$Default/partitions/0/checkpoint";
-    for (method, path, body, told) in [
+    for (method, path, body, expected) in [
         (
             Method::PUT,
             own,
@@ -334,11 +334,11 @@ async fn fields_that_would_change_the_meaning_of_a_request_are_refused_by_name()
     ] {
         let request = owner(0).authorized(method, path).header("If-Match", "*");
         let request = request.header("Content-Type", "application/json");
-        let answer = request.body(body).send().await.unwrap();
-        let status = answer.status();
-        let text = answer.text().await.unwrap();
+        let response = request.body(body).send().await.unwrap();
+        let status = response.status();
+        let text = response.text().await.unwrap();
         assert!(
-            status == 400 && text.contains(told),
+            status == 400 && text.contains(expected),
             "{path} {body}: {status} {text}"
         );
     }

@@ -9,18 +9,18 @@ const BATCH: &str = "application/vnd.microsoft.iothub.json";
 
 async fn call(method: Method, path: &str, body: Value) -> (u16, Value) {
     let request = owner(0).authorized(method, path).json(&body);
-    let answer = request.send().await.unwrap();
-    (answer.status().as_u16(), answer.json().await.unwrap())
+    let response = request.send().await.unwrap();
+    (response.status().as_u16(), response.json().await.unwrap())
 }
 
 #[tokio::test]
 async fn every_route_of_iot_hub_ignores_unknown_fields() {
     let pump = json!({"location": "hall 4", "Statuss": "disabled", "capabilities": {"pump": true}});
-    let (status, made) = call(Method::PUT, "/devices/unknown-pump", pump).await;
-    assert_eq!((status, &made["status"]), (200, &json!("enabled")));
+    let (status, created) = call(Method::PUT, "/devices/unknown-pump", pump).await;
+    assert_eq!((status, &created["status"]), (200, &json!("enabled")));
     let module = json!({"managedBy": "me", "authentication": {"type": "sas", "own": 1}});
-    let (status, made) = call(Method::PUT, "/devices/unknown-pump/modules/m", module).await;
-    assert_eq!((status, &made["managedBy"]), (201, &json!("me")));
+    let (status, created) = call(Method::PUT, "/devices/unknown-pump/modules/m", module).await;
+    assert_eq!((status, &created["managedBy"]), (201, &json!("me")));
 
     for path in ["/twins/unknown-pump", "/twins/unknown-pump/modules/m"] {
         let patch = json!({"tag": {"x": 1}, "tags": {"y": 2}, "properties": {"wanted": {}}});
@@ -52,11 +52,11 @@ async fn a_batch_of_a_device_may_have_unknown_fields_and_one_for_a_device_may_no
     );
 
     let request = owner(0).authorized(Method::POST, "/devices/unknown-batch/messages/devicebound");
-    let answer = request
+    let response = request
         .header("Content-Type", BATCH)
         .body(batch)
         .send()
         .await;
-    let told = answer.unwrap().text().await.unwrap();
-    assert!(told.contains("did you mean `properties`"), "{told}");
+    let body = response.unwrap().text().await.unwrap();
+    assert!(body.contains("did you mean `properties`"), "{body}");
 }

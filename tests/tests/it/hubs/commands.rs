@@ -1,11 +1,11 @@
 //! The output of commands in a cluster of two hubs, and their answers to wrong input.
 
-use super::{FIRST, SECOND, SECOND_ALIAS, SITE};
+use super::{CLUSTER, FIRST, SECOND, SECOND_ALIAS};
 
 #[test]
 fn status_and_verify_cover_all_hubs_or_the_named_one() {
-    let status = SITE.roost("cluster status --partitions --wait 1m");
-    let verified = SITE.roost("cluster verify");
+    let status = CLUSTER.roost("cluster status --partitions --wait 1m");
+    let verified = CLUSTER.roost("cluster verify");
     for hub in [FIRST, SECOND] {
         assert!(status.contains(&format!("{hub}  serves  4")), "{status}");
         assert!(
@@ -17,7 +17,7 @@ fn status_and_verify_cover_all_hubs_or_the_named_one() {
             "{verified}"
         );
     }
-    let one = SITE.roost(&format!("cluster verify --hub {SECOND}"));
+    let one = CLUSTER.roost(&format!("cluster verify --hub {SECOND}"));
     assert!(one.lines().count() == 4 && !one.contains(FIRST), "{one}");
 }
 
@@ -25,13 +25,13 @@ fn status_and_verify_cover_all_hubs_or_the_named_one() {
 fn wrong_input_is_refused_with_its_cause_and_changes_nothing() {
     let names = || {
         let hubs: Vec<serde_json::Value> =
-            serde_json::from_str(&SITE.roost("hub list --json")).unwrap();
+            serde_json::from_str(&CLUSTER.roost("hub list --json")).unwrap();
         let names = hubs
             .iter()
             .map(|hub| format!("{} {}", hub["name"], hub["aliases"]));
         names.collect::<Vec<_>>()
     };
-    let before = (names(), SITE.cluster_key());
+    let before = (names(), CLUSTER.cluster_key());
     for (line, cause) in [
         ("hub create Second.Test", SECOND),
         (&format!("hub create {SECOND_ALIAS}"), SECOND_ALIAS),
@@ -60,8 +60,13 @@ fn wrong_input_is_refused_with_its_cause_and_changes_nothing() {
             "cannot write missing/key",
         ),
     ] {
-        SITE.assert_refused(line, cause);
+        CLUSTER.assert_refused(line, cause);
     }
-    assert!(!SITE.run("hub delete second.test", "yes\n").status.success());
-    assert_eq!((names(), SITE.cluster_key()), before);
+    assert!(
+        !CLUSTER
+            .run("hub delete second.test", "yes\n")
+            .status
+            .success()
+    );
+    assert_eq!((names(), CLUSTER.cluster_key()), before);
 }

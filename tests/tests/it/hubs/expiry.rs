@@ -4,47 +4,47 @@ use std::fs;
 
 use roost_chaos::harness::{DevCluster, until};
 
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
 /// Waits until the status through node 1 has this warning of a certificate, and no other.
-async fn until_warned(site: &TestCluster<DevCluster>, warning: &str) {
+async fn until_warned(cluster: &TestCluster<DevCluster>, warning: &str) {
     let line = format!(
         "cluster status --wait 1m --via {}",
-        site.file().nodes[0].address
+        cluster.file().nodes[0].address
     );
     let warned = async || {
-        let status = site.roost(&line);
+        let status = cluster.roost(&line);
         let is_alone = status.matches("expires").count() == 1;
         (is_alone && status.contains(warning))
             .then_some(())
             .ok_or(status)
     };
-    until(warning, SOON, warned).await.unwrap();
+    until(warning, WAIT_TIMEOUT, warned).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
-    let mut site = TestCluster::dev("expiry", 3, [127, 0, 77, 91]);
+    let mut cluster = TestCluster::dev("expiry", 3, [127, 0, 77, 91]);
     let issue = format!(
         "pki issue server --pki . --dns localhost --ip {}",
-        site.file().nodes[0].address
+        cluster.file().nodes[0].address
     );
 
     println!("all nodes reload a certificate with ten days left");
-    site.roost(&format!("{issue} --days 10"));
-    until_warned(&site, "at nodes 1, 2, 3 expires in").await;
+    cluster.roost(&format!("{issue} --days 10"));
+    until_warned(&cluster, "at nodes 1, 2, 3 expires in").await;
 
     println!("node 3 keeps it while the others get a new one");
-    let path = site.folder().join("node-3.toml");
+    let path = cluster.folder().join("node-3.toml");
     let mut config = fs::read_to_string(&path).unwrap();
     for name in ["server.pem", "server-key.pem"] {
         let old = format!("old-{name}");
-        fs::copy(site.folder().join(name), site.folder().join(&old)).unwrap();
+        fs::copy(cluster.folder().join(name), cluster.folder().join(&old)).unwrap();
         config = config.replace(name, &old);
     }
     fs::write(path, config).unwrap();
-    site.processes().kill(3).unwrap();
-    site.processes().restart(3).unwrap();
-    site.roost(&issue);
-    until_warned(&site, "at node 3 expires in").await;
+    cluster.processes().kill(3).unwrap();
+    cluster.processes().restart(3).unwrap();
+    cluster.roost(&issue);
+    until_warned(&cluster, "at node 3 expires in").await;
 }

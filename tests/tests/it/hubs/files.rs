@@ -3,12 +3,12 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{SECOND, SITE, both};
+use super::{CLUSTER, SECOND, both_hubs};
 
 #[tokio::test]
 async fn an_uploads_url_leads_to_its_own_hub_and_its_token_to_no_other() {
     let hosts = ["127.0.77.1", SECOND];
-    for (index, hub) in both().into_iter().enumerate() {
+    for (index, hub) in both_hubs().into_iter().enumerate() {
         let device = hub.create_device("uploader").await;
         let start = hub.owner.request(Method::POST, "/devices/uploader/files");
         let start = start
@@ -27,9 +27,9 @@ async fn an_uploads_url_leads_to_its_own_hub_and_its_token_to_no_other() {
             );
         }
     }
-    for hub in both() {
+    for hub in both_hubs() {
         assert_eq!(
-            SITE.roost(&format!("files get uploader/a - --hub {}", hub.name)),
+            CLUSTER.roost(&format!("files get uploader/a - --hub {}", hub.name)),
             hub.name
         );
     }

@@ -10,85 +10,87 @@ use roost_model::ErrorCode;
 use serde_json::Value;
 
 use super::{FIRST, SECOND};
-use crate::fixture::{NOT_AUTHORIZED, Publish, RawAmqp, SOON, TestCluster, TestDevice, refused};
+use crate::fixture::{
+    NOT_AUTHORIZED, Publish, RawAmqp, TestCluster, TestDevice, WAIT_TIMEOUT, refused,
+};
 
 const MIB: u64 = 1 << 20;
 /// Timeout for a node start or a retention pass.
-const SLOWLY: Patience = Patience::seconds(180);
+const LONG_TIMEOUT: Patience = Patience::seconds(180);
 
 #[tokio::test]
 async fn a_hub_is_created_backed_up_deleted_restored_and_rescued() {
-    let mut site = TestCluster::dev("hubs-life", 3, [127, 0, 77, 11]);
+    let mut cluster = TestCluster::dev("hubs-life", 3, [127, 0, 77, 11]);
     println!("a second hub needs the cluster key");
-    site.assert_refused("hub create second.test", "roost cluster key");
-    let replaced = site.roost("cluster key");
-    site.roost("cluster key --replace --out cluster.key");
-    assert!(site.client(&replaced).cluster().await.is_err());
+    cluster.assert_refused("hub create second.test", "roost cluster key");
+    let replaced = cluster.roost("cluster key");
+    cluster.roost("cluster key --replace --out cluster.key");
+    assert!(cluster.client(&replaced).cluster().await.is_err());
     let created =
-        site.roost("hub create second.test --partitions 2 --connection-string cluster.key");
-    assert!(created.contains(&site.hub(SECOND).key), "{created}");
+        cluster.roost("hub create second.test --partitions 2 --connection-string cluster.key");
+    assert!(created.contains(&cluster.hub(SECOND).key), "{created}");
     let lamps = [
-        create_lamp(&site, FIRST).await,
-        create_lamp(&site, SECOND).await,
+        create_lamp(&cluster, FIRST).await,
+        create_lamp(&cluster, SECOND).await,
     ];
-    site.roost("backup first.backup");
-    site.roost("backup second.backup --hub second.test");
+    cluster.roost("backup first.backup");
+    cluster.roost("backup second.backup --hub second.test");
 
     println!("both outlive a restart");
-    fill(&site, SECOND).await;
-    site.restart();
-    site.roost("cluster status --wait 1m");
-    assert_lamps(&site, &lamps).await;
+    fill(&cluster, SECOND).await;
+    cluster.restart();
+    cluster.roost("cluster status --wait 1m");
+    assert_lamps(&cluster, &lamps).await;
 
     println!("it is deleted while node 3 is down");
-    delete_second(&mut site, &lamps[1]).await;
+    delete_second(&mut cluster, &lamps[1]).await;
 
     println!("the same name again is an empty hub");
-    site.roost("hub create second.test --partitions 2");
-    assert_eq!(site.connect(2, &lamps[1]).1, Some(NOT_AUTHORIZED));
+    cluster.roost("hub create second.test --partitions 2");
+    assert_eq!(cluster.connect(2, &lamps[1]).1, Some(NOT_AUTHORIZED));
     let [first_lamp, _] = lamps.clone();
-    let later = [first_lamp, create_lamp(&site, SECOND).await];
-    assert_lamps(&site, &later).await;
-    site.roost("cluster verify");
+    let later = [first_lamp, create_lamp(&cluster, SECOND).await];
+    assert_lamps(&cluster, &later).await;
+    cluster.roost("cluster verify");
 
     println!("one survivor rescues both hubs");
-    rescue(&mut site, &later).await;
+    rescue(&mut cluster, &later).await;
 
     println!("two backups become one cluster, in either order");
-    let mut site = TestCluster::dev("hubs-restored", 1, [127, 0, 77, 21]);
-    site.processes().stop();
-    std::fs::remove_dir_all(site.folder().join("node-1")).unwrap();
+    let mut cluster = TestCluster::dev("hubs-restored", 1, [127, 0, 77, 21]);
+    cluster.processes().stop();
+    std::fs::remove_dir_all(cluster.folder().join("node-1")).unwrap();
     let restore = "restore --config node-1.toml ../it-hubs-life/second.backup ../it-hubs-life";
-    site.assert_refused(&format!("{restore}/second.backup"), SECOND);
-    site.roost(&format!("{restore}/first.backup"));
-    site.restart();
-    assert_lamps(&site, &lamps).await;
-    site.assert_refused("hub delete second.test --yes", "cannot be deleted");
+    cluster.assert_refused(&format!("{restore}/second.backup"), SECOND);
+    cluster.roost(&format!("{restore}/first.backup"));
+    cluster.restart();
+    assert_lamps(&cluster, &lamps).await;
+    cluster.assert_refused("hub delete second.test --yes", "cannot be deleted");
 
     println!("retention drops the events of its own hub only");
-    trim_second(&site).await;
+    trim_second(&cluster).await;
 }
 
 /// Creates the device `lamp`, which sends its hub's name.
-async fn create_lamp(site: &TestCluster<DevCluster>, hub: &str) -> TestDevice {
-    let hub = site.hub(hub);
+async fn create_lamp(cluster: &TestCluster<DevCluster>, hub: &str) -> TestDevice {
+    let hub = cluster.hub(hub);
     let lamp = hub.create_device("lamp").await;
     hub.send(&lamp, hub.name.clone()).await;
     lamp
 }
 
 /// Each lamp can connect, and its hub has its one event.
-async fn assert_lamps(site: &TestCluster<DevCluster>, lamps: &[TestDevice]) {
+async fn assert_lamps(cluster: &TestCluster<DevCluster>, lamps: &[TestDevice]) {
     for lamp in lamps {
         let name = lamp.credential.host.as_str();
-        site.mqtt(0, lamp).disconnect();
-        assert_eq!(site.hub(name).telemetry(lamp).await, [name]);
+        cluster.mqtt(0, lamp).disconnect();
+        assert_eq!(cluster.hub(name).telemetry(lamp).await, [name]);
     }
 }
 
 /// Writes 20 MiB that cannot be compressed to one partition, and returns its number.
-async fn fill(site: &TestCluster<DevCluster>, hub: &str) -> u16 {
-    let hub = site.hub(hub);
+async fn fill(cluster: &TestCluster<DevCluster>, hub: &str) -> u16 {
+    let hub = cluster.hub(hub);
     let camera = hub.create_device("camera").await;
     for _ in 0..160 {
         let random = RandomState::new();
@@ -98,25 +100,25 @@ async fn fill(site: &TestCluster<DevCluster>, hub: &str) -> u16 {
     camera.partition
 }
 
-async fn delete_second(site: &mut TestCluster<DevCluster>, lamp: &TestDevice) {
-    let states = [1, 2, 3].map(|id| site.folder().join(format!("node-{id}/state")));
+async fn delete_second(cluster: &mut TestCluster<DevCluster>, lamp: &TestDevice) {
+    let states = [1, 2, 3].map(|id| cluster.folder().join(format!("node-{id}/state")));
     assert!(states.iter().all(|state| bytes_in(state) > 20 * MIB));
-    site.processes().kill(3).unwrap();
-    let first = site.hub(FIRST);
-    let second = site.hub(SECOND);
+    cluster.processes().kill(3).unwrap();
+    let first = cluster.hub(FIRST);
+    let second = cluster.hub(SECOND);
     for hub in [&first, &second] {
         let counted = async || {
             hub.owner
                 .call::<Value>(Method::GET, "/statistics/devices", None)
                 .await
         };
-        until("new leaders", SOON, counted).await.unwrap();
+        until("new leaders", WAIT_TIMEOUT, counted).await.unwrap();
     }
-    let stays = first.create_device("meter").await;
-    let goes = second.create_device("meter").await;
-    let mut bystander = site.mqtt(1, &stays);
-    let mut mqtt = site.mqtt(1, lamp);
-    let mut amqp = RawAmqp::device_with(&site.file().nodes[1], &goes, site.tls());
+    let kept_device = first.create_device("meter").await;
+    let deleted_device = second.create_device("meter").await;
+    let mut bystander = cluster.mqtt(1, &kept_device);
+    let mut mqtt = cluster.mqtt(1, lamp);
+    let mut amqp = RawAmqp::device_with(&cluster.file().nodes[1], &deleted_device, cluster.tls());
     let stream = second
         .owner
         .authorized(Method::GET, "/messages/events/partitions/0?from=latest");
@@ -125,9 +127,9 @@ async fn delete_second(site: &mut TestCluster<DevCluster>, lamp: &TestDevice) {
         .send()
         .await
         .unwrap();
-    assert!(site.metrics().await.contains("hub=\"second.test\""));
+    assert!(cluster.metrics().await.contains("hub=\"second.test\""));
 
-    let deleted = site.run("hub delete second.test", "second.test\n");
+    let deleted = cluster.run("hub delete second.test", "second.test\n");
     assert!(deleted.status.success(), "{deleted:?}");
     mqtt.expect_close().unwrap();
     amqp.farewell().unwrap();
@@ -139,58 +141,58 @@ async fn delete_second(site: &mut TestCluster<DevCluster>, lamp: &TestDevice) {
         ErrorCode::IotHubNotFound,
     )
     .await;
-    bystander.send(&Publish::new(&stays.topic(), "still here").bytes());
+    bystander.send(&Publish::new(&kept_device.topic(), "still here").bytes());
     bystander.expect_ack(1).unwrap();
 
-    site.processes().restart(3).unwrap();
+    cluster.processes().restart(3).unwrap();
     for state in &states {
         let freed = async || match bytes_in(state) {
             bytes if bytes < 5 * MIB => Ok(()),
             bytes => Err(format!("{} has {bytes} bytes", state.display())),
         };
-        until("free space", SLOWLY, freed).await.unwrap();
+        until("free space", LONG_TIMEOUT, freed).await.unwrap();
     }
-    let metrics = site.metrics().await;
+    let metrics = cluster.metrics().await;
     assert!(
         metrics.contains(FIRST) && !metrics.contains(SECOND),
         "{metrics}"
     );
-    site.roost("cluster status --wait 1m");
+    cluster.roost("cluster status --wait 1m");
 }
 
-async fn rescue(site: &mut TestCluster<DevCluster>, lamps: &[TestDevice]) {
-    site.processes().stop();
-    site.assert_refused(
+async fn rescue(cluster: &mut TestCluster<DevCluster>, lamps: &[TestDevice]) {
+    cluster.processes().stop();
+    cluster.assert_refused(
         "rescue --config node-1.toml --with node-1",
         "own data folder",
     );
-    let rescued = site.roost("rescue --config node-1.toml --lost 2,3 --confirm roost.local");
+    let rescued = cluster.roost("rescue --config node-1.toml --lost 2,3 --confirm roost.local");
     assert!(rescued.contains("partition second.test/1"), "{rescued}");
-    let mut node = tokio::process::Command::from(site.command("node --config node-1.toml"));
+    let mut node = tokio::process::Command::from(cluster.command("node --config node-1.toml"));
     let mut node = node
         .stdout(Stdio::null())
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    // The command begins before the node can tell it the cluster key.
-    site.roost("cluster status --wait 1m");
-    let probes = site.probes(1);
-    probes.until_ready(SLOWLY).await.unwrap();
-    assert_lamps(site, lamps).await;
-    site.roost("hub list --connection-string cluster.key");
+    // The command begins before the node can provide the cluster key.
+    cluster.roost("cluster status --wait 1m");
+    let probes = cluster.probes(1);
+    probes.until_ready(LONG_TIMEOUT).await.unwrap();
+    assert_lamps(cluster, lamps).await;
+    cluster.roost("hub list --connection-string cluster.key");
     node.kill().await.unwrap();
 }
 
-async fn trim_second(site: &TestCluster<DevCluster>) {
-    // Devices send over HTTPS to an address that the backups did not know.
-    site.roost(&format!(
+async fn trim_second(cluster: &TestCluster<DevCluster>) {
+    // Devices send over HTTPS to an address that is not an alias in the backups.
+    cluster.roost(&format!(
         "hub set aliases={} --hub {FIRST}",
-        site.file().hostname
+        cluster.file().hostname
     ));
-    let kept = fill(site, FIRST).await;
-    let trimmed = fill(site, SECOND).await;
-    let first = site.hub(FIRST).owner;
-    let second = site.hub(SECOND).owner;
+    let kept = fill(cluster, FIRST).await;
+    let trimmed = fill(cluster, SECOND).await;
+    let first = cluster.hub(FIRST).owner;
+    let second = cluster.hub(SECOND).owner;
     let earliest = async |owner: &ServiceClient, partition| {
         let event = owner.first_event(partition, "from=earliest").await.unwrap();
         event.unwrap().sequence_number
@@ -199,13 +201,13 @@ async fn trim_second(site: &TestCluster<DevCluster>) {
         earliest(&first, kept).await,
         earliest(&second, trimmed).await,
     );
-    site.roost("hub set retention.partition_size=16MiB --hub second.test");
+    cluster.roost("hub set retention.partition_size=16MiB --hub second.test");
     let dropped = async || {
         (earliest(&second, trimmed).await > before.1)
             .then_some(())
-            .ok_or("all are there")
+            .ok_or("nothing is deleted yet")
     };
-    until("fewer events", SLOWLY, dropped).await.unwrap();
+    until("fewer events", LONG_TIMEOUT, dropped).await.unwrap();
     assert_eq!(earliest(&first, kept).await, before.0);
 }
 

@@ -5,16 +5,16 @@ use roost_model::ErrorCode;
 use roost_model::limits::MAX_REPLICATION;
 use serde_json::json;
 
-use super::{FIRST, SECOND, SITE, both};
+use super::{CLUSTER, FIRST, SECOND, both_hubs};
 use crate::fixture::{NOT_AUTHORIZED, assert_refusal, refused};
 
 #[tokio::test]
 async fn a_device_key_is_invalid_for_the_same_id_in_another_hub() {
-    let [first, second] = both();
+    let [first, second] = both_hubs();
     let mut one = first.create_device("swapped").await;
     let mut other = second.create_device("swapped").await;
 
-    let mut amqp = SITE.amqp();
+    let mut amqp = CLUSTER.amqp();
     assert_eq!(amqp.put_token(&one.credential.token()).unwrap(), 200);
     let (status, text) = amqp.put_token_told(&other.credential.token()).unwrap();
     assert!(
@@ -24,9 +24,12 @@ async fn a_device_key_is_invalid_for_the_same_id_in_another_hub() {
 
     std::mem::swap(&mut one.credential.key, &mut other.credential.key);
     for (hub, device) in [(first, one), (second, other)] {
-        assert_eq!(SITE.connect(1, &device).1, Some(NOT_AUTHORIZED));
+        assert_eq!(CLUSTER.connect(1, &device).1, Some(NOT_AUTHORIZED));
         assert_eq!(
-            SITE.amqp().put_token(&device.credential.token()).unwrap(),
+            CLUSTER
+                .amqp()
+                .put_token(&device.credential.token())
+                .unwrap(),
             401
         );
         refused(
@@ -40,11 +43,11 @@ async fn a_device_key_is_invalid_for_the_same_id_in_another_hub() {
 }
 
 #[tokio::test]
-async fn neither_another_owner_nor_the_cluster_key_opens_a_hub() {
-    let [first, second] = both();
+async fn neither_another_owner_nor_the_cluster_key_can_access_a_hub() {
+    let [first, second] = both_hubs();
     for (own, other) in [(&first, &second), (&second, &first)] {
-        let renamed = SITE.client(&own.key.replace(&own.name, &other.name));
-        let operator = SITE.client(&SITE.cluster_key().replace(FIRST, &other.name));
+        let renamed = CLUSTER.client(&own.key.replace(&own.name, &other.name));
+        let operator = CLUSTER.client(&CLUSTER.cluster_key().replace(FIRST, &other.name));
         for path in [
             "/devices",
             "/messages/events",
@@ -73,8 +76,8 @@ async fn neither_another_owner_nor_the_cluster_key_opens_a_hub() {
 
 #[tokio::test]
 async fn no_owner_has_the_rights_of_the_cluster_key() {
-    let key = SITE.cluster_key();
-    for hub in both() {
+    let key = CLUSTER.cluster_key();
+    for hub in both_hubs() {
         for (method, path) in [
             (Method::GET, "/admin/cluster"),
             (Method::GET, "/admin/cluster/partitions/0/checksums"),
@@ -92,13 +95,13 @@ async fn no_owner_has_the_rights_of_the_cluster_key() {
                 .json(&json!({ "name": "mine.test" }));
             refused(path, request, ErrorCode::IotHubUnauthorizedAccess).await;
         }
-        SITE.assert_refused(
+        CLUSTER.assert_refused(
             &format!("cluster status --wait --connection-string {}", hub.key),
             "cluster key",
         );
     }
-    assert_eq!(SITE.client(&key).cluster().await.unwrap().nodes.len(), 3);
-    let hubs = SITE.roost("hub list");
+    assert_eq!(CLUSTER.client(&key).cluster().await.unwrap().nodes.len(), 3);
+    let hubs = CLUSTER.roost("hub list");
     assert!(
         hubs.contains(SECOND) && !hubs.contains("mine.test"),
         "{hubs}"
@@ -106,12 +109,12 @@ async fn no_owner_has_the_rights_of_the_cluster_key() {
 }
 
 #[tokio::test]
-async fn an_unknown_host_name_means_no_hub() {
-    let first = SITE.hub(FIRST);
+async fn an_unknown_host_name_is_refused() {
+    let first = CLUSTER.hub(FIRST);
     let mut device = first.create_device("astray").await;
     device.credential.host = "unknown.test".parse().unwrap();
-    assert_eq!(SITE.connect(1, &device).1, Some(NOT_AUTHORIZED));
-    let (status, text) = SITE
+    assert_eq!(CLUSTER.connect(1, &device).1, Some(NOT_AUTHORIZED));
+    let (status, text) = CLUSTER
         .amqp()
         .put_token_told(&device.credential.token())
         .unwrap();
@@ -126,9 +129,9 @@ async fn an_unknown_host_name_means_no_hub() {
     )
     .await;
     let key = first.key.replace(FIRST, "unknown.test");
-    let node = &SITE.file().hostname;
+    let node = &CLUSTER.file().hostname;
     let line = format!("device delete astray --connection-string {key} --via {node} --ca ca.pem");
-    SITE.assert_refused(&line, "unknown.test");
+    CLUSTER.assert_refused(&line, "unknown.test");
     assert!(first.owner.device(&device.id).await.is_ok());
     assert_eq!(first.telemetry(&device).await, [""; 0]);
 }
@@ -136,6 +139,6 @@ async fn an_unknown_host_name_means_no_hub() {
 #[test]
 fn a_hub_with_too_many_replicas_is_not_created() {
     let line = format!("hub create many.test --replication {}", MAX_REPLICATION + 1);
-    SITE.assert_refused(&line, "--replication");
-    assert!(!SITE.roost("hub list").contains("many.test"));
+    CLUSTER.assert_refused(&line, "--replication");
+    assert!(!CLUSTER.roost("hub list").contains("many.test"));
 }

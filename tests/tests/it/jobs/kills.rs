@@ -17,7 +17,7 @@ async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() 
     let host = hub.device("first").await.credential.host.to_string();
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
     bulk(&hub.owner(), &names, "create").await;
-    // A device starts only while it is connected, so they are at the node that stays.
+    // The rollout updates only connected devices, so they connect to the node that is never killed.
     let address = hub.node(3).amqp_address();
     let tls = hub.trust().config();
     let mut gateway = Peer::open(address, tls, Duration::from_secs(60)).unwrap();
@@ -30,7 +30,7 @@ async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() 
 
     for node in (1..=2).cycle().take(6) {
         hub.kill(node);
-        hub.start_again(node);
+        hub.start_node(node);
         hub.until_ready().await;
     }
     let paused = until("the pause", TIMEOUT, async || {

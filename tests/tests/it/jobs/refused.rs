@@ -10,14 +10,14 @@ async fn assert_invalid(method: Method, path: &str, mut body: Value, change: Val
     for (field, value) in change.as_object().unwrap() {
         body[field] = value.clone();
     }
-    let answer = owner(0)
+    let response = owner(0)
         .authorized(method, path)
         .json(&body)
         .send()
         .await
         .unwrap();
-    let status = answer.status();
-    let text = answer.text().await.unwrap();
+    let status = response.status();
+    let text = response.text().await.unwrap();
     assert!(
         status == 400 && text.contains("400004") && text.contains(cause),
         "{cause}: {text}"

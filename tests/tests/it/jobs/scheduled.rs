@@ -12,7 +12,7 @@ fn listen(device: &TestDevice) -> RawMqtt {
 }
 
 /// Answers the next method, and returns its payload.
-fn answer(client: &mut RawMqtt, status: u16) -> Value {
+fn respond(client: &mut RawMqtt, status: u16) -> Value {
     let (topic, payload) = client.expect_publish();
     let (_, request) = topic.split_once('?').unwrap();
     let topic = format!("$iothub/methods/res/{status}/?{request}");
@@ -69,7 +69,7 @@ async fn a_job_waits_for_its_start_and_can_be_cancelled() {
 }
 
 #[tokio::test]
-async fn a_method_reaches_a_device_that_comes_in_time_and_fails_one_that_does_not() {
+async fn a_method_reaches_a_device_that_connects_in_time_and_fails_one_that_does_not() {
     let (devices, condition) = fleet("job-methods", 2).await;
     let path = "/jobs/v2/job-methods";
     let mut job = method_job(&condition, &json!({"to": 2}));
@@ -77,7 +77,7 @@ async fn a_method_reaches_a_device_that_comes_in_time_and_fails_one_that_does_no
     call(Method::PUT, path, job).await;
     wait_for(path, "/deviceJobStatistics/pendingCount", 2).await;
     let mut client = listen(&devices[0]);
-    assert_eq!(answer(&mut client, 200), json!({"to": 2}));
+    assert_eq!(respond(&mut client, 200), json!({"to": 2}));
     wait_for(path, "/status", "completed").await;
     let records = query(
         "SELECT * FROM devices.jobs WHERE devices.jobs.jobId = 'job-methods' ORDER BY deviceId",
@@ -126,24 +126,24 @@ async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
     )
     .await;
     let mut client = listen(&devices[0]);
-    let link = answer(&mut client, 200);
+    let link = respond(&mut client, 200);
     let (_, token) = link["url"].as_str().unwrap().split_once("/files/").unwrap();
     let fetch = |node| owner(node).request(Method::GET, &format!("/files/{token}"));
     let etag = format!("\"{}\"", link["sha256"].as_str().unwrap());
     for (node, tag, expected) in [(0, &*etag, "789"), (1, "\"other\"", "0123456789")] {
-        let answer = fetch(node)
+        let response = fetch(node)
             .header("Range", "bytes=7-")
             .header("If-Range", tag)
             .send()
             .await;
-        assert_eq!(answer.unwrap().text().await.unwrap(), expected);
+        assert_eq!(response.unwrap().text().await.unwrap(), expected);
     }
     // Blob SDKs ask with `x-ms-range`, and some firmware reads headers only in their usual case.
     let head = format!(
         "GET /files/{token} HTTP/1.1\r\nHost: {}\r\nx-ms-range: bytes=7-99\r\nConnection: close\r\n\r\n",
         node(1).address
     );
-    let (_, raw) = crate::http::connections::talk_tls(head.as_bytes());
+    let (_, raw) = crate::http::connections::exchange_tls(head.as_bytes());
     for line in ["Content-Length: 3", "Content-Range: bytes 7-9/10"] {
         assert!(raw.contains(&format!("\r\n{line}\r\n")), "{raw}");
     }
@@ -189,7 +189,7 @@ async fn a_dry_run_counts_unknown_time_zones_and_warns_of_ignored_input() {
 }
 
 #[tokio::test]
-async fn a_link_ends_with_the_keys_that_could_have_received_it() {
+async fn a_link_is_revoked_with_the_keys_that_could_have_received_it() {
     let (devices, condition) = fleet("job-revoked", 1).await;
     let device = &devices[0];
     let put = owner(0).authorized(Method::PUT, "/admin/files/job-revoked/image");
@@ -202,7 +202,7 @@ async fn a_link_ends_with_the_keys_that_could_have_received_it() {
         method_job(&condition, &file),
     )
     .await;
-    let called = answer(&mut client, 200);
+    let called = respond(&mut client, 200);
     let path = "/jobs/v2/job-revoked-twin";
     call(
         Method::PUT,

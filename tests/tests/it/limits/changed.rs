@@ -5,8 +5,8 @@ use roost_chaos::harness::until;
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
-use super::taken;
-use crate::fixture::{ACCEPTED, Publish, SOON, TestCluster, TestDevice, refused};
+use super::expect_success;
+use crate::fixture::{ACCEPTED, Publish, TestCluster, TestDevice, WAIT_TIMEOUT, refused};
 
 const HUB: &str = "/admin/hub";
 
@@ -19,38 +19,38 @@ async fn assert_depth(hub: &TestCluster, depth: usize) {
             let request = hub.owner_at(node).authorized(Method::PUT, "/twins/d");
             request.json(&body)
         };
-        taken(&format!("{depth} at node {node}"), put(depth)).await;
-        let what = format!("{depth} and one at node {node}");
-        refused(&what, put(depth + 1), ErrorCode::ArgumentInvalid).await;
+        expect_success(&format!("{depth} at node {node}"), put(depth)).await;
+        let case = format!("{depth} and one at node {node}");
+        refused(&case, put(depth + 1), ErrorCode::ArgumentInvalid).await;
     }
 }
 
 #[tokio::test]
 async fn a_changed_limit_applies_at_every_node_immediately_and_survives_restarts() {
-    let of_the_files = [("LIMITS__MAX_TWIN_DEPTH", "11")];
-    let mut hub = TestCluster::start("changed", 3, &of_the_files).await;
+    let settings = [("LIMITS__MAX_TWIN_DEPTH", "11")];
+    let mut hub = TestCluster::start("changed", 3, &settings).await;
     hub.device("d").await;
     assert_depth(&hub, 11).await;
 
     println!("an operator changes it twice");
     for (node, depth) in [(2, 12), (3, 4)] {
         let setting = format!("limits.max_twin_depth={depth}");
-        let told = hub.operator(node).run(&["hub", "set", &setting]).await;
-        assert!(told.unwrap().contains("limits.max_twin_depth"));
+        let result = hub.operator(node).run(&["hub", "set", &setting]).await;
+        assert!(result.unwrap().contains("limits.max_twin_depth"));
         assert_depth(&hub, depth).await;
     }
 
-    println!("all nodes start anew");
+    println!("all nodes restart");
     hub.restart().await;
     assert_depth(&hub, 4).await;
     for node in 1..=3 {
-        let told = until("a line about the file", SOON, async || {
+        let result = until("a line about the file", WAIT_TIMEOUT, async || {
             let log = hub.log(node);
             let mut lines = log.lines();
-            let told = lines.any(|line| line.contains("limits.max_twin_depth"));
-            if told { Ok(()) } else { Err(log) }
+            let result = lines.any(|line| line.contains("limits.max_twin_depth"));
+            if result { Ok(()) } else { Err(log) }
         });
-        told.await.unwrap();
+        result.await.unwrap();
     }
 }
 
@@ -70,10 +70,10 @@ async fn open_connections_use_the_current_limit() {
     };
     let usual = Limits::default().max_message_bytes;
     send(usual).unwrap();
-    for most in [2 * usual, 1000] {
-        let changes = json!({ "limits": { "max_message_bytes": most } });
-        taken("a change", patch(&hub, &changes)).await;
-        send(most).unwrap();
+    for max in [2 * usual, 1000] {
+        let changes = json!({ "limits": { "max_message_bytes": max } });
+        expect_success("a change", patch(&hub, &changes)).await;
+        send(max).unwrap();
     }
     assert!(send(1001).is_err(), "the connection is closed");
 }
@@ -92,7 +92,7 @@ async fn partitions_follow_changed_retention_and_event_settings() {
 
     println!("events of the registry");
     hub.device("before").await;
-    taken(
+    expect_success(
         "events",
         patch(&hub, &json!({ "events": ["deviceLifecycleEvents"] })),
     )
@@ -117,14 +117,14 @@ async fn partitions_follow_changed_retention_and_event_settings() {
             .first()
             .map(|event| event.sequence_number)
     };
-    let most = Limits::default().max_message_bytes;
+    let max = Limits::default().max_message_bytes;
     for _ in 0..70 {
-        taken("telemetry", telemetry(&hub, &device, most)).await;
+        expect_success("telemetry", telemetry(&hub, &device, max)).await;
     }
     let begin = first().await;
     let changes = json!({ "retention": { "partition_size": "16 MiB" } });
-    taken("retention", patch(&hub, &changes)).await;
-    let trimmed = until("fewer events", SOON, async || {
+    expect_success("retention", patch(&hub, &changes)).await;
+    let trimmed = until("fewer events", WAIT_TIMEOUT, async || {
         let now = first().await;
         if now > begin {
             Ok(())
@@ -140,14 +140,15 @@ async fn a_hub_answers_to_its_new_name_and_to_the_old_one_while_that_is_an_alias
     let hub = TestCluster::start("renamed", 1, &[]).await;
     let device = hub.device("d").await;
     let before = hub.call(Method::GET, HUB, None).await;
-    let renamed = taken("a name", patch(&hub, &json!({ "name": "new.example.com" }))).await;
+    let renamed =
+        expect_success("a name", patch(&hub, &json!({ "name": "new.example.com" }))).await;
     let aliases = renamed["aliases"].as_array().unwrap();
     assert!(aliases.contains(&before["name"]), "{renamed}");
     assert_eq!(hub.connack(1, &device).1, Some(ACCEPTED));
     let stream = hub.call(Method::GET, "/messages/events", None).await;
     assert_eq!(stream["hub"], "new.example.com");
 
-    let alone = taken("no aliases", patch(&hub, &json!({ "aliases": [] }))).await;
+    let alone = expect_success("no aliases", patch(&hub, &json!({ "aliases": [] }))).await;
     assert_eq!(alone["aliases"], json!([]));
     assert_ne!(hub.connack(1, &device).1, Some(ACCEPTED));
 }
@@ -158,13 +159,13 @@ async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
     let hub = TestCluster::start("invalid-settings", 3, &[]).await;
     let owner = |index: u64| hub.owner_at(index + 1);
     let read = async |node: u64| {
-        let answer = owner(node)
+        let response = owner(node)
             .authorized(Method::GET, HUB)
             .send()
             .await
             .unwrap();
-        let etag = answer.headers()["etag"].to_str().unwrap().to_owned();
-        (etag, answer.json::<Value>().await.unwrap())
+        let etag = response.headers()["etag"].to_str().unwrap().to_owned();
+        (etag, response.json::<Value>().await.unwrap())
     };
     let before = read(0).await;
     assert_eq!(before.1["limits"], json!(Limits::default()));
@@ -179,14 +180,14 @@ async fn invalid_settings_are_refused_at_every_node_and_change_nothing() {
             json!({ "events": ["Telemetry"] }),
             json!({ "partitions": 32 }),
         ] {
-            let what = changes.to_string();
-            refused(&what, patch(changes), ErrorCode::ArgumentInvalid).await;
+            let case = changes.to_string();
+            refused(&case, patch(changes), ErrorCode::ArgumentInvalid).await;
         }
         let deeper = || patch(json!({ "limits": { "max_twin_depth": 12 } }));
         let stale = deeper().header("If-Match", "\"AAAAAAAAAP8=\"");
         refused("another version", stale, ErrorCode::PreconditionFailed).await;
         let same = patch(json!({})).header("If-Match", &before.0);
-        taken("nothing in this version", same).await;
+        expect_success("an empty patch with the current ETag", same).await;
         assert_eq!(read(node).await, before, "node {node}");
     }
 }

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use roost_model::Limits;
 
-use roost_house::source::{Halves, names};
+use roost_house::source::{SplitSource, names};
 use roost_house::tree;
 
 /// The files that declare limits.
-const PAGES: &[&str] = &["storage/model/src/limits.rs", "api/amqp/src/limits.rs"];
+const LIMIT_FILES: &[&str] = &["storage/model/src/limits.rs", "api/amqp/src/limits.rs"];
 
 /// Limits that need no boundary test, each with the reason.
 const EXEMPT: &[(&str, &str)] = &[
@@ -26,7 +26,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ),
     (
         "OUTGOING_WINDOW",
-        "only has to be large: the peer is not held to anything by it",
+        "only has to be large: it does not restrict the peer",
     ),
 ];
 
@@ -49,48 +49,51 @@ fn limits(page: &str) -> Vec<String> {
             found.push(name(rest));
         }
     }
-    assert!(found.len() > 10, "{page} has another form: {found:?}");
+    assert!(
+        found.len() > 10,
+        "{page} has an unexpected format: {found:?}"
+    );
     found
 }
 
 #[test]
 fn every_limit_is_named_in_a_test() {
-    let halves = Halves::all();
-    let limits: Vec<String> = PAGES.iter().flat_map(|page| limits(page)).collect();
+    let files = SplitSource::all();
+    let limits: Vec<String> = LIMIT_FILES.iter().flat_map(|page| limits(page)).collect();
     // Skip this file, which names limits without testing them.
-    let tests: Vec<_> = halves
+    let tests: Vec<_> = files
         .iter()
-        .filter(|halves| halves.path != Path::new("tests/tests/it/limits/coverage.rs"))
+        .filter(|file| file.path != Path::new("tests/tests/it/limits/coverage.rs"))
         .collect();
-    let is_tested = |limit: &str| tests.iter().any(|halves| names(&halves.tests, limit));
+    let is_tested = |limit: &str| tests.iter().any(|file| names(&file.tests, limit));
     let is_exempt = |limit: &str| EXEMPT.iter().any(|(name, _)| *name == limit);
     let missing: Vec<_> = limits
         .iter()
         .filter(|limit| !is_tested(limit) && !is_exempt(limit))
         .collect();
     assert!(missing.is_empty(), "no test names {missing:?}");
-    let idle: Vec<_> = EXEMPT
+    let stale: Vec<_> = EXEMPT
         .iter()
         .filter(|(name, _)| is_tested(name) || !limits.iter().any(|limit| limit == name))
         .collect();
-    assert!(idle.is_empty(), "these need no exemption: {idle:?}");
+    assert!(stale.is_empty(), "these need no exemption: {stale:?}");
 }
 
 #[test]
 fn every_limit_is_used() {
-    let halves = Halves::all();
-    let unused: Vec<String> = PAGES
+    let files = SplitSource::all();
+    let unused: Vec<String> = LIMIT_FILES
         .iter()
         .flat_map(|page| limits(page).into_iter().map(move |limit| (page, limit)))
         .filter(|(page, limit)| {
-            let elsewhere = halves
+            let elsewhere = files
                 .iter()
-                .any(|halves| halves.path != Path::new(page) && names(&halves.product, limit));
+                .any(|file| file.path != Path::new(page) && names(&file.product, limit));
             // The defaults and maximums of `Limits` are used in the declaring file itself.
-            let here = halves
+            let here = files
                 .iter()
-                .filter(|halves| halves.path == Path::new(page))
-                .map(|halves| halves.product.matches(limit.as_str()).count())
+                .filter(|file| file.path == Path::new(page))
+                .map(|file| file.product.matches(limit.as_str()).count())
                 .sum::<usize>();
             let is_field = limit.chars().next().is_some_and(char::is_lowercase);
             !elsewhere && (is_field || here < 2)
@@ -98,7 +101,7 @@ fn every_limit_is_used() {
         .map(|(_, limit)| limit)
         .filter(|limit| limit != "METER_BLOCK_BYTES")
         .collect();
-    assert!(unused.is_empty(), "nothing keeps {unused:?}");
+    assert!(unused.is_empty(), "nothing enforces {unused:?}");
 }
 
 #[test]

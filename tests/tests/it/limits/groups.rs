@@ -8,8 +8,8 @@ use roost_model::limits::MAX_CONSUMER_GROUP_CHARS;
 use roost_model::{ErrorCode, Limits};
 use serde_json::Value;
 
-use super::{ask, taken};
-use crate::fixture::{RawAmqp, TestCluster, group_at, node, owner, refused};
+use super::{expect_success, json_request};
+use crate::fixture::{RawAmqp, TestCluster, create_consumer_group, node, owner, refused};
 
 fn path(group: &str) -> String {
     format!("/messages/events/consumerGroups/{group}")
@@ -17,12 +17,12 @@ fn path(group: &str) -> String {
 
 #[tokio::test]
 async fn the_name_of_a_consumer_group_has_at_most_50_characters() {
-    let put = |chars: usize| ask(Method::PUT, &path(&"g".repeat(chars)), &Value::Null);
-    taken("the longest", put(MAX_CONSUMER_GROUP_CHARS)).await;
+    let put = |chars: usize| json_request(Method::PUT, &path(&"g".repeat(chars)), &Value::Null);
+    expect_success("the longest", put(MAX_CONSUMER_GROUP_CHARS)).await;
     let longer = put(MAX_CONSUMER_GROUP_CHARS + 1);
     refused("a longer one", longer, ErrorCode::ArgumentInvalid).await;
     let path = path(&"g".repeat(MAX_CONSUMER_GROUP_CHARS));
-    taken("its end", owner(0).authorized(Method::DELETE, &path)).await;
+    expect_success("cleanup", owner(0).authorized(Method::DELETE, &path)).await;
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn the_configured_consumer_group_limit_is_exact() {
 async fn a_partition_has_at_most_five_readers_per_group() {
     let group = "limits-readers";
     let default = "$Default";
-    let address = group_at(2, group, 3).await;
+    let address = create_consumer_group(2, group, 3).await;
     let hour = std::time::Duration::from_secs(3600);
     let token = owner(2).token(&[], from_now(hour));
     let mut peer = RawAmqp::open(node(2));
@@ -59,16 +59,16 @@ async fn a_partition_has_at_most_five_readers_per_group() {
         peer.attach(&frames::attach(handle, Role::Receiver, &address))
             .unwrap()
     };
-    let most = Limits::default().max_readers_per_group;
-    for handle in 10..10 + most {
+    let max = Limits::default().max_readers_per_group;
+    for handle in 10..10 + max {
         assert_eq!(read(&mut peer, handle), Ok(()));
     }
-    let refused = read(&mut peer, 10 + most).unwrap_err();
+    let refused = read(&mut peer, 10 + max).unwrap_err();
     assert_eq!(refused.condition, "amqp:resource-limit-exceeded");
     assert_eq!(refused.code, ErrorCode::IotHubQuotaExceeded.name());
     // The limit is per group.
     let other = address.replace(group, default);
-    let other = frames::attach(11 + most, Role::Receiver, &other);
+    let other = frames::attach(11 + max, Role::Receiver, &other);
     peer.attached(&other).unwrap();
-    taken("its end", owner(0).authorized(Method::DELETE, &path(group))).await;
+    expect_success("cleanup", owner(0).authorized(Method::DELETE, &path(group))).await;
 }

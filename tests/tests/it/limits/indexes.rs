@@ -5,20 +5,20 @@ use roost_chaos::harness::until;
 use roost_model::Limits;
 use serde_json::json;
 
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
 /// Returns the plan of a query on `path`.
 async fn plan(hub: &TestCluster, path: &str) -> String {
     let text = format!("SELECT * FROM devices WHERE {path} = 1");
     let query = hub.request(Method::POST, "/devices/query");
-    let answer = query.json(&json!({ "query": text })).send().await.unwrap();
-    assert_eq!(answer.status(), 200);
-    let plan = answer.headers()["roost-query-plan"].to_str().unwrap();
+    let response = query.json(&json!({ "query": text })).send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    let plan = response.headers()["roost-query-plan"].to_str().unwrap();
     plan.split(';').next().unwrap().to_owned()
 }
 
 async fn until_indexed(hub: &TestCluster, path: &str) {
-    let built = until("an index", SOON, async || {
+    let built = until("an index", WAIT_TIMEOUT, async || {
         let plan = plan(hub, path).await;
         if plan == format!("index {path}") {
             Ok(())

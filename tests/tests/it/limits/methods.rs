@@ -7,13 +7,13 @@ use roost_model::limits::{
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
-use super::{ask, taken};
+use super::{expect_success, json_request};
 use crate::fixture::{TestDevice, node, refused};
 use crate::mqtt::methods::{REQUESTS, request, respond};
 
 fn call(device: &TestDevice, body: &Value) -> RequestBuilder {
     let path = format!("/twins/{}/methods", device.id);
-    ask(Method::POST, &path, body)
+    json_request(Method::POST, &path, body)
 }
 
 /// Returns JSON that is `bytes` bytes long.
@@ -24,11 +24,11 @@ fn json_of(bytes: usize) -> String {
 #[tokio::test]
 async fn names_payloads_and_answers_go_up_to_their_limits() {
     let device = TestDevice::create("limits-method").await;
-    let most = Limits::default().max_method_payload_bytes;
+    let max = Limits::default().max_method_payload_bytes;
     let mut connection = device.attach(node(1));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
     let name = "m".repeat(MAX_METHOD_NAME_CHARS);
-    let payload: Value = serde_json::from_str(&json_of(most)).unwrap();
+    let payload: Value = serde_json::from_str(&json_of(max)).unwrap();
     let body = json!({
         "methodName": name,
         "payload": payload,
@@ -37,14 +37,14 @@ async fn names_payloads_and_answers_go_up_to_their_limits() {
     let called = tokio::spawn(call(&device, &body).send());
     let mut connection = tokio::task::spawn_blocking(move || {
         let (rid, sent) = request(&mut connection, &name);
-        assert_eq!(sent.len(), most);
-        respond(&mut connection, 200, &rid, &json_of(most));
+        assert_eq!(sent.len(), max);
+        respond(&mut connection, 200, &rid, &json_of(max));
         connection
     })
     .await
     .unwrap();
-    let answer: Value = called.await.unwrap().unwrap().json().await.unwrap();
-    assert_eq!(answer, json!({ "status": 200, "payload": payload }));
+    let response: Value = called.await.unwrap().unwrap().json().await.unwrap();
+    assert_eq!(response, json!({ "status": 200, "payload": payload }));
 
     println!("one past each");
     let longer = json!({ "methodName": "m".repeat(MAX_METHOD_NAME_CHARS + 1) });
@@ -54,7 +54,7 @@ async fn names_payloads_and_answers_go_up_to_their_limits() {
         ErrorCode::ArgumentInvalid,
     )
     .await;
-    let larger: Value = serde_json::from_str(&json_of(most + 1)).unwrap();
+    let larger: Value = serde_json::from_str(&json_of(max + 1)).unwrap();
     let larger = json!({ "methodName": "m", "payload": larger });
     refused(
         "its payload",
@@ -66,13 +66,13 @@ async fn names_payloads_and_answers_go_up_to_their_limits() {
     let called = tokio::spawn(call(&device, &body).send());
     tokio::task::spawn_blocking(move || {
         let (rid, _) = request(&mut connection, "m");
-        respond(&mut connection, 200, &rid, &json_of(most + 1));
+        respond(&mut connection, 200, &rid, &json_of(max + 1));
         connection
     })
     .await
     .unwrap();
-    let answer = called.await.unwrap().unwrap();
-    crate::fixture::assert_refusal("its answer", answer, ErrorCode::GenericBadGateway).await;
+    let response = called.await.unwrap().unwrap();
+    crate::fixture::assert_refusal("its response", response, ErrorCode::GenericBadGateway).await;
 }
 
 #[tokio::test]
@@ -83,22 +83,22 @@ async fn the_method_timeout_limits_are_exact() {
     let connect = "connectTimeoutInSeconds";
     for seconds in [MIN_METHOD_RESPONSE_SECONDS, MAX_METHOD_TIMEOUT_SECONDS] {
         // The timeout is valid, so the call fails only because the device is offline.
-        let taken = call(&device, &body(response, seconds));
-        refused(response, taken, ErrorCode::DeviceNotOnline).await;
+        let valid = call(&device, &body(response, seconds));
+        refused(response, valid, ErrorCode::DeviceNotOnline).await;
     }
     for (name, seconds) in [
         (response, MIN_METHOD_RESPONSE_SECONDS - 1),
         (response, MAX_METHOD_TIMEOUT_SECONDS + 1),
         (connect, MAX_METHOD_TIMEOUT_SECONDS + 1),
     ] {
-        let what = format!("{name} {seconds}");
+        let case = format!("{name} {seconds}");
         let past = call(&device, &body(name, seconds));
-        refused(&what, past, ErrorCode::ArgumentInvalid).await;
+        refused(&case, past, ErrorCode::ArgumentInvalid).await;
     }
     // Connect the device so that the test does not wait five minutes.
     let body = body(connect, MAX_METHOD_TIMEOUT_SECONDS);
     let waiting = call(&device, &body);
-    let waiting = tokio::spawn(async move { taken(connect, waiting).await });
+    let waiting = tokio::spawn(async move { expect_success(connect, waiting).await });
     let mut connection = device.attach(node(2));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
     let connection = tokio::task::spawn_blocking(move || {

@@ -7,10 +7,10 @@ use roost_chaos::harness::{DevNode, until};
 use roost_mqtt::client::{Client, QoS};
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::fixture::{SOON, TestCluster, TestDevice};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT};
 
 const LIMIT: usize = 300;
-const KNOCKING: usize = 1_000;
+const FLOOD_CONNECTIONS: usize = 1_000;
 
 const USED: &str = "roost_connection_files";
 const ALLOWED: &str = "roost_connection_files_allowed";
@@ -18,18 +18,18 @@ const REJECTED: &str = "roost_edge_connections_rejected_total";
 
 type Tls = StreamOwned<ClientConnection, TcpStream>;
 
-async fn wait_for_metric(hub: &TestCluster, name: &str, holds: impl Fn(f64) -> bool) {
-    let reached = until(name, SOON, async || {
+async fn wait_for_metric(hub: &TestCluster, name: &str, condition: impl Fn(f64) -> bool) {
+    let reached = until(name, WAIT_TIMEOUT, async || {
         let value = hub.metric(name).await;
-        holds(value).then_some(()).ok_or(value)
+        condition(value).then_some(()).ok_or(value)
     });
     reached.await.unwrap();
 }
 
-/// A connection that has asked for a WebSocket, and the answer's status.
+/// Requests a WebSocket upgrade, and returns the connection and the response status.
 fn web_socket(hub: &TestCluster, node: &DevNode) -> (Tls, String) {
     let socket = TcpStream::connect(node.https_address()).unwrap();
-    socket.set_read_timeout(Some(SOON.limit)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT.limit)).unwrap();
     let name = IpAddr::from(node.address).into();
     let tls = ClientConnection::new(hub.trust().config(), name).unwrap();
     let mut stream = StreamOwned::new(tls, socket);
@@ -43,7 +43,7 @@ fn web_socket(hub: &TestCluster, node: &DevNode) -> (Tls, String) {
 }
 
 /// Sockets that never begin a handshake. Few are open here at a time, as this process has a limit too.
-fn knock(node: &DevNode, ports: &[u16], count: usize) -> Vec<TcpStream> {
+fn open_idle_connections(node: &DevNode, ports: &[u16], count: usize) -> Vec<TcpStream> {
     let mut open: Vec<TcpStream> = Vec::new();
     for port in ports.iter().cycle().take(count) {
         let socket = TcpStream::connect((node.address, *port)).unwrap();
@@ -86,9 +86,16 @@ async fn devices_stay_connected_and_operators_connect_during_a_connection_flood(
     assert_eq!(status, "101");
     wait_for_metric(&hub, USED, |used| used == 23.0).await;
 
-    let mut silent = knock(&node, &[node.mqtt, node.amqp], KNOCKING);
-    wait_for_metric(&hub, REJECTED, |count| count >= (KNOCKING - LIMIT) as f64).await;
-    drop(knock(&node, &[node.https], KNOCKING));
+    let mut silent = open_idle_connections(&node, &[node.mqtt, node.amqp], FLOOD_CONNECTIONS);
+    wait_for_metric(&hub, REJECTED, |count| {
+        count >= (FLOOD_CONNECTIONS - LIMIT) as f64
+    })
+    .await;
+    drop(open_idle_connections(
+        &node,
+        &[node.https],
+        FLOOD_CONNECTIONS,
+    ));
     let allowed = hub.metric(ALLOWED).await;
     assert!(allowed >= 100.0, "only {allowed} files for connections");
     // Each message makes the databases write, and they flush every second.
@@ -101,8 +108,8 @@ async fn devices_stay_connected_and_operators_connect_during_a_connection_flood(
         }
     }
     // The budget grows a little whenever the node closes a file of its own.
-    let full = until("a full node", SOON, || {
-        silent.extend(knock(&node, &[node.mqtt], 20));
+    let full = until("a full node", WAIT_TIMEOUT, || {
+        silent.extend(open_idle_connections(&node, &[node.mqtt], 20));
         async {
             let is_full =
                 connect(&hub, &late).await.is_none() && web_socket(&hub, &node).1 == "503";

@@ -7,11 +7,11 @@ use roost_model::limits::{
 };
 use serde_json::{Value, json};
 
-use super::{ask, taken};
+use super::{expect_success, json_request};
 use crate::fixture::refused;
 
 fn query(text: &str) -> RequestBuilder {
-    ask(Method::POST, "/devices/query", &json!({ "query": text }))
+    json_request(Method::POST, "/devices/query", &json!({ "query": text }))
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn the_query_length_depth_and_width_limits_are_exact() {
         let keys = names(count);
         format!("SELECT * FROM devices WHERE tags.limits = 1 ORDER BY {keys}")
     };
-    for (what, text, most) in [
+    for (case, text, max) in [
         (
             "characters",
             &long as &dyn Fn(usize) -> String,
@@ -63,21 +63,25 @@ async fn the_query_length_depth_and_width_limits_are_exact() {
             MAX_QUERY_KEYS,
         ),
     ] {
-        taken(what, query(&text(most))).await;
-        let past = query(&text(most + 1));
-        refused(what, past, ErrorCode::ArgumentInvalid).await;
+        expect_success(case, query(&text(max))).await;
+        let past = query(&text(max + 1));
+        refused(case, past, ErrorCode::ArgumentInvalid).await;
     }
 }
 
 #[tokio::test]
-async fn a_page_has_a_hundred_rows_unless_asked_for_otherwise() {
+async fn a_page_has_a_hundred_rows_by_default() {
     let devices: Vec<Value> = (0..=DEFAULT_QUERY_PAGE)
         .map(
             |number| json!({ "id": format!("limits-page-{number}"), "tags": { "page": "limits" } }),
         )
         .collect();
     for part in devices.chunks(100) {
-        taken("devices", ask(Method::POST, "/devices", &json!(part))).await;
+        expect_success(
+            "devices",
+            json_request(Method::POST, "/devices", &json!(part)),
+        )
+        .await;
     }
     let text = "SELECT deviceId FROM devices WHERE tags.page = 'limits'";
     let first = query(text).send().await.unwrap();
@@ -92,6 +96,6 @@ async fn a_page_has_a_hundred_rows_unless_asked_for_otherwise() {
     assert_eq!(rows.len(), 1);
     let more = (DEFAULT_QUERY_PAGE + 1).to_string();
     let all = query(text).header("x-ms-max-item-count", more);
-    let rows = taken("all at once", all).await;
+    let rows = expect_success("all at once", all).await;
     assert_eq!(rows.as_array().unwrap().len(), devices.len());
 }

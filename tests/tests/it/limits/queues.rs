@@ -8,7 +8,7 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::Value;
 
 use crate::c2d::back_end::expiry;
-use crate::fixture::{SOON, TestCluster, TestDevice, refused};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT, refused};
 
 /// A lifetime long enough that a message does not expire during a test.
 const HOUR: Duration = Duration::from_secs(3600);
@@ -32,16 +32,16 @@ async fn receive(hub: &TestCluster, device: &TestDevice, query: &str) -> Option<
     let path = format!("/devices/{}/messages/devicebound{query}", device.id);
     let request = hub.owner().request(Method::GET, &path);
     let request = request.header("Authorization", device.credential.token());
-    let answer = request.send().await.unwrap();
-    if answer.status() == 204 {
+    let response = request.send().await.unwrap();
+    if response.status() == 204 {
         return None;
     }
-    let id = answer.headers()["iothub-messageid"].to_str().unwrap();
-    Some((id.to_owned(), lock_of(&answer)))
+    let id = response.headers()["iothub-messageid"].to_str().unwrap();
+    Some((id.to_owned(), lock_of(&response)))
 }
 
-fn lock_of(answer: &Response) -> String {
-    let tag = answer.headers()["ETag"].to_str().unwrap();
+fn lock_of(response: &Response) -> String {
+    let tag = response.headers()["ETag"].to_str().unwrap();
     tag.trim_matches('"').to_owned()
 }
 
@@ -59,7 +59,7 @@ async fn dead_letters(
     count: usize,
 ) -> Vec<(String, String)> {
     let path = format!("/devices/{}/messages/deadletters", device.id);
-    let found = until("dead letters", SOON, async || {
+    let found = until("dead letters", WAIT_TIMEOUT, async || {
         let letters = hub.call(Method::GET, &path, None).await;
         let letters = letters.as_array().unwrap().iter();
         let text = |value: &Value| value.as_str().unwrap().to_owned();
@@ -91,7 +91,7 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
     let hub = TestCluster::limited("queues", &limits).await;
     let device = hub.device("queues").await;
 
-    println!("what does not say how long it waits goes after devicebound_ttl_seconds");
+    println!("a message without an expiry expires after devicebound_ttl_seconds");
     send(&hub, &device, "short", None).await;
     let letters = dead_letters(&hub, &device, 1).await;
     assert_eq!(letters, [("short".to_owned(), "Expired".to_owned())]);
@@ -99,7 +99,7 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
     println!("a lock lapses after devicebound_lock_seconds");
     send(&hub, &device, "held", Some(HOUR)).await;
     let (_, first) = receive(&hub, &device, "").await.unwrap();
-    let again = until("the message again", SOON, async || {
+    let again = until("the message again", WAIT_TIMEOUT, async || {
         receive(&hub, &device, "?iothub-messagelocktimeout=60")
             .await
             .ok_or("it is held")
@@ -126,7 +126,7 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
     let rejected = ("rejected".to_owned(), "Rejected".to_owned());
     assert_eq!(letters, [exceeded, rejected]);
 
-    println!("as many wait as may");
+    println!("the queue is full");
     for id in ["one", "two"] {
         send(&hub, &device, id, Some(HOUR)).await;
     }
@@ -137,17 +137,17 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
 
 /// The next batch of feedback: its lock and the ids of its records.
 async fn feedback(hub: &TestCluster) -> (String, Vec<String>) {
-    let found = until("feedback", SOON, async || {
-        let answer = hub.request(Method::GET, FEEDBACK).send().await.unwrap();
-        if answer.status() == 200 {
-            Ok(answer)
+    let found = until("feedback", WAIT_TIMEOUT, async || {
+        let response = hub.request(Method::GET, FEEDBACK).send().await.unwrap();
+        if response.status() == 200 {
+            Ok(response)
         } else {
-            Err(answer.status().to_string())
+            Err(response.status().to_string())
         }
     });
-    let answer = found.await.unwrap();
-    let lock = lock_of(&answer);
-    let records: Vec<Value> = answer.json().await.unwrap();
+    let response = found.await.unwrap();
+    let lock = lock_of(&response);
+    let records: Vec<Value> = response.json().await.unwrap();
     let ids = records.iter().map(|record| &record["originalMessageId"]);
     (
         lock,
@@ -172,18 +172,18 @@ async fn feedback_retention_and_delivery_follow_the_hub_settings() {
     };
     let hub = TestCluster::limited("feedback", &limits).await;
     let device = hub.device("feedback").await;
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     for id in ["one", "two", "three"] {
         complete(&hub, &device, id).await;
     }
     let (lock, ids) = feedback(&hub).await;
     assert_eq!(ids, ["two", "three"], "the oldest made room");
     // The oldest remaining record was held back for batching.
-    assert!(begun.elapsed() >= Duration::from_secs(2));
+    assert!(started.elapsed() >= Duration::from_secs(2));
     let abandon = async |lock: &str| {
         let path = format!("{FEEDBACK}/{lock}/abandon");
-        let answer = hub.request(Method::POST, &path).send().await.unwrap();
-        assert_eq!(answer.status(), 204);
+        let response = hub.request(Method::POST, &path).send().await.unwrap();
+        assert_eq!(response.status(), 204);
     };
     abandon(&lock).await;
     let (lock, ids) = feedback(&hub).await;
@@ -203,7 +203,7 @@ async fn unread_feedback_expires_after_the_configured_time() {
     let hub = TestCluster::limited("unread", &limits).await;
     let device = hub.device("unread").await;
     complete(&hub, &device, "one").await;
-    let gone = until("the end of the feedback", SOON, async || {
+    let gone = until("the end of the feedback", WAIT_TIMEOUT, async || {
         let dropped = hub.metric("roost_partition_feedback_dropped_total").await;
         let waiting = hub.metric("roost_feedback_waiting").await;
         if dropped >= 1.0 && waiting == 0.0 {

@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
-use super::taken;
+use super::expect_success;
 use crate::fixture::{TestCluster, refused};
 
 #[tokio::test]
@@ -16,9 +16,9 @@ async fn the_identity_limit_applies_across_partitions() {
     let hub = TestCluster::limited("identities", &limits).await;
     let put = |path: &str| hub.request(Method::PUT, path).json(&json!({}));
     for number in 0..11 {
-        taken("a device", put(&format!("/devices/d{number}"))).await;
+        expect_success("a device", put(&format!("/devices/d{number}"))).await;
     }
-    taken("a module", put("/devices/d0/modules/m")).await;
+    expect_success("a module", put("/devices/d0/modules/m")).await;
 
     let full = ErrorCode::TooManyDevices;
     for number in 0..8 {
@@ -31,13 +31,13 @@ async fn the_identity_limit_applies_across_partitions() {
     let bulk = hub.request(Method::POST, "/devices").json(&bulk);
     let result: Value = bulk.send().await.unwrap().json().await.unwrap();
     let errors = result["errors"].as_array().unwrap();
-    assert_eq!(errors.len(), 1, "what is there can be changed: {result}");
+    assert_eq!(errors.len(), 1, "existing devices can be updated: {result}");
     assert_eq!(errors[0]["errorCode"], full.name());
     let statistics = hub.call(Method::GET, "/statistics/devices", None).await;
     assert_eq!(statistics["totalDeviceCount"], 11);
 
-    taken("less", hub.request(Method::DELETE, "/devices/d5")).await;
-    taken("one in its place", put("/devices/other")).await;
+    expect_success("less", hub.request(Method::DELETE, "/devices/d5")).await;
+    expect_success("one in its place", put("/devices/other")).await;
     refused("one more", put("/devices/another"), full).await;
 }
 
@@ -54,21 +54,21 @@ async fn lists_and_pages_are_capped_at_the_hubs_row_limit() {
     }
     for (top, rows) in [("", 3), ("?top=2", 2), ("?top=3", 3), ("?top=4", 3)] {
         let list = hub.request(Method::GET, &format!("/devices{top}"));
-        let answer = list.send().await.unwrap();
-        let goes_on = answer.headers().contains_key("x-ms-continuation");
-        let list: Vec<Value> = answer.json().await.unwrap();
-        assert_eq!((list.len(), goes_on), (rows, true), "{top}");
+        let response = list.send().await.unwrap();
+        let has_next_page = response.headers().contains_key("x-ms-continuation");
+        let list: Vec<Value> = response.json().await.unwrap();
+        assert_eq!((list.len(), has_next_page), (rows, true), "{top}");
     }
-    for (asked, rows) in [(None, 3), (Some("2"), 2), (Some("3"), 3), (Some("4"), 3)] {
+    for (requested, rows) in [(None, 3), (Some("2"), 2), (Some("3"), 3), (Some("4"), 3)] {
         let mut query = hub
             .request(Method::POST, "/devices/query")
             .json(&json!({ "query": "SELECT deviceId FROM devices" }));
-        if let Some(asked) = asked {
-            query = query.header("x-ms-max-item-count", asked);
+        if let Some(requested) = requested {
+            query = query.header("x-ms-max-item-count", requested);
         }
-        let answer = query.send().await.unwrap();
-        let goes_on = answer.headers().contains_key("x-ms-continuation");
-        let page: Vec<Value> = answer.json().await.unwrap();
-        assert_eq!((page.len(), goes_on), (rows, true), "{asked:?}");
+        let response = query.send().await.unwrap();
+        let has_next_page = response.headers().contains_key("x-ms-continuation");
+        let page: Vec<Value> = response.json().await.unwrap();
+        assert_eq!((page.len(), has_next_page), (rows, true), "{requested:?}");
     }
 }

@@ -4,7 +4,7 @@ use reqwest::{Method, RequestBuilder};
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 
-use super::taken;
+use super::expect_success;
 use crate::fixture::{Snapshot, TestDevice, owner, refused};
 
 fn post(device: &TestDevice) -> RequestBuilder {
@@ -27,18 +27,18 @@ fn text(bytes: usize) -> Value {
 #[tokio::test]
 async fn the_message_size_limit_is_exact() {
     let device = TestDevice::create("limits-message").await;
-    let most = Limits::default().max_message_bytes;
+    let max = Limits::default().max_message_bytes;
     // Names and values of properties count.
     let post = |bytes: usize| {
         post(&device)
             .header("iothub-app-ab", "cde")
             .body(vec![b'x'; bytes])
     };
-    taken("the largest", post(most - 5)).await;
+    expect_success("the largest", post(max - 5)).await;
     let events = device.wait_for_events(1).await;
-    assert_eq!(events[0].body().unwrap().len(), most - 5);
+    assert_eq!(events[0].body().unwrap().len(), max - 5);
     let before = Snapshot::of(&device).await;
-    let larger = post(most - 4);
+    let larger = post(max - 4);
     refused("a byte more", larger, ErrorCode::MessageTooLarge).await;
     before.assert_unchanged().await;
 }
@@ -50,9 +50,13 @@ async fn the_batch_count_and_size_limits_are_exact() {
     let count = limits.max_batch_messages;
     let bytes = limits.max_batch_bytes;
     let many = vec![text(1); count + 1];
-    taken("as many", batch(&device, &many[..count])).await;
+    expect_success("at the count limit", batch(&device, &many[..count])).await;
     let half = bytes / 2;
-    taken("as much", batch(&device, &[text(half), text(bytes - half)])).await;
+    expect_success(
+        "at the size limit",
+        batch(&device, &[text(half), text(bytes - half)]),
+    )
+    .await;
     device.wait_for_events(count + 2).await;
     let before = Snapshot::of(&device).await;
     let more = batch(&device, &many);

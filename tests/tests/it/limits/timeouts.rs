@@ -11,10 +11,10 @@ use roost_model::ErrorCode;
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::fixture::{
-    RawMqtt, SOON, TestCluster, ask_without_listening, assert_closed, assert_error_body,
+    RawMqtt, TestCluster, WAIT_TIMEOUT, assert_closed, assert_error_body, send_without_reading,
 };
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn slow_clients_time_out() {
@@ -26,116 +26,121 @@ async fn slow_clients_time_out() {
     ];
     let hub = TestCluster::start("timeouts", 1, &settings).await;
     let node = hub.node(1);
-    let token = hub.owner().token(&[], from_now(PATIENCE * 10));
+    let token = hub.owner().token(&[], from_now(TIMEOUT * 10));
 
-    println!("a body that does not come is a request that timed out");
+    println!("an incomplete body times out");
     let request = format!(
         "PUT /devices/slow HTTP/1.1\r\nHost: {}\r\nAuthorization: {token}\r\n\
          Content-Type: application/json\r\nContent-Length: 2\r\n\r\n{{",
         node.address
     );
-    let answer = said(&hub, &node, &request);
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let response = exchange(&hub, &node, &request);
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     let code = ErrorCode::RequestTimedOut;
     assert!(head.starts_with("HTTP/1.1 400 "), "{head}");
     let header = format!("iothub-errorcode: {}", code.name()).to_ascii_lowercase();
     assert!(head.to_ascii_lowercase().contains(&header), "{head}");
     assert_error_body("a slow body", body, code.name(), code.number().into());
 
-    println!("a head that does not come is answered with 408, and counted");
+    println!("an incomplete head is answered with 408, and counted");
     let mut late = dial(&hub, &node);
     late.write_all(b"GET /devices HTTP/1.1\r\n").unwrap();
-    let mut answer = [0; 12];
-    late.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 408");
+    let mut response = [0; 12];
+    late.read_exact(&mut response).unwrap();
+    assert_eq!(&response, b"HTTP/1.1 408");
     drop(late);
     let refusals = "roost_http_refusals_total{reason=\"RequestTimeout\"}";
-    let counted = until("a refusal that is counted", SOON, async || {
-        match hub.metric(refusals).await {
+    let counted = until(
+        "a refusal that is counted",
+        WAIT_TIMEOUT,
+        async || match hub.metric(refusals).await {
             1.0 => Ok(()),
-            other => Err(format!("{other} are")),
-        }
-    });
+            other => Err(format!("{other} refusals")),
+        },
+    );
     counted.await.unwrap();
 
-    println!("a connection that says nothing is closed");
+    println!("an idle connection is closed");
     let mut silent = RawMqtt::open_with(&node, hub.trust().config()).unwrap();
     silent.expect_close().unwrap();
 
-    println!("two tokens are on a connection, and one more is not, but they may be renewed");
+    println!("two tokens can be put and renewed, but a third is refused");
     let trust = hub.trust().config();
     let devices = [hub.device("token-0").await, hub.device("token-1").await];
-    let mut peer = Peer::open(node.amqp_address(), Arc::clone(&trust), PATIENCE).unwrap();
+    let mut peer = Peer::open(node.amqp_address(), Arc::clone(&trust), TIMEOUT).unwrap();
     for device in devices {
-        for lifetime in [PATIENCE, PATIENCE * 2] {
+        for lifetime in [TIMEOUT, TIMEOUT * 2] {
             let token = device.password(&device.credential.key, lifetime);
             assert_eq!(peer.put_token(&token).unwrap(), 200);
         }
     }
-    let (status, told) = peer.put_token_told(&token).unwrap();
+    let (status, description) = peer.put_token_told(&token).unwrap();
     let code = ErrorCode::IotHubMaxCbsTokenExceeded;
     assert_eq!(status, i64::from(code.http_status()));
-    assert!(told.starts_with(code.name()), "{told}");
+    assert!(description.starts_with(code.name()), "{description}");
 
-    println!(
-        "an AMQP connection on which nobody proves anything is closed, and one with a token not"
-    );
-    let mut nobody = Peer::open(node.amqp_address(), trust, PATIENCE).unwrap();
-    nobody.attach_cbs().unwrap();
-    assert_closed(nobody, "nobody", "amqp:connection:forced");
+    println!("only an unauthenticated AMQP connection is closed");
+    let mut anonymous = Peer::open(node.amqp_address(), trust, TIMEOUT).unwrap();
+    anonymous.attach_cbs().unwrap();
+    assert_closed(anonymous, "nobody", "amqp:connection:forced");
     let (status, _) = peer.put_token_told(&token).unwrap();
-    assert_eq!(status, i64::from(code.http_status()), "it is still there");
+    assert_eq!(
+        status,
+        i64::from(code.http_status()),
+        "the connection is still open"
+    );
 
-    println!("nor is one kept whose client does not even read that");
-    let mut deaf = Peer::open(node.amqp_address(), hub.trust().config(), PATIENCE).unwrap();
-    deaf.attach_cbs().unwrap();
-    if let Err(closed) = ask_without_listening(&mut deaf) {
+    println!("it is closed even if its client does not read");
+    let mut stalled = Peer::open(node.amqp_address(), hub.trust().config(), TIMEOUT).unwrap();
+    stalled.attach_cbs().unwrap();
+    if let Err(closed) = send_without_reading(&mut stalled) {
         // The timeout can expire before the socket buffers are full.
         let kinds = [ErrorKind::BrokenPipe, ErrorKind::ConnectionReset];
         assert!(kinds.contains(&closed.kind()), "{closed}");
     }
     let open = "roost_amqp_connections{transport=\"amqp\"}";
-    let given_up = until("that it is given up", SOON, async || {
-        match hub.metric(open).await {
-            1.0 => Ok(()),
-            other => Err(format!("{other} connections are open")),
-        }
+    let dropped = until("the connection to close", WAIT_TIMEOUT, async || match hub
+        .metric(open)
+        .await
+    {
+        1.0 => Ok(()),
+        other => Err(format!("{other} connections are open")),
     });
-    given_up.await.unwrap();
+    dropped.await.unwrap();
 }
 
 /// A connection to the HTTPS side.
 fn dial(hub: &TestCluster, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream> {
     let socket = TcpStream::connect(node.https_address()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let name = std::net::IpAddr::from(node.address).into();
     let tls = ClientConnection::new(hub.trust().config(), name).unwrap();
     StreamOwned::new(tls, socket)
 }
 
 /// Sends exactly `request` to the HTTPS port and returns the response.
-fn said(hub: &TestCluster, node: &DevNode, request: &str) -> String {
+fn exchange(hub: &TestCluster, node: &DevNode, request: &str) -> String {
     let mut stream = dial(hub, node);
     stream.write_all(request.as_bytes()).unwrap();
     stream.flush().unwrap();
-    let mut answer = Vec::new();
-    let whole = |answer: &[u8]| {
-        let text = String::from_utf8_lossy(answer).into_owned();
+    let mut response = Vec::new();
+    let complete_response = |response: &[u8]| {
+        let text = String::from_utf8_lossy(response).into_owned();
         let (_, body) = text.split_once("\r\n\r\n")?;
         let _: serde_json::Value = serde_json::from_str(body).ok()?;
         Some(text)
     };
     let mut part = [0; 4096];
     loop {
-        if let Some(text) = whole(&answer) {
+        if let Some(text) = complete_response(&response) {
             return text;
         }
         let count = stream.read(&mut part).expect("the hub answers");
         assert!(
             count > 0,
             "closed after {}",
-            String::from_utf8_lossy(&answer)
+            String::from_utf8_lossy(&response)
         );
-        answer.extend_from_slice(&part[..count]);
+        response.extend_from_slice(&part[..count]);
     }
 }

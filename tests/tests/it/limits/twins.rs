@@ -5,7 +5,7 @@ use roost_model::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Map, Value, json};
 
-use super::{ask, taken};
+use super::{expect_success, json_request};
 use crate::fixture::{TestDevice, owner, refused};
 
 async fn twin(device: &TestDevice) -> Value {
@@ -45,16 +45,20 @@ async fn the_size_limits_of_tags_and_desired_properties_are_exact() {
     let limits = Limits::default();
     let path = "/twins/limits-sections";
     for method in [Method::PATCH, Method::PUT] {
-        for (body, most) in [
+        for (body, max) in [
             (tags as fn(Value) -> Value, limits.max_tags_bytes),
             (desired as fn(Value) -> Value, limits.max_desired_bytes),
         ] {
-            let what = format!("{method} of {most}");
-            taken(&what, ask(method.clone(), path, &body(section(most)))).await;
+            let case = format!("{method} of {max}");
+            expect_success(
+                &case,
+                json_request(method.clone(), path, &body(section(max))),
+            )
+            .await;
             let before = twin(&device).await;
-            let more = ask(method.clone(), path, &body(section(most + 1)));
-            refused(&what, more, ErrorCode::MessageTooLarge).await;
-            assert_eq!(twin(&device).await, before, "{what}");
+            let more = json_request(method.clone(), path, &body(section(max + 1)));
+            refused(&case, more, ErrorCode::MessageTooLarge).await;
+            assert_eq!(twin(&device).await, before, "{case}");
         }
     }
 }
@@ -70,7 +74,7 @@ async fn keys_values_numbers_and_nesting_go_up_to_their_limits() {
     let number = |number: i64| json!({ "n": number });
     let bytes = limits.max_twin_value_bytes;
     let depth = limits.max_twin_depth;
-    for (what, fits, past) in [
+    for (case, fits, past) in [
         (
             "a key",
             key(limits.max_twin_key_bytes),
@@ -95,13 +99,14 @@ async fn keys_values_numbers_and_nesting_go_up_to_their_limits() {
             ("tags", tags as fn(Value) -> Value),
             ("desired", desired as fn(Value) -> Value),
         ] {
-            let what = format!("{what} in {section}");
-            let put =
-                |value: &Value| ask(Method::PUT, "/twins/limits-values", &write(value.clone()));
-            taken(&what, put(&fits)).await;
+            let case = format!("{case} in {section}");
+            let put = |value: &Value| {
+                json_request(Method::PUT, "/twins/limits-values", &write(value.clone()))
+            };
+            expect_success(&case, put(&fits)).await;
             let before = twin(&device).await;
-            refused(&what, put(&past), ErrorCode::ArgumentInvalid).await;
-            assert_eq!(twin(&device).await, before, "{what}");
+            refused(&case, put(&past), ErrorCode::ArgumentInvalid).await;
+            assert_eq!(twin(&device).await, before, "{case}");
         }
     }
 }

@@ -9,7 +9,10 @@ pub(super) fn page() -> String {
     let mut page = String::from("# Commands\n\n`roost COMMAND --help` prints the same.\n\n");
     page.push_str("| command | purpose |\n|---|---|\n");
     let names = subcommands(&help(&[]));
-    assert!(names.len() > 20, "the help has another form: {names:?}");
+    assert!(
+        names.len() > 20,
+        "the help has an unexpected format: {names:?}"
+    );
     for name in &names {
         let help = help(&[name]);
         let purpose = Vec::from_iter(help.lines().take_while(|line| !line.is_empty())).join(" ");
@@ -25,24 +28,24 @@ pub(super) fn page() -> String {
     page
 }
 
-fn describe(words: &[&str], hub_options: &str, page: &mut String) {
-    let help = help(words);
-    let level = "#".repeat(words.len() + 1);
+fn describe(arguments: &[&str], hub_options: &str, page: &mut String) {
+    let help = help(arguments);
+    let level = "#".repeat(arguments.len() + 1);
     let text = help.replace(hub_options, "[hub options]");
     writeln!(
         page,
         "\n{level} roost {}\n\n```text\n{text}\n```",
-        words.join(" ")
+        arguments.join(" ")
     )
     .unwrap();
     for name in subcommands(&help) {
-        describe(&[words, &[&name]].concat(), hub_options, page);
+        describe(&[arguments, &[&name]].concat(), hub_options, page);
     }
 }
 
 /// The help without the lines about `help` itself.
-fn help(words: &[&str]) -> String {
-    let help = roost(&[words, &["--help"]].concat());
+fn help(arguments: &[&str]) -> String {
+    let help = roost(&[arguments, &["--help"]].concat());
     let is_about_help = |line: &&str| {
         line.starts_with("  help ") || (line.starts_with("  -h, --help") && line.ends_with("help"))
     };

@@ -8,7 +8,7 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::attach;
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
 /// The head and the body of a request.
 fn read_request(socket: &TcpStream) -> (String, Value) {
@@ -27,8 +27,8 @@ fn read_request(socket: &TcpStream) -> (String, Value) {
 async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
-    let accepted = Arc::new(Mutex::new(Vec::new()));
-    let requests = Arc::clone(&accepted);
+    let received = Arc::new(Mutex::new(Vec::new()));
+    let requests = Arc::clone(&received);
     std::thread::spawn(move || {
         for (number, socket) in listener.incoming().enumerate() {
             let mut socket = socket.unwrap();
@@ -48,8 +48,8 @@ async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
     let hub = TestCluster::start("monitor-otlp", 1, &settings).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
 
-    let records = until("the records", SOON, async || {
-        let requests = accepted.lock().unwrap();
+    let records = until("the records", WAIT_TIMEOUT, async || {
+        let requests = received.lock().unwrap();
         let lists = requests
             .iter()
             .map(|(_, body)| &body["resourceLogs"][0]["scopeLogs"][0]["logRecords"]);
@@ -81,7 +81,7 @@ async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
             .unwrap()
             .contains(&device)
     );
-    let head = accepted.lock().unwrap()[0].0.clone();
+    let head = received.lock().unwrap()[0].0.clone();
     for expected in [
         "POST /v1/logs ",
         "content-type: application/json",

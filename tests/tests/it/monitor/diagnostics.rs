@@ -1,4 +1,4 @@
-//! What the hub tells an operator about closed connections, subscriptions, limits and problems.
+//! Diagnostics for closed connections, subscriptions, limits and problems.
 
 use reqwest::Method;
 use roost_chaos::harness::amqp::frames;

@@ -41,7 +41,7 @@ impl EventStream {
             let Some(end) = self.unread.windows(2).position(|pair| pair == b"\n\n") else {
                 let chunk = tokio::time::timeout(EVENT_TIMEOUT, self.response.chunk()).await;
                 self.unread
-                    .extend(chunk.unwrap().unwrap().expect("the stream goes on"));
+                    .extend(chunk.unwrap().unwrap().expect("the stream stays open"));
                 continue;
             };
             let block = String::from_utf8(self.unread.drain(..end + 2).collect()).unwrap();
@@ -57,11 +57,11 @@ impl EventStream {
     }
 
     /// The data of the next event with this name.
-    pub(super) async fn next_named(&mut self, wanted: &str) -> Value {
+    pub(super) async fn next_named(&mut self, expected: &str) -> Value {
         let found = async {
             loop {
                 let (name, data) = self.event().await;
-                if name == wanted {
+                if name == expected {
                     return data;
                 }
                 assert_eq!(name, "position", "{data}");
@@ -69,7 +69,7 @@ impl EventStream {
         };
         tokio::time::timeout(EVENT_TIMEOUT, found)
             .await
-            .expect(wanted)
+            .expect(expected)
     }
 
     pub(super) async fn record(&mut self) -> Value {

@@ -10,7 +10,7 @@ use super::events::EventStream;
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost,
 };
-use crate::fixture::{NOT_AUTHORIZED, SOON, TestCluster};
+use crate::fixture::{NOT_AUTHORIZED, TestCluster, WAIT_TIMEOUT};
 
 const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
 
@@ -21,8 +21,8 @@ async fn records(client: &ServiceClient, path: &str, count: usize) -> Value {
 }
 
 async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
-    let answer = client.authorized(Method::GET, path).send().await.unwrap();
-    let body: Value = answer.json().await.unwrap();
+    let response = client.authorized(Method::GET, path).send().await.unwrap();
+    let body: Value = response.json().await.unwrap();
     (
         body["errorCode"].as_u64().unwrap() as u32,
         body["Message"].to_string(),
@@ -37,7 +37,7 @@ async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
     let path = "/admin/events?device=lamp&category=Connections&category=C2DTwinOperations";
     let mut stream = EventStream::open(&hub.owner_at(3), path, None).await;
 
-    println!("a stream at node 3 has what happens at the others");
+    println!("a stream at node 3 includes the records of the other nodes");
     let _others = attach(&hub, 2, &press);
     let mut wrong = lamp.connect_packet();
     wrong.password =
@@ -78,7 +78,7 @@ async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
     while stream.next_named("position").await["unavailable"] != json!(["node 3"]) {}
     let is_silent = |now: &Value| column(&now["nodes"], "answers") == ["true", "true", "false"];
     get_when(&hub.owner(), "/admin/overview", is_silent).await;
-    hub.start_again(3);
+    hub.start_node(3);
     hub.until_ready().await;
     let _connection = attach(&hub, 3, &lamp);
     let connected = stream.record().await;
@@ -87,11 +87,11 @@ async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
         (&json!("deviceConnect"), &json!(3))
     );
 
-    changes_are_durable_and_strangers_are_not(&mut hub).await;
+    changes_are_durable_and_unauthenticated_attempts_are_not(&mut hub).await;
     a_reader_that_begins_without_a_quorum_gets_no_old_changes(&mut hub).await;
 }
 
-async fn changes_are_durable_and_strangers_are_not(hub: &mut TestCluster) {
+async fn changes_are_durable_and_unauthenticated_attempts_are_not(hub: &mut TestCluster) {
     println!("changes at all nodes at once are each stored once");
     let creations = (0..30).map(|number| {
         let owner = hub.owner_at(1 + number % 3);
@@ -104,10 +104,10 @@ async fn changes_are_durable_and_strangers_are_not(hub: &mut TestCluster) {
     });
     futures::future::join_all(creations).await;
     policy(hub, "reader", "RegistryRead").await;
-    let stranger = hub
+    let anonymous = hub
         .owner()
         .request(Method::DELETE, "/admin/policies/reader");
-    assert_eq!(stranger.send().await.unwrap().status(), 401);
+    assert_eq!(anonymous.send().await.unwrap().status(), 401);
     let before = records(&hub.owner(), CHANGES, 34).await;
     assert_eq!(
         column(&before, "level")
@@ -117,7 +117,7 @@ async fn changes_are_durable_and_strangers_are_not(hub: &mut TestCluster) {
         1
     );
 
-    println!("only they outlive a restart");
+    println!("only the changes survive a restart");
     hub.restart().await;
     let after = records(&hub.owner_at(2), CHANGES, 33).await;
     let mut expected = vec!["create device"; 32];
@@ -151,8 +151,8 @@ async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut Tes
     let path = "/admin/events?category=Administrative";
     let is_cut_off = |page: &Value| page["unavailable"] == json!(["node 2", "node 3", "audit log"]);
     let page = get_when(&hub.owner(), path, is_cut_off).await;
-    hub.start_again(2);
-    hub.start_again(3);
+    hub.start_node(2);
+    hub.start_node(3);
     hub.until_ready().await;
     hub.device("late").await;
     let mut stream = EventStream::open(&hub.owner_at(2), path, page["cursor"].as_str()).await;
@@ -160,7 +160,7 @@ async fn a_reader_that_begins_without_a_quorum_gets_no_old_changes(hub: &mut Tes
 }
 
 #[tokio::test]
-async fn a_reader_sees_what_its_rights_allow_and_nothing_of_another_hub() {
+async fn a_reader_sees_only_permitted_records_and_nothing_of_another_hub() {
     let hub = TestCluster::start("monitor-rights", 1, &[]).await;
     let _connection = attach(&hub, 1, &hub.device("lamp").await);
     get(&hub.owner(), "/twins/lamp").await;
@@ -282,7 +282,7 @@ async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &TestCluster) {
     assert_eq!(polled.status(), 401);
     let address = hub.node(1).amqp_address();
     let tls = hub.trust().config();
-    let mut peer = Peer::open(address, tls, SOON.limit).unwrap();
+    let mut peer = Peer::open(address, tls, WAIT_TIMEOUT.limit).unwrap();
     assert_eq!(peer.put_token(&token).unwrap(), 401);
 
     let path = "/admin/events?from=earliest&device=forged&category=Connections";

@@ -9,17 +9,17 @@ const PATH: &str = "/devices/lamp/connection";
 
 /// Waits until the newest connection has this reason and returns the history.
 async fn history(hub: &TestCluster, reason: Value) -> Value {
-    let is_there = |connection: &Value| connection["history"][0]["reason"] == reason;
-    get_when(&hub.owner(), PATH, is_there).await["history"].take()
+    let is_expected = |connection: &Value| connection["history"][0]["reason"] == reason;
+    get_when(&hub.owner(), PATH, is_expected).await["history"].take()
 }
 
 #[tokio::test]
-async fn the_last_twenty_connections_are_kept_with_their_ends() {
+async fn the_last_twenty_connections_are_kept_with_their_disconnect_reasons() {
     let mut hub = TestCluster::start("monitor-history", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     assert_eq!(get(&hub.owner(), PATH).await["history"], json!([]));
 
-    println!("a goodbye, and a broken connection");
+    println!("a clean disconnect, and a broken connection");
     attach(&hub, 1, &lamp).disconnect();
     let first = history(&hub, json!("clean")).await[0].take();
     assert_eq!(
@@ -69,7 +69,7 @@ async fn the_last_twenty_connections_are_kept_with_their_ends() {
     let before = history(&hub, json!("clean")).await;
     assert_eq!(before.as_array().unwrap().len(), 20);
     assert_eq!(before[19], lost);
-    hub.start_again(3);
+    hub.start_node(3);
     hub.restart().await;
     assert_eq!(history(&hub, json!("clean")).await, before);
 

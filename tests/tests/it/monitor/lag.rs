@@ -6,21 +6,23 @@ use serde_json::{Value, json};
 
 use super::events::EventStream;
 use super::{get, get_when, policy, roost, send};
-use crate::fixture::{SOON, TestCluster, TestDevice};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT};
 use crate::sdk::python;
 
 /// Polls a group's lag in the first partition that reports one, until it has this basis and unread event count.
 async fn lag(hub: &TestCluster, group: &str, basis: &str, events: u64) -> Value {
     let first = |all: &Value| all["consumerGroups"][0]["partitions"][0].clone();
-    let is_there = |all: &Value| first(all)["basis"] == basis && first(all)["events"] == events;
+    let is_expected = |all: &Value| first(all)["basis"] == basis && first(all)["events"] == events;
     let path = format!("/messages/events/lag?consumerGroup={group}");
-    first(&get_when(&hub.owner(), &path, is_there).await)
+    first(&get_when(&hub.owner(), &path, is_expected).await)
 }
 
 async fn until_metric(hub: &TestCluster, series: &str, expected: f64) {
-    let found = until(series, SOON, async || match hub.metric(series).await {
-        value if value == expected => Ok(()),
-        value => Err(value),
+    let found = until(series, WAIT_TIMEOUT, async || {
+        match hub.metric(series).await {
+            value if value == expected => Ok(()),
+            value => Err(value),
+        }
     });
     found.await.unwrap();
 }
@@ -55,12 +57,18 @@ async fn lag_follows_checkpoints_and_live_readers() {
     .await;
     let series = r#"roost_consumer_lag_events{group="billing"}"#;
     until_metric(&hub, series, 3.0).await;
-    let behind = lag(&hub, "BILLING", "checkpoint", 3).await;
+    let billing_lag = lag(&hub, "BILLING", "checkpoint", 3).await;
     assert_eq!(
-        (&behind["partition"], &behind["nextSequenceNumber"]),
+        (
+            &billing_lag["partition"],
+            &billing_lag["nextSequenceNumber"]
+        ),
         (&json!(partition), &json!(2))
     );
-    assert!(behind["ageSeconds"].as_f64().unwrap() > 0.0, "{behind}");
+    assert!(
+        billing_lag["ageSeconds"].as_f64().unwrap() > 0.0,
+        "{billing_lag}"
+    );
     let printed = roost(&hub, "lag").await;
     let row = printed
         .lines()
@@ -88,7 +96,7 @@ async fn lag_follows_checkpoints_and_live_readers() {
     assert_eq!(lag(&hub, "live", "reader", 0).await["readers"], 1);
     drop(reader);
     // The node notices that a reader is gone when it writes to it.
-    let departed = until("the departure", SOON, async || {
+    let departed = until("the departure", WAIT_TIMEOUT, async || {
         send(&owner, &lamp, "x").await;
         let all = get(&owner, "/messages/events/lag?consumerGroup=live").await;
         let lag = &all["consumerGroups"][0]["partitions"][0];

@@ -7,7 +7,7 @@ use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
 use super::{get_when, roost};
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
 async fn put(hub: &TestCluster, path: &str, body: &Value) -> u16 {
     let request = hub.request(Method::PUT, path).json(body);
@@ -45,21 +45,21 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
     let lines = ["a", "b", "c", "d"].map(|id| json!({"id": id}).to_string());
     let file = hub.folder().join("devices.txt");
     std::fs::write(&file, lines.join("\n")).unwrap();
-    let began = Instant::now();
+    let started = Instant::now();
     hub.operator(1)
         .run(&["import", file.to_str().unwrap()])
         .await
         .unwrap();
-    assert!(began.elapsed() > Duration::from_secs(2));
+    assert!(started.elapsed() > Duration::from_secs(2));
     let mut job = json!({"type": "scheduleUpdateTwin", "queryCondition": "status = 'enabled'"});
     job["updateTwin"]["tags"]["seen"] = true.into();
-    let began = Instant::now();
+    let started = Instant::now();
     hub.call(Method::PUT, "/jobs/v2/paced", Some(&job)).await;
     get_when(&hub.owner(), "/jobs/v2/paced", |job| {
         job["status"] == "completed"
     })
     .await;
-    assert!(began.elapsed() > Duration::from_secs(2));
+    assert!(started.elapsed() > Duration::from_secs(2));
 
     println!("above the rate, a device can still be disabled and deleted");
     let update = async |status: &str| {
@@ -73,7 +73,7 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
         let status = update("enabled").await;
         (status == 429).then_some(()).ok_or(status)
     };
-    until("a refusal", SOON, is_refused).await.unwrap();
+    until("a refusal", WAIT_TIMEOUT, is_refused).await.unwrap();
     assert_eq!(update("disabled").await, 200);
     roost(&hub, "hub set throttle.twins_per_second=0").await;
     roost(&hub, "device disable b c d").await;
@@ -105,7 +105,7 @@ async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
             let status = put(&hub, path, &repeated).await;
             (status == 429).then_some(()).ok_or(status)
         };
-        until("a refusal", SOON, is_refused).await.unwrap();
+        until("a refusal", WAIT_TIMEOUT, is_refused).await.unwrap();
         assert_eq!(put(&hub, path, &revocation).await, 200, "{revocation}");
     }
 }

@@ -102,18 +102,18 @@ async fn all_partitions_are_one_stream_that_is_filtered_and_resumed() {
         "partition=4",
         "source=none",
     ] {
-        let answer = hub
+        let response = hub
             .request(Method::GET, &format!("{PATH}?{query}"))
             .send()
             .await
             .unwrap();
-        assert_eq!(answer.status(), 400, "{query}");
+        assert_eq!(response.status(), 400, "{query}");
     }
     let printed = roost(&hub, "monitor-events --from earliest --text hot --count 1").await;
     assert!(printed.ends_with("lamp-0  Too HOT here\n"), "{printed}");
 
     a_viewer_with_a_rate_skips_and_another_misses_nothing(&hub, &devices[1]).await;
-    the_command_works_when_the_node_has_no_room_for_it(&hub).await;
+    the_command_works_at_the_nodes_stream_limit(&hub).await;
 }
 
 async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(
@@ -143,25 +143,25 @@ async fn a_viewer_with_a_rate_skips_and_another_misses_nothing(
     assert_eq!(shown.last().unwrap(), "299");
 }
 
-async fn the_command_works_when_the_node_has_no_room_for_it(hub: &TestCluster) {
+async fn the_command_works_at_the_nodes_stream_limit(hub: &TestCluster) {
     let owner = hub.owner();
     let mut open = Vec::new();
     loop {
         let request = owner.authorized(Method::GET, &format!("{PATH}?partition=0"));
-        let answer = request
+        let response = request
             .header("Accept", "text/event-stream")
             .send()
             .await
             .unwrap();
-        if answer.status() == 429 {
+        if response.status() == 429 {
             break;
         }
         assert!(
-            answer.status() == 200 && open.len() < 64,
+            response.status() == 200 && open.len() < 64,
             "{}",
-            answer.status()
+            response.status()
         );
-        open.push(answer);
+        open.push(response);
     }
     let printed = roost(hub, "monitor-events --from earliest --text hot --count 1").await;
     assert!(printed.ends_with("lamp-0  Too HOT here\n"), "{printed}");

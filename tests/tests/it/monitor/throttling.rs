@@ -1,6 +1,6 @@
 //! Rate limits and quotas, as devices, back ends and their SDKs meet them.
 //!
-//! The limits are so low that any machine exceeds them, and only upper bounds of what passes are checked.
+//! The limits are so low that any machine exceeds them, and only upper bounds on accepted requests are checked.
 
 use std::time::Instant;
 
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost, send,
 };
-use crate::fixture::{SOON, TestCluster, TestDevice};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT};
 use crate::sdk::{node_js, python};
 
 /// CONNACK 3 (MQTT 3.1.1, 3.2.2.3), after which SDKs try again.
@@ -20,19 +20,19 @@ const UNAVAILABLE: u8 = 3;
 
 /// Posts ten messages at a time until one is refused, and returns the error code.
 async fn flood(client: &ServiceClient, device: &TestDevice) -> u64 {
-    let refused = until("a refusal", SOON, async || {
-        let answers = join_all((0..10).map(|_| post(client, device, "x"))).await;
-        answers
+    let refused = until("a refusal", WAIT_TIMEOUT, async || {
+        let responses = join_all((0..10).map(|_| post(client, device, "x"))).await;
+        responses
             .into_iter()
-            .find(|answer| answer.status() != 204)
+            .find(|response| response.status() != 204)
             .ok_or("all passed")
     });
     error_code(refused.await.unwrap()).await
 }
 
-async fn error_code(answer: Response) -> u64 {
-    assert!(answer.status() != 429 || answer.headers().contains_key("retry-after"));
-    answer.json::<Value>().await.unwrap()["errorCode"]
+async fn error_code(response: Response) -> u64 {
+    assert!(response.status() != 429 || response.headers().contains_key("retry-after"));
+    response.json::<Value>().await.unwrap()["errorCode"]
         .as_u64()
         .unwrap()
 }
@@ -40,17 +40,17 @@ async fn error_code(answer: Response) -> u64 {
 /// Waits until the nodes have applied a configured limit.
 async fn until_limited(hub: &TestCluster, setting: &str, limit: u64) {
     let path = "/admin/overview";
-    let has_it = |now: &Value| {
+    let is_applied = |now: &Value| {
         let throttles = now["throttles"].as_array().unwrap();
         throttles
             .iter()
             .any(|one| one["class"] == setting && one["limit"] == limit)
     };
-    get_when(&hub.owner(), path, has_it).await;
+    get_when(&hub.owner(), path, is_applied).await;
 }
 
 #[tokio::test]
-async fn a_device_above_its_rate_is_slowed_and_its_sdk_goes_on() {
+async fn a_device_above_its_rate_is_slowed_and_its_sdk_continues() {
     let hub = TestCluster::start("throttle-sdks", 1, &[]).await;
     let lamp = hub.device("lamp").await;
     let press = hub.device("press").await;
@@ -123,7 +123,7 @@ async fn a_throttled_import_reports_progress_and_stops_with_its_client() {
     }
     drop(response);
 
-    let imported = until("the end of the import", SOON, async || {
+    let imported = until("the end of the import", WAIT_TIMEOUT, async || {
         let count = hub
             .metric(r#"roost_http_imported_lines_total{outcome="succeeded"}"#)
             .await;
@@ -149,7 +149,7 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         "hub set throttle.mode=count throttle.telemetry_per_second=3",
     )
     .await;
-    let counted = until("a count", SOON, async || {
+    let counted = until("a count", WAIT_TIMEOUT, async || {
         join_all((0..10).map(|_| send(&owners[0], &lamp, "x"))).await;
         let counted = hub.metric(r#"roost_throttled_total{mode="count"}"#).await;
         if counted > 0.0 {
@@ -160,7 +160,7 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
     });
     counted.await.unwrap();
 
-    println!("three nodes together pass what the limit allows");
+    println!("three nodes together stay within the limit");
     roost(&hub, "hub set throttle.mode=enforce").await;
     // HTTPS is throttled at the partition's leader, so the devices are spread over the partitions.
     let mut sensors = Vec::new();
@@ -169,9 +169,9 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         assert_eq!(flood(&owners[0], &sensor).await, 429_001);
         sensors.push(sensor);
     }
-    let began = Instant::now();
+    let started = Instant::now();
     let mut passed = 0;
-    while began.elapsed().as_secs() < 4 || passed == 0 {
+    while started.elapsed().as_secs() < 4 || passed == 0 {
         let posts = owners
             .iter()
             .cycle()
@@ -180,11 +180,11 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         passed += join_all(posts)
             .await
             .iter()
-            .filter(|answer| answer.status() == 204)
+            .filter(|response| response.status() == 204)
             .count();
     }
     // A per-node limit would allow 9 per second. The constant allows for the buckets' initial tokens.
-    let allowed = 5.0 * began.elapsed().as_secs_f64() + 9.0;
+    let allowed = 5.0 * started.elapsed().as_secs_f64() + 9.0;
     assert!(passed as f64 <= allowed, "{passed} of at most {allowed}");
 
     println!("connections are counted over all nodes");
@@ -194,9 +194,11 @@ async fn a_hubs_limits_hold_over_all_its_nodes() {
         "hub set throttle.telemetry_per_second=0 throttle.max_connections=1",
     )
     .await;
-    let refused = until("CONNACK 3", SOON, async || match hub.connack(2, &press).1 {
-        Some(UNAVAILABLE) => Ok(()),
-        code => Err(format!("{code:?}")),
+    let refused = until("CONNACK 3", WAIT_TIMEOUT, async || {
+        match hub.connack(2, &press).1 {
+            Some(UNAVAILABLE) => Ok(()),
+            code => Err(format!("{code:?}")),
+        }
     });
     refused.await.unwrap();
     println!("a device at that limit may replace its own connection");
@@ -252,7 +254,7 @@ async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
         .post(&hub.owner())
         .header("Content-Type", "application/vnd.microsoft.iothub.json")
         .body(json!(vec![json!({"body": "eA=="}); 101]).to_string());
-    let refused = until("the quota", SOON, async || {
+    let refused = until("the quota", WAIT_TIMEOUT, async || {
         match error_code(batch.try_clone().unwrap().send().await.unwrap()).await {
             403_002 => Ok(()),
             code => Err(code.to_string()),
@@ -273,7 +275,7 @@ async fn an_owner_cannot_raise_or_switch_off_the_operators_ceiling() {
             .body("x")
             .send()
     });
-    for answer in join_all(posts).await {
-        assert_eq!(answer.unwrap().status(), 204);
+    for response in join_all(posts).await {
+        assert_eq!(response.unwrap().status(), 204);
     }
 }

@@ -8,11 +8,11 @@ use roost_model::Limits;
 use serde_json::Value;
 
 use crate::c2d::back_end::{blocking, enqueue, filter, list, wait_until_empty};
-use crate::fixture::{ACCEPTED, Places, SOON, TestCluster, TestDevice, file, node};
+use crate::fixture::{ACCEPTED, NodeRoles, TestCluster, TestDevice, WAIT_TIMEOUT, file, node};
 use crate::sdk::python;
 
-/// Messages for the device on paho, and which of them it abandons.
-const MANY: usize = 200;
+/// The number of messages for the Paho client, which abandons one in every `ABANDON_EACH`.
+const MESSAGE_COUNT: usize = 200;
 const ABANDON_EACH: usize = 25;
 
 /// Numbers of the messages that wait for a device, in order.
@@ -23,7 +23,7 @@ async fn waiting(device: &TestDevice) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn an_abandoned_message_stops_no_other_and_comes_again_on_the_next_connection() {
+async fn an_abandoned_message_stops_no_other_and_is_redelivered_on_the_next_connection() {
     let device = TestDevice::create("ack-order").await;
     let mut first = device.attach(node(0));
     first.subscribed(&[(&filter(&device), 1)]);
@@ -41,7 +41,7 @@ async fn an_abandoned_message_stops_no_other_and_comes_again_on_the_next_connect
         b.clone()
     })
     .await;
-    let left = until("one message left", SOON, async || {
+    let left = until("one message left", WAIT_TIMEOUT, async || {
         let left = waiting(&device).await;
         if left == [numbers[1]] {
             Ok(())
@@ -119,7 +119,7 @@ async fn a_message_is_redelivered_on_the_same_connection_when_its_lock_expires()
     })
     .await;
     let path = format!("/devices/{}/messages/queue", device.id);
-    let empty = until("an empty queue", SOON, async || {
+    let empty = until("an empty queue", WAIT_TIMEOUT, async || {
         match hub.call(Method::GET, &path, None).await {
             Value::Array(messages) if messages.is_empty() => Ok(()),
             messages => Err(messages.to_string()),
@@ -132,33 +132,33 @@ async fn a_message_is_redelivered_on_the_same_connection_when_its_lock_expires()
 
 /// The real client, over hundreds of messages.
 #[tokio::test]
-async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
+async fn only_abandoned_messages_are_redelivered_to_a_paho_client() {
     let device = TestDevice::create("ack-paho").await;
-    let places = Places::apart(&device).await;
+    let nodes = NodeRoles::distinct(&device).await;
     let credential = &device.credential;
     let arguments = [
-        ("--host", node(places.device).address.to_string()),
+        ("--host", node(nodes.device).address.to_string()),
         ("--ca", file().ca.display().to_string()),
         ("--id", device.id.to_string()),
         ("--username", credential.username()),
         ("--password", credential.token()),
-        ("--count", MANY.to_string()),
+        ("--count", MESSAGE_COUNT.to_string()),
         ("--abandon-each", ABANDON_EACH.to_string()),
     ];
     let arguments = arguments.map(|(name, value)| [name.to_owned(), value]);
     let arguments = arguments.concat();
     let listening = async { python::run("mqtt_abandon.py", &arguments).await.unwrap() };
     let sending = async {
-        for number in 0..MANY {
+        for number in 0..MESSAGE_COUNT {
             // The queue holds at most 50 messages.
             while number % 10 == 0 && waiting(&device).await.len() > 40 {}
-            enqueue(places.service, &device, &[], &number.to_string()).await;
+            enqueue(nodes.service, &device, &[], &number.to_string()).await;
         }
     };
-    let (told, ()) = tokio::join!(listening, sending);
-    let told: Value = serde_json::from_str(&told).unwrap();
+    let (output, ()) = tokio::join!(listening, sending);
+    let output: Value = serde_json::from_str(&output).unwrap();
     let messages = |which: &str| -> Vec<(usize, u64, bool)> {
-        let messages = told[which].as_array().unwrap().iter();
+        let messages = output[which].as_array().unwrap().iter();
         let message = |message: &Value| {
             let body = message["body"].as_str().unwrap().parse().unwrap();
             let id = message["id"].as_u64().unwrap();
@@ -169,7 +169,7 @@ async fn a_device_on_paho_gets_again_what_it_abandoned_and_nothing_else() {
     let first = messages("first");
     let second = messages("second");
     let bodies: Vec<_> = first.iter().map(|(body, _, dup)| (*body, *dup)).collect();
-    let expected: Vec<_> = (0..MANY).map(|number| (number, false)).collect();
+    let expected: Vec<_> = (0..MESSAGE_COUNT).map(|number| (number, false)).collect();
     assert_eq!(bodies, expected);
     let abandoned = first.iter().step_by(ABANDON_EACH);
     let expected: Vec<_> = abandoned.map(|(body, id, _)| (*body, *id, true)).collect();

@@ -10,8 +10,8 @@ use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, SOON, Snapshot, TestDevice, ask, cluster, connack, file,
-    node, owner,
+    ACCEPTED, Connect, NOT_AUTHORIZED, Snapshot, TestDevice, WAIT_TIMEOUT, cluster, connack, file,
+    mqtt_connect, node, owner,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -28,7 +28,7 @@ async fn every_wrong_credential_is_answered_with_connack_5_and_a_log_line() {
     let device = TestDevice::create("credentials-wrong").await;
     let other = TestDevice::create("credentials-other").await;
     let before = Snapshot::of(&device).await;
-    let stranger = SymmetricKey::from_base64(&STANDARD.encode([7; 32])).unwrap();
+    let wrong_key = SymmetricKey::from_base64(&STANDARD.encode([7; 32])).unwrap();
 
     let good = device.credential.token();
     let expired = roost_model::sign(
@@ -43,7 +43,7 @@ async fn every_wrong_credential_is_answered_with_connack_5_and_a_log_line() {
     let service = file().connection_strings.service.clone();
     let service = ServiceClient::new(file(), node(0), &service).unwrap();
     let cases = [
-        ("another key", device.password(&stranger, HOUR)),
+        ("another key", device.password(&wrong_key, HOUR)),
         ("an expired token", expired),
         ("another device's token", other.credential.token()),
         (
@@ -59,9 +59,9 @@ async fn every_wrong_credential_is_answered_with_connack_5_and_a_log_line() {
         ("no token at all", "swordfish".to_owned()),
         ("an empty password", String::new()),
     ];
-    for (what, password) in cases {
+    for (case, password) in cases {
         let code = connack(&with_password(&device, &password));
-        assert_eq!(code, Some(NOT_AUTHORIZED), "{what}");
+        assert_eq!(code, Some(NOT_AUTHORIZED), "{case}");
     }
     let nothing = Connect {
         password: None,
@@ -71,21 +71,21 @@ async fn every_wrong_credential_is_answered_with_connack_5_and_a_log_line() {
 
     before.assert_unchanged().await;
     assert_eq!(connack(&device.connect_packet()), Some(ACCEPTED));
-    log_of_node_2_tells_about(cluster(), "credentials-wrong").await;
+    wait_for_logged_refusals(cluster(), "credentials-wrong").await;
 }
 
-async fn log_of_node_2_tells_about(cluster: &DevCluster, device: &str) {
-    let told = until("a line in the log", SOON, async || {
+async fn wait_for_logged_refusals(cluster: &DevCluster, device: &str) {
+    let logged = until("a line in the log", WAIT_TIMEOUT, async || {
         let log = cluster.node_log(node(1).id);
         let refused = |line: &&str| line.contains("refused") && line.contains(device);
         let lines = log.lines().filter(refused).count();
         if lines >= 10 {
             Ok(())
         } else {
-            Err(format!("{lines} of 10 refusals are told"))
+            Err(format!("{lines} of 10 refusals are logged"))
         }
     });
-    told.await.unwrap();
+    logged.await.unwrap();
 }
 
 #[tokio::test]
@@ -100,7 +100,7 @@ async fn an_unknown_device_is_refused_at_every_node_and_not_created() {
         ..device.connect_packet()
     };
     for index in 0..3 {
-        assert_eq!(ask(node(index), &unknown).1, Some(NOT_AUTHORIZED));
+        assert_eq!(mqtt_connect(node(index), &unknown).1, Some(NOT_AUTHORIZED));
     }
     let missing = owner(0)
         .device(&"credentials-unknown".parse().unwrap())
@@ -191,8 +191,8 @@ async fn revoke(device: &TestDevice, how: &str) {
         let request = service
             .authorized(Method::PUT, &path)
             .header("If-Match", "*");
-        let answer = request.json(&document).send().await.unwrap();
-        assert_eq!(answer.status(), 200, "{}", answer.text().await.unwrap());
+        let response = request.json(&document).send().await.unwrap();
+        assert_eq!(response.status(), 200, "{}", response.text().await.unwrap());
     };
     match how {
         "disabled" => {
@@ -218,14 +218,14 @@ async fn revoke(device: &TestDevice, how: &str) {
 }
 
 #[tokio::test]
-async fn a_revoked_device_loses_its_session_on_whatever_node_and_does_not_come_back() {
+async fn a_revoked_device_loses_its_session_on_any_node_and_does_not_come_back() {
     for (index, how) in ["disabled", "re-keyed", "deleted"].into_iter().enumerate() {
         let device = TestDevice::create(&format!("credentials-{how}")).await;
         let mut connection = device.attach(node(index));
         revoke(&device, how).await;
         connection.expect_close().unwrap();
         for index in 0..3 {
-            let (_, code) = ask(node(index), &device.connect_packet());
+            let (_, code) = mqtt_connect(node(index), &device.connect_packet());
             assert_eq!(code, Some(NOT_AUTHORIZED), "{how}, node {}", node(index).id);
         }
     }

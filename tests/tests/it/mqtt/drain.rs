@@ -6,14 +6,14 @@ use futures::future::join_all;
 use roost_chaos::harness::{DeviceCredential, until};
 use roost_mqtt::client::{Client, QoS};
 
-use crate::fixture::{ACCEPTED, Connect, RawMqtt, SOON, TestCluster, TestDevice};
+use crate::fixture::{ACCEPTED, Connect, RawMqtt, TestCluster, TestDevice, WAIT_TIMEOUT};
 
 const DEVICES: u32 = 100;
 /// The interval between disconnects during a drain.
-const PACE: Duration = Duration::from_millis(20);
+const INTERVAL: Duration = Duration::from_millis(20);
 
 /// Sends messages until the connection closes. Returns the times of the close and of the last acknowledgement.
-async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instant) {
+async fn send_until_closed(client: &Client, device: &DeviceCredential) -> (Instant, Instant) {
     let mut acknowledged = Instant::now();
     loop {
         let topic = device.topic(&[]);
@@ -23,7 +23,7 @@ async fn send_on(client: &Client, device: &DeviceCredential) -> (Instant, Instan
             break;
         }
         acknowledged = Instant::now();
-        tokio::time::sleep(PACE).await;
+        tokio::time::sleep(INTERVAL).await;
     }
     client.closed().await;
     (Instant::now(), acknowledged)
@@ -40,20 +40,24 @@ async fn devices_are_disconnected_gradually_and_served_until_then() {
     });
     let devices = join_all(devices).await;
 
-    let told = Instant::now();
+    let stopped_at = Instant::now();
     hub.stop(1);
     let ends = devices
         .iter()
-        .map(|(client, device)| send_on(client, device));
+        .map(|(client, device)| send_until_closed(client, device));
     let mut ends = join_all(ends).await;
     ends.sort_unstable();
 
-    let last = PACE * (DEVICES - 1);
+    let last = INTERVAL * (DEVICES - 1);
     let (end, acknowledged) = ends[ends.len() - 1];
-    assert!(end - told >= last, "all have left after {:?}", end - told);
+    assert!(
+        end - stopped_at >= last,
+        "all have left after {:?}",
+        end - stopped_at
+    );
     assert!(end - ends[0].0 >= last / 2, "they left at the same time");
     assert!(
-        acknowledged - told >= last / 2,
+        acknowledged - stopped_at >= last / 2,
         "the last one was not served"
     );
 }
@@ -80,19 +84,19 @@ async fn a_device_whose_node_dies_leaves_its_will() {
 
     hub.kill(3);
     let owner = hub.owner();
-    let told = until("the will", SOON, async || {
+    let stored = until("the will", WAIT_TIMEOUT, async || {
         let events = owner.events(lost.partition, 0).await;
         let events = events.map_err(|error| format!("{error:#}"))?;
         let mut events = events.into_iter();
         let will = events.find(|event| event.device() == lost.id.as_str());
-        will.ok_or_else(|| "nothing was said".to_owned())
+        will.ok_or_else(|| "no will yet".to_owned())
     });
-    let will = told.await.unwrap();
+    let will = stored.await.unwrap();
     assert_eq!(will.body().unwrap(), b"last words");
     assert_eq!(will.property("iothub-MessageType"), Some("Will"));
     let events = owner.events(safe.partition, 0).await.unwrap();
-    let said = events
+    let has_will = events
         .iter()
         .any(|event| event.device() == safe.id.as_str());
-    assert!(!said, "its session lives on");
+    assert!(!has_will, "a connected device's will was published");
 }

@@ -11,7 +11,7 @@ use roost_chaos::harness::from_now;
 use serde_json::{Value, json};
 
 use crate::c2d::back_end::{enqueue, filter, list, wait_until_empty};
-use crate::fixture::{ACCEPTED, Connect, RawAmqp, TestDevice, ask, node, owner};
+use crate::fixture::{ACCEPTED, Connect, RawAmqp, TestDevice, mqtt_connect, node, owner};
 
 const LINK: u32 = 20;
 
@@ -63,7 +63,7 @@ fn send_to_module(device: &TestDevice, body: &'static str) {
 async fn a_module_receives_messages_through_its_catch_all_filter() {
     let device = TestDevice::create("filter-module").await;
     let connect = module_of(&device).await;
-    let (mut module, code) = ask(node(0), &connect);
+    let (mut module, code) = mqtt_connect(node(0), &connect);
     assert_eq!(code, Some(ACCEPTED));
     let all = format!("devices/{}/modules/m/#", device.id);
     assert_eq!(module.subscribed(&[(&all, 1)]), [1]);

@@ -12,7 +12,7 @@ const FLOOD: u16 = 32 * 1024;
 /// The allowed growth of the node's memory during the flood, in bytes.
 const GROWTH: f64 = 64.0 * 1024.0 * 1024.0;
 /// A write that blocks this long means that the node has stopped reading.
-const STUCK: Duration = Duration::from_secs(2);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn body(id: u16) -> Vec<u8> {
     let mut body = format!("{id}:").into_bytes();
@@ -38,21 +38,21 @@ async fn a_full_queue_stops_the_reading_and_loses_nothing() {
             ..Publish::new(&topic, body(id))
         };
         let packets = (1..=FLOOD).map(|id| packet(id).bytes());
-        let sent = connection.flood(packets, STUCK);
+        let sent = connection.flood(packets, WRITE_TIMEOUT);
         (connection, u16::try_from(sent).unwrap())
     });
     let (mut connection, sent) = flooding.await.unwrap();
     assert!(sent < FLOOD, "the node has read all of it");
-    let taken = hub
+    let received = hub
         .metric("roost_edge_events_total{protocol=\"mqtt\"}")
         .await;
     // Allow for the unacknowledged messages plus those being read.
-    let most = 2.0 * f64::from(MqttConfig::default().max_receive);
-    assert!((1.0..=most).contains(&taken), "it has taken {taken}");
+    let max = 2.0 * f64::from(MqttConfig::default().max_receive);
+    assert!((1.0..=max).contains(&received), "it has taken {received}");
     let grown = hub.metric(resident).await - before;
     assert!(grown < GROWTH, "it has grown by {grown} bytes");
 
-    println!("with them everything is, in order");
+    println!("after they resume, everything is stored in order");
     hub.resume(2);
     hub.resume(3);
     let reading = tokio::task::spawn_blocking(move || {
@@ -60,8 +60,12 @@ async fn a_full_queue_stops_the_reading_and_loses_nothing() {
     });
     reading.await.unwrap();
     let events = hub.owner().events(device.partition, 0).await.unwrap();
-    let told = events.iter().filter(|event| event.is_telemetry());
-    let told: Vec<Vec<u8>> = told.map(|event| event.body().unwrap()).collect();
-    assert_eq!(told.len(), usize::from(sent));
-    assert!((1..=sent).zip(&told).all(|(id, told)| body(id) == *told));
+    let stored = events.iter().filter(|event| event.is_telemetry());
+    let stored: Vec<Vec<u8>> = stored.map(|event| event.body().unwrap()).collect();
+    assert_eq!(stored.len(), usize::from(sent));
+    assert!(
+        (1..=sent)
+            .zip(&stored)
+            .all(|(id, actual)| body(id) == *actual)
+    );
 }

@@ -1,6 +1,8 @@
 //! Malformed packets before and after CONNECT.
 
-use crate::fixture::{ACCEPTED, Connect, Publish, RawMqtt, Snapshot, TestDevice, ask, node};
+use crate::fixture::{
+    ACCEPTED, Connect, Publish, RawMqtt, Snapshot, TestDevice, mqtt_connect, node,
+};
 
 #[tokio::test]
 async fn a_first_packet_other_than_connect_closes_the_connection_silently() {
@@ -20,12 +22,12 @@ async fn a_first_packet_other_than_connect_closes_the_connection_silently() {
         ),
         ("a CONNECT without content", &[0x10, 0]),
     ];
-    for (what, bytes) in cases {
+    for (case, bytes) in cases {
         let mut connection = RawMqtt::open(node(0)).unwrap();
         connection.send(bytes);
         connection
             .expect_close()
-            .unwrap_or_else(|error| panic!("{what}: {error}"));
+            .unwrap_or_else(|error| panic!("{case}: {error}"));
     }
 }
 
@@ -40,22 +42,22 @@ async fn other_versions_of_the_protocol_are_not_accepted() {
         let mut connection = RawMqtt::open(node(0)).unwrap();
         connection.send(&connect.bytes());
         // The hub may refuse with that version's CONNACK or by closing the connection.
-        if let Some(answer) = connection.receive().unwrap() {
-            assert_eq!(answer.first, 0x20, "level {protocol_level}: {answer:?}");
-            assert_ne!(answer.body[1], ACCEPTED, "level {protocol_level}");
+        if let Some(response) = connection.receive().unwrap() {
+            assert_eq!(response.first, 0x20, "level {protocol_level}: {response:?}");
+            assert_ne!(response.body[1], ACCEPTED, "level {protocol_level}");
         }
     }
 }
 
 #[test]
-fn a_client_of_mqtt_3_1_is_told_that_its_version_is_unacceptable() {
+fn a_client_of_mqtt_3_1_gets_an_unacceptable_version_connack() {
     let connect = b"\x10\x0f\0\x06MQIsdp\x03\x02\0\x3c\0\x01d";
     // In single bytes up to the end of the protocol's name, and whole.
     for (bytes, size) in [(&connect[..10], 1), (&connect[..], connect.len())] {
         let mut connection = RawMqtt::open(node(0)).unwrap();
         bytes.chunks(size).for_each(|piece| connection.send(piece));
-        let answer = connection.receive().unwrap().unwrap();
-        assert_eq!((answer.first, answer.body), (0x20, vec![0, 1]));
+        let response = connection.receive().unwrap().unwrap();
+        assert_eq!((response.first, response.body), (0x20, vec![0, 1]));
         connection.expect_close().unwrap();
     }
 }
@@ -129,24 +131,24 @@ async fn a_malformed_packet_ends_the_session_and_stores_nothing() {
         ),
         ("a PUBACK of three bytes", vec![0x40, 3, 0, 1, 0]),
     ];
-    for (number, (what, bytes)) in cases.into_iter().enumerate() {
+    for (number, (case, bytes)) in cases.into_iter().enumerate() {
         let mut connection = device.attach(node(number % 3));
         connection.send(&bytes);
         connection
             .expect_close()
-            .unwrap_or_else(|error| panic!("{what}: {error}"));
+            .unwrap_or_else(|error| panic!("{case}: {error}"));
     }
     before.assert_unchanged().await;
 
     // The node still accepts the device.
-    let (mut connection, code) = ask(node(0), &device.connect_packet());
+    let (mut connection, code) = mqtt_connect(node(0), &device.connect_packet());
     assert_eq!(code, Some(ACCEPTED));
     connection.send(&good.bytes());
     connection.expect_ack(1).unwrap();
 }
 
 #[tokio::test]
-async fn what_was_sent_before_a_malformed_packet_is_not_lost_with_it() {
+async fn messages_sent_before_a_malformed_packet_are_stored() {
     let device = TestDevice::create("malformed-after").await;
     let mut connection = device.attach(node(1));
     for id in 1..=3 {

@@ -8,7 +8,7 @@ use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use crate::fixture::{Places, Publish, RawMqtt, TestDevice, node, owner, refused};
+use crate::fixture::{NodeRoles, Publish, RawMqtt, TestDevice, node, owner, refused};
 
 pub(crate) const REQUESTS: (&str, u8) = ("$iothub/methods/POST/#", 0);
 
@@ -39,17 +39,17 @@ pub(crate) fn request(connection: &mut RawMqtt, name: &str) -> (String, Vec<u8>)
 }
 
 pub(crate) fn respond(connection: &mut RawMqtt, status: i32, rid: &str, payload: &str) {
-    let answer = Publish {
+    let response = Publish {
         qos: 0,
         ..Publish::new(
             &format!("$iothub/methods/res/{status}/?$rid={rid}"),
             payload,
         )
     };
-    connection.send(&answer.bytes());
+    connection.send(&response.bytes());
 }
 
-/// Waits on another thread, so that the test's runtime can go on calling.
+/// Waits on another thread, so that the test's runtime can keep sending requests.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.unwrap()
 }
@@ -57,15 +57,15 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 #[tokio::test]
 async fn a_method_goes_to_the_device_and_its_answer_back_through_three_nodes() {
     let device = TestDevice::create("method-answer").await;
-    let places = Places::apart(&device).await;
-    let mut connection = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut connection = device.attach(node(nodes.device));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
     for (status, payload, expected) in [
         (200, r#"{"b":1,"a":[true]}"#, json!({"b": 1, "a": [true]})),
         (-7, "", Value::Null),
     ] {
         let body = json!({"methodName": "thermostat1*do it", "payload": {"n": 1.5}});
-        let answer = invoke(places.service, &device, body);
+        let response = invoke(nodes.service, &device, body);
         connection = blocking(move || {
             let (rid, sent) = request(&mut connection, "thermostat1*do%20it");
             assert_eq!(sent, br#"{"n":1.5}"#);
@@ -73,46 +73,46 @@ async fn a_method_goes_to_the_device_and_its_answer_back_through_three_nodes() {
             connection
         })
         .await;
-        let answer = answer.await.unwrap().unwrap();
-        assert_eq!(answer, json!({"status": status, "payload": expected}));
+        let response = response.await.unwrap().unwrap();
+        assert_eq!(response, json!({"status": status, "payload": expected}));
     }
 }
 
 #[tokio::test]
-async fn an_unknown_device_an_absent_one_and_a_silent_one_are_told_apart() {
+async fn an_unknown_device_an_absent_one_and_a_silent_one_get_different_errors() {
     let device = TestDevice::create("method-errors").await;
-    let places = Places::apart(&device).await;
+    let nodes = NodeRoles::distinct(&device).await;
     let body = json!({"methodName": "m", "responseTimeoutInSeconds": 5});
 
-    let nobody = owner(places.service)
+    let unknown = owner(nodes.service)
         .call::<Value>(Method::POST, "/twins/method-nobody/methods", Some(&body))
         .await;
-    let nobody: ServiceRefusal = nobody.unwrap_err().downcast().unwrap();
-    assert_eq!((nobody.status, code(&nobody)), (404, 404_001));
-    assert_eq!(nobody.error.as_deref(), Some("DeviceNotFound"));
+    let unknown: ServiceRefusal = unknown.unwrap_err().downcast().unwrap();
+    assert_eq!((unknown.status, code(&unknown)), (404, 404_001));
+    assert_eq!(unknown.error.as_deref(), Some("DeviceNotFound"));
 
-    let absent = invoke(places.service, &device, body.clone());
+    let absent = invoke(nodes.service, &device, body.clone());
     let absent = absent.await.unwrap().unwrap_err();
     assert_eq!((absent.status, code(&absent)), (404, 404_103));
     assert_eq!(absent.error.as_deref(), Some("DeviceNotOnline"));
 
     // Connected, but without a subscription to methods.
-    let mut connection = device.attach(node(places.device));
-    let deaf = invoke(places.service, &device, body.clone());
-    assert_eq!(code(&deaf.await.unwrap().unwrap_err()), 404_103);
+    let mut connection = device.attach(node(nodes.device));
+    let unsubscribed = invoke(nodes.service, &device, body.clone());
+    assert_eq!(code(&unsubscribed.await.unwrap().unwrap_err()), 404_103);
 
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
-    let begun = Instant::now();
-    let silent = invoke(places.service, &device, body.clone());
+    let started = Instant::now();
+    let silent = invoke(nodes.service, &device, body.clone());
     let silent = silent.await.unwrap().unwrap_err();
     assert_eq!((silent.status, code(&silent)), (504, 504_101));
     assert_eq!(silent.error.as_deref(), Some("GatewayTimeout"));
-    assert!(begun.elapsed() >= Duration::from_secs(5));
+    assert!(started.elapsed() >= Duration::from_secs(5));
 
     // The request was delivered once, and a late response is discarded.
     let (rid, _) = request(&mut connection, "m");
     respond(&mut connection, 200, &rid, "1");
-    let lost = invoke(places.service, &device, body);
+    let lost = invoke(nodes.service, &device, body);
     blocking(move || {
         let (next, _) = request(&mut connection, "m");
         assert_ne!(next, rid);
@@ -126,10 +126,10 @@ async fn an_unknown_device_an_absent_one_and_a_silent_one_are_told_apart() {
 #[tokio::test]
 async fn a_caller_may_wait_for_a_device_that_is_not_online() {
     let device = TestDevice::create("method-wait").await;
-    let places = Places::apart(&device).await;
+    let nodes = NodeRoles::distinct(&device).await;
     let body = json!({"methodName": "m", "connectTimeoutInSeconds": 20});
-    let answer = invoke(places.service, &device, body);
-    let mut connection = device.attach(node(places.device));
+    let response = invoke(nodes.service, &device, body);
+    let mut connection = device.attach(node(nodes.device));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
     blocking(move || {
         let (rid, payload) = request(&mut connection, "m");
@@ -138,41 +138,41 @@ async fn a_caller_may_wait_for_a_device_that_is_not_online() {
         connection
     })
     .await;
-    let answer = answer.await.unwrap().unwrap();
-    assert_eq!(answer, json!({"status": 201, "payload": "late"}));
+    let response = response.await.unwrap().unwrap();
+    assert_eq!(response, json!({"status": 201, "payload": "late"}));
 
     // The device never connects, so the connect timeout expires.
-    let begun = Instant::now();
+    let started = Instant::now();
     let body = json!({"methodName": "m", "connectTimeoutInSeconds": 1});
-    let nobody = TestDevice::create("method-wait-in-vain").await;
-    let gone = invoke(places.service, &nobody, body).await.unwrap();
+    let offline = TestDevice::create("method-wait-in-vain").await;
+    let gone = invoke(nodes.service, &offline, body).await.unwrap();
     assert_eq!(code(&gone.unwrap_err()), 404_103);
-    assert!(begun.elapsed() >= Duration::from_secs(1));
+    assert!(started.elapsed() >= Duration::from_secs(1));
 }
 
 #[tokio::test]
 async fn a_persistent_session_keeps_the_method_subscription() {
     let device = TestDevice::create("method-resumed").await;
-    let places = Places::apart(&device).await;
-    let mut first = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut first = device.attach(node(nodes.device));
     assert_eq!(first.subscribed(&[REQUESTS]), [0]);
     first.disconnect();
 
-    let mut again = RawMqtt::open(node(places.service)).unwrap();
+    let mut again = RawMqtt::open(node(nodes.service)).unwrap();
     again.send(&device.connect_packet().bytes());
     let connack = again.receive().unwrap().unwrap();
     assert_eq!(
         (connack.first, connack.body.as_slice()),
         (0x20, &[1, 0][..])
     );
-    let answer = invoke(places.device, &device, json!({"methodName": "m"}));
+    let response = invoke(nodes.device, &device, json!({"methodName": "m"}));
     blocking(move || {
         let (rid, _) = request(&mut again, "m");
         respond(&mut again, 200, &rid, "");
         again
     })
     .await;
-    assert_eq!(answer.await.unwrap().unwrap()["status"], 200);
+    assert_eq!(response.await.unwrap().unwrap()["status"], 200);
 }
 
 #[tokio::test]
@@ -202,11 +202,11 @@ async fn an_answer_that_is_not_json_is_a_bad_gateway() {
     let device = TestDevice::create("method-garbage").await;
     let mut connection = device.attach(node(0));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
-    for answer in ["{".to_owned(), format!("\"{}\"", "x".repeat(128 * 1024))] {
+    for response in ["{".to_owned(), format!("\"{}\"", "x".repeat(128 * 1024))] {
         let called = invoke(1, &device, json!({"methodName": "m"}));
         connection = blocking(move || {
             let (rid, _) = request(&mut connection, "m");
-            respond(&mut connection, 200, &rid, &answer);
+            respond(&mut connection, 200, &rid, &response);
             connection
         })
         .await;
@@ -221,10 +221,10 @@ async fn pending_calls_per_device_are_limited() {
     let mut connection = device.attach(node(0));
     assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
     let call = |at: usize| invoke(at % 3, &device, json!({"methodName": "m"}));
-    let most = Limits::default().max_methods_in_flight as usize;
-    let waiting: Vec<_> = (0..most).map(call).collect();
+    let max = Limits::default().max_methods_in_flight as usize;
+    let waiting: Vec<_> = (0..max).map(call).collect();
     let (mut connection, rids) = blocking(move || {
-        let rids: Vec<_> = (0..most).map(|_| request(&mut connection, "m").0).collect();
+        let rids: Vec<_> = (0..max).map(|_| request(&mut connection, "m").0).collect();
         (connection, rids)
     })
     .await;
@@ -242,7 +242,7 @@ async fn pending_calls_per_device_are_limited() {
         connection
     })
     .await;
-    for answer in waiting {
-        assert_eq!(answer.await.unwrap().unwrap()["status"], 200);
+    for response in waiting {
+        assert_eq!(response.await.unwrap().unwrap()["status"], 200);
     }
 }

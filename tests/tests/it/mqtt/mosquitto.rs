@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 use roost_chaos::harness::until;
 
 use crate::c2d::back_end::{enqueue, wait_until_empty};
-use crate::fixture::{SOON, TestDevice, file, node, scratch};
+use crate::fixture::{TestDevice, WAIT_TIMEOUT, file, node, scratch};
 
 /// A broker of the tests, beside the nodes of the shared cluster.
 const BROKER: &str = "127.0.10.250";
@@ -23,7 +23,7 @@ fn find(program: &str) -> PathBuf {
         .unwrap_or_else(|| panic!("{program} is not installed; `make setup` installs it"))
 }
 
-/// Runs a program to its end on another thread.
+/// Runs a program to completion on another thread.
 async fn run(program: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(program);
     command.args(arguments);
@@ -51,7 +51,7 @@ async fn the_command_line_clients_send_and_receive() {
     let username = device.credential.username();
     let password = device.credential.token();
     let topic = device.topic();
-    let device_of = |more: &[&'static str]| -> Vec<String> {
+    let device_arguments = |more: &[&'static str]| -> Vec<String> {
         let id = device.id.as_str();
         let common = [
             "-h", &address, "-p", "8883", "--cafile", &ca, "-i", id, "-u", &username, "-P",
@@ -61,7 +61,7 @@ async fn the_command_line_clients_send_and_receive() {
         all.map(|argument| (*argument).to_owned()).collect()
     };
     for qos in ["0", "1"] {
-        let mut arguments = device_of(&["-m", "hello", "-q", qos]);
+        let mut arguments = device_arguments(&["-m", "hello", "-q", qos]);
         arguments.extend(["-t".to_owned(), topic.clone()]);
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
         run(&find("mosquitto_pub"), &arguments).await;
@@ -69,7 +69,7 @@ async fn the_command_line_clients_send_and_receive() {
     assert_eq!(device.wait_for_events(2).await.len(), 2);
 
     enqueue(1, &device, &[], "heat").await;
-    let arguments = device_of(&["-t", "#", "-q", "1", "-C", "1", "-W", "90"]);
+    let arguments = device_arguments(&["-t", "#", "-q", "1", "-C", "1", "-W", "90"]);
     let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
     let received = run(&find("mosquitto_sub"), &arguments).await;
     assert_eq!(received.stdout, b"heat\n");
@@ -116,7 +116,7 @@ async fn a_bridge_brings_telemetry_up_and_messages_down() {
 
     let local = ["-h", BROKER, "-p", PORT, "-q", "1"];
     let up = [&local[..], &["-t", "up/room=kitchen", "-m", "21"]].concat();
-    let started = until("the broker", SOON, async || {
+    let started = until("the broker", WAIT_TIMEOUT, async || {
         let sent = Command::new(find("mosquitto_pub"))
             .args(&up)
             .output()
@@ -132,11 +132,11 @@ async fn a_bridge_brings_telemetry_up_and_messages_down() {
     assert_eq!(events[0].body().unwrap(), b"21");
 
     // The hub queues the message until the bridge subscribes, and the broker until a local client does.
-    let keeps = [&local[..], &["-i", "local", "-c", "-t", "down/#"]].concat();
-    run(&find("mosquitto_sub"), &[&keeps[..], &["-E"]].concat()).await;
+    let persistent = [&local[..], &["-i", "local", "-c", "-t", "down/#"]].concat();
+    run(&find("mosquitto_sub"), &[&persistent[..], &["-E"]].concat()).await;
     enqueue(1, &device, &[], "heat").await;
-    let takes = [&keeps[..], &["-C", "1", "-W", "90"]].concat();
-    let received = run(&find("mosquitto_sub"), &takes).await;
+    let receive_one = [&persistent[..], &["-C", "1", "-W", "90"]].concat();
+    let received = run(&find("mosquitto_sub"), &receive_one).await;
     assert_eq!(received.stdout, b"heat\n");
     wait_until_empty(&device).await;
 }

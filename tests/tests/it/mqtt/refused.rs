@@ -49,7 +49,7 @@ async fn qos_2_ends_the_session_and_stores_nothing() {
 }
 
 #[tokio::test]
-async fn a_message_of_the_limit_is_taken_and_one_byte_more_ends_the_session() {
+async fn a_message_at_the_limit_is_accepted_and_one_byte_more_ends_the_session() {
     let device = TestDevice::create("refused-size").await;
     let mut connection = device.attach(node(2));
     let limit = Limits::default().max_message_bytes;

@@ -1,13 +1,13 @@
-//! The life of a session: takeover, keep-alive, will.
+//! The lifecycle of a session: takeover, keep-alive, will.
 
 use std::time::{Duration, Instant};
 
 use roost_chaos::harness::until;
 
-use crate::fixture::{Connect, Publish, SOON, TestDevice, node, owner};
+use crate::fixture::{Connect, Publish, TestDevice, WAIT_TIMEOUT, node, owner};
 
 #[tokio::test]
-async fn the_newest_session_of_an_identity_wins_on_whatever_node() {
+async fn the_newest_session_of_an_identity_wins_on_any_node() {
     let device = TestDevice::create("session-takeover").await;
     let mut older = device.attach(node(0));
     older.send(&Publish::new(&device.topic(), "0").bytes());
@@ -32,10 +32,10 @@ async fn the_newest_session_of_an_identity_wins_on_whatever_node() {
 }
 
 #[tokio::test]
-async fn the_registry_tells_who_is_connected() {
+async fn the_registry_reports_the_connection_state() {
     let device = TestDevice::create("session-state").await;
     let state = async |expected: &str| {
-        let found = until("the connection state", SOON, async || {
+        let found = until("the connection state", WAIT_TIMEOUT, async || {
             let document = owner(0)
                 .device(&device.id)
                 .await
@@ -94,7 +94,7 @@ async fn a_will_is_stored_as_telemetry_only_after_an_unclean_disconnect() {
 }
 
 #[tokio::test]
-async fn a_will_for_somebody_else_is_refused_at_connect() {
+async fn a_will_for_another_device_is_refused_at_connect() {
     let device = TestDevice::create("session-heir").await;
     let topic = "devices/session-will/messages/events/".to_owned();
     let connect = Connect {

@@ -54,14 +54,14 @@ async fn a_twin_is_sent_in_short_tls_records_on_request() {
         .unwrap()
         .write_all(&packets.concat())
         .unwrap();
-    let mut answers = [0; 2000];
+    let mut responses = [0; 2000];
     client
         .stdout
         .as_mut()
         .unwrap()
-        .read_exact(&mut answers)
+        .read_exact(&mut responses)
         .unwrap();
-    assert!(answers.ends_with(&[b'x'; 1500]));
+    assert!(responses.ends_with(&[b'x'; 1500]));
     // `wait` closes standard input first.
     client.wait().unwrap();
 

@@ -7,7 +7,7 @@ use roost_model::limits::MAX_MODEL_ID_CHARS;
 use roost_mqtt::client::QoS;
 use serde_json::{Value, json};
 
-use crate::fixture::{ACCEPTED, Connect, Publish, SOON, TestDevice, connack, node, owner};
+use crate::fixture::{ACCEPTED, Connect, Publish, TestDevice, WAIT_TIMEOUT, connack, node, owner};
 
 #[tokio::test]
 async fn a_message_keeps_its_properties_and_gets_those_of_the_hub() {
@@ -65,7 +65,7 @@ async fn a_message_keeps_its_properties_and_gets_those_of_the_hub() {
 }
 
 /// CONNECT of a device that names a model.
-fn modelled(device: &TestDevice, model_id: &str) -> Connect {
+fn connect_with_model(device: &TestDevice, model_id: &str) -> Connect {
     let username = device.credential.username();
     Connect {
         username: Some(format!("{username}&model-id={model_id}")),
@@ -77,14 +77,14 @@ fn modelled(device: &TestDevice, model_id: &str) -> Connect {
 async fn the_model_id_is_on_events_and_stays_in_the_twin_after_disconnect() {
     let device = TestDevice::create("telemetry-model").await;
     let model = "dtmi:com:example:Thermostat;1";
-    let mut connection = device.attach_with(node(1), &modelled(&device, model));
+    let mut connection = device.attach_with(node(1), &connect_with_model(&device, model));
     connection.send(&Publish::new(&device.topic(), "x").bytes());
     connection.expect_ack(1).unwrap();
     let events = device.wait_for_events(1).await;
     assert_eq!(events[0].system("dt-dataschema"), Some(model));
 
     connection.disconnect();
-    let gone = until("the end of the session", SOON, async || {
+    let gone = until("the end of the session", WAIT_TIMEOUT, async || {
         let path = format!("/twins/{}", device.id);
         let twin: Value = owner(2).call(Method::GET, &path, None).await?;
         match twin["connectionState"].as_str() {
@@ -105,7 +105,7 @@ async fn the_model_id_is_on_events_and_stays_in_the_twin_after_disconnect() {
 #[tokio::test]
 async fn the_model_id_length_limit_is_exact() {
     let device = TestDevice::create("telemetry-model-long").await;
-    let connack = |chars: usize| connack(&modelled(&device, &"m".repeat(chars)));
+    let connack = |chars: usize| connack(&connect_with_model(&device, &"m".repeat(chars)));
     assert_eq!(connack(MAX_MODEL_ID_CHARS), Some(ACCEPTED));
     assert_ne!(connack(MAX_MODEL_ID_CHARS + 1), Some(ACCEPTED));
 }

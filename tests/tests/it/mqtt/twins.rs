@@ -5,7 +5,7 @@ use roost_chaos::harness::until;
 use roost_model::Limits;
 use serde_json::{Value, json};
 
-use crate::fixture::{Places, Publish, RawMqtt, SOON, TestDevice, node, owner};
+use crate::fixture::{NodeRoles, Publish, RawMqtt, TestDevice, WAIT_TIMEOUT, node, owner};
 
 const RESPONSES: (&str, u8) = ("$iothub/twin/res/#", 0);
 const DESIRED: (&str, u8) = ("$iothub/twin/PATCH/properties/desired/#", 0);
@@ -27,8 +27,8 @@ fn report(connection: &mut RawMqtt, payload: &str) -> (String, Vec<u8>) {
 }
 
 /// Asserts that the response's topic has `status` and returns the error code.
-fn error(answer: (String, Vec<u8>), status: u16) -> u64 {
-    let (topic, payload) = answer;
+fn error(response: (String, Vec<u8>), status: u16) -> u64 {
+    let (topic, payload) = response;
     assert_eq!(topic, format!("$iothub/twin/res/{status}/?$rid=r"));
     let body: Value = serde_json::from_slice(&payload).unwrap();
     for member in ["trackingId", "message", "timestampUtc"] {
@@ -78,8 +78,8 @@ async fn requests_do_not_overtake_the_subscriptions_before_them() {
 #[tokio::test]
 async fn requests_are_answered_on_the_topics_that_sdks_compare() {
     let device = TestDevice::create("twin-topics").await;
-    let places = Places::apart(&device).await;
-    let mut connection = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut connection = device.attach(node(nodes.device));
     assert_eq!(connection.subscribed(&[RESPONSES, DESIRED]), [0, 0]);
 
     request(&mut connection, &format!("{GET}a%20b"), " ");
@@ -98,7 +98,7 @@ async fn requests_are_answered_on_the_topics_that_sdks_compare() {
     assert_eq!(body, b"");
 
     change(
-        places.service,
+        nodes.service,
         &device,
         Method::PATCH,
         json!({"properties": {"desired": {"x": {"y": [1]}}}}),
@@ -110,7 +110,7 @@ async fn requests_are_answered_on_the_topics_that_sdks_compare() {
 
     // Clearing a section lists every removed key.
     change(
-        places.service,
+        nodes.service,
         &device,
         Method::PATCH,
         json!({"properties": {"desired": null}}),
@@ -177,8 +177,8 @@ async fn an_invalid_twin_document_is_refused_and_changes_nothing() {
         r#"{"a":1e999}"#,
     ];
     for payload in bad {
-        let answer = report(&mut connection, payload);
-        assert_eq!(error(answer, 400), 400_004, "{payload}");
+        let response = report(&mut connection, payload);
+        assert_eq!(error(response, 400), 400_004, "{payload}");
     }
     request(&mut connection, &format!("{GET}1"), "");
     let (_, body) = connection.expect_publish();
@@ -187,7 +187,7 @@ async fn an_invalid_twin_document_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_report_at_each_limit_is_taken_and_one_past_it_is_refused() {
+async fn a_report_at_each_limit_is_accepted_and_one_past_it_is_refused() {
     let device = TestDevice::create("twin-limits").await;
     let mut connection = device.attach(node(0));
     assert_eq!(connection.subscribed(&[RESPONSES]), [0]);
@@ -231,16 +231,16 @@ async fn a_report_at_each_limit_is_taken_and_one_past_it_is_refused() {
 #[tokio::test]
 async fn only_a_subscribed_device_is_notified_of_changes() {
     let device = TestDevice::create("twin-unsubscribed").await;
-    let places = Places::apart(&device).await;
-    let mut connection = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut connection = device.attach(node(nodes.device));
     let set = |value: u32| json!({"properties": {"desired": {"v": value}}});
-    change(places.service, &device, Method::PATCH, set(1)).await;
+    change(nodes.service, &device, Method::PATCH, set(1)).await;
     assert_eq!(connection.subscribed(&[RESPONSES, DESIRED]), [0, 0]);
-    change(places.service, &device, Method::PATCH, set(2)).await;
+    change(nodes.service, &device, Method::PATCH, set(2)).await;
     let (topic, _) = connection.expect_publish();
     assert!(topic.ends_with("?$version=3"), "{topic}");
     connection.unsubscribe(&[DESIRED.0]);
-    change(places.service, &device, Method::PATCH, set(3)).await;
+    change(nodes.service, &device, Method::PATCH, set(3)).await;
     // The next packet is the response to the device's own request.
     request(&mut connection, &format!("{GET}1"), "");
     let (topic, body) = connection.expect_publish();
@@ -267,8 +267,8 @@ async fn a_device_reports_its_own_twin_only() {
 async fn reports_sent_just_before_a_disconnect_are_stored() {
     const DISCONNECT: [u8; 2] = [0xe0, 0];
     let device = TestDevice::create("twin-last-reports").await;
-    let places = Places::apart(&device).await;
-    let mut connection = device.attach(node(places.device));
+    let nodes = NodeRoles::distinct(&device).await;
+    let mut connection = device.attach(node(nodes.device));
     let text = "x".repeat(4_000);
     for number in 1..=3 {
         let patch = json!({ "a": text, "b": text, "number": number }).to_string();
@@ -276,8 +276,8 @@ async fn reports_sent_just_before_a_disconnect_are_stored() {
     }
     connection.send(&DISCONNECT);
     let path = format!("/twins/{}", device.id);
-    let service = owner(places.service);
-    let stored = until("the last report", SOON, async || {
+    let service = owner(nodes.service);
+    let stored = until("the last report", WAIT_TIMEOUT, async || {
         let twin: Value = service.call(Method::GET, &path, None).await.unwrap();
         match twin["properties"]["reported"]["number"].as_u64() {
             Some(3) => Ok(()),

@@ -1,12 +1,12 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 use crate::fixture::owner;
 use crate::http::expect;
 
 async fn bulk(index: usize, operations: &Value) -> (u16, Value) {
-    answer(ask(index, Method::POST, "/devices", operations)).await
+    fetch_json(json_request(index, Method::POST, "/devices", operations)).await
 }
 
 fn codes(result: &Value) -> Vec<(String, String)> {
@@ -151,7 +151,7 @@ async fn a_call_has_100_operations_at_most_and_each_identity_once() {
             .collect()
     };
     assert_eq!(bulk(0, &operations(100)).await.0, 200);
-    let post = |body: &Value| ask(0, Method::POST, "/devices", body);
+    let post = |body: &Value| json_request(0, Method::POST, "/devices", body);
     let past = post(&operations(101));
     expect("101 operations", past, 400, "ArgumentInvalid", 400_004).await;
     let none = post(&json!([]));
@@ -182,7 +182,7 @@ async fn a_device_has_50_modules_at_most() {
     let (status, result) = bulk(1, &past).await;
     assert_eq!(status, 400);
     assert_eq!(result["errors"][0]["errorCode"], "TooManyModulesOnDevice");
-    let put = ask(
+    let put = json_request(
         2,
         Method::PUT,
         "/devices/bulk-modules/modules/past",

@@ -5,9 +5,10 @@ use roost_chaos::harness::{DeviceCredential, until};
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, Publish, SOON, TestDevice, ask as connect, node, owner,
+    ACCEPTED, Connect, NOT_AUTHORIZED, Publish, TestDevice, WAIT_TIMEOUT, mqtt_connect as connect,
+    node, owner,
 };
 use crate::http::expect;
 
@@ -17,7 +18,7 @@ async fn connection(index: usize, id: &str) -> Value {
 }
 
 async fn wait_for(id: &str, state: &str) -> Value {
-    let found = until("the connection's state", SOON, async || {
+    let found = until("the connection's state", WAIT_TIMEOUT, async || {
         let found = connection(1, id).await;
         if found["connectionState"] == state {
             Ok(found)
@@ -56,7 +57,7 @@ async fn a_connection_is_reported_with_its_node_and_its_disconnect() {
     raw.send(&Publish::new(&device.topic(), "hello").bytes());
     raw.expect_ack(1).unwrap();
     let after = connection(0, id).await;
-    let at = |told: &Value| told["lastActivityTime"].as_str().unwrap().to_owned();
+    let at = |state: &Value| state["lastActivityTime"].as_str().unwrap().to_owned();
     assert!(at(&after) > at(&before), "{before} {after}");
     let document = owner(2).device(&device.id).await.unwrap();
     assert_eq!(document["lastActivityTime"], after["lastActivityTime"]);
@@ -72,13 +73,13 @@ async fn a_connection_is_reported_with_its_node_and_its_disconnect() {
     );
 
     drop(device.attach(node(2)));
-    until("the loss", SOON, async || {
-        let told = connection(0, id).await;
-        let ending = &told["lastDisconnect"];
+    until("the loss", WAIT_TIMEOUT, async || {
+        let state = connection(0, id).await;
+        let ending = &state["lastDisconnect"];
         if ending["reason"] == "lost" && ending["node"].as_u64() == Some(node(2).id) {
             Ok(())
         } else {
-            Err(told.to_string())
+            Err(state.to_string())
         }
     })
     .await
@@ -86,7 +87,8 @@ async fn a_connection_is_reported_with_its_node_and_its_disconnect() {
 
     let mut raw = device.attach(node(0));
     let disable = json!({"status": "disabled"});
-    let put = ask(1, Method::PUT, "/devices/connection-told", &disable).header("If-Match", "*");
+    let put =
+        json_request(1, Method::PUT, "/devices/connection-told", &disable).header("If-Match", "*");
     assert_eq!(put.send().await.unwrap().status(), 200);
     let revoked = connection(2, id).await;
     assert_eq!(revoked["connectionState"], "Disconnected");
@@ -105,18 +107,18 @@ async fn refused_connections_are_reported_with_count_and_reason() {
     for index in [0, 1] {
         assert_eq!(connect(node(index), &packet).1, Some(NOT_AUTHORIZED));
     }
-    let told = &connection(2, id).await["trouble"];
-    assert_eq!(told[0]["kind"], "connectionRefused", "{told}");
-    assert_eq!(told[0]["errorCode"], 401_003);
-    assert_eq!((&told[0]["count"], &told[1]), (&json!(2), &Value::Null));
-    assert_eq!(told[0]["reason"], "the token's signature is wrong");
+    let state = &connection(2, id).await["trouble"];
+    assert_eq!(state[0]["kind"], "connectionRefused", "{state}");
+    assert_eq!(state[0]["errorCode"], 401_003);
+    assert_eq!((&state[0]["count"], &state[1]), (&json!(2), &Value::Null));
+    assert_eq!(state[0]["reason"], "the token's signature is wrong");
 
     // As from a device whose clock is behind.
     packet.password = Some(device.password(&device.credential.key, Duration::ZERO));
     assert_eq!(connect(node(2), &packet).1, Some(NOT_AUTHORIZED));
-    let told = &connection(1, id).await["trouble"][0];
-    assert_eq!(told["count"], 3);
-    let reason = told["reason"].as_str().unwrap();
+    let state = &connection(1, id).await["trouble"][0];
+    assert_eq!(state["count"], 3);
+    let reason = state["reason"].as_str().unwrap();
     assert!(reason.contains("the device's clock is behind"), "{reason}");
 
     let delete = owner(1).authorized(Method::DELETE, "/devices/connection-refused");
@@ -124,17 +126,21 @@ async fn refused_connections_are_reported_with_count_and_reason() {
     assert_eq!(deleted.status(), 204);
     TestDevice::create("connection-refused").await;
     let successor = connection(1, id).await;
-    assert_eq!(successor["trouble"], json!([]), "the one before had them");
+    assert_eq!(
+        successor["trouble"],
+        json!([]),
+        "refusals are not inherited"
+    );
 }
 
 #[tokio::test]
 async fn repeated_session_takeovers_are_reported() {
     let device = TestDevice::create("connection-shared").await;
     let clients: Vec<_> = (0..7).map(|turn| device.attach(node(turn % 3))).collect();
-    let told = &connection(1, device.id.as_str()).await["trouble"][0];
-    assert_eq!(told["kind"], "takenOver", "{told}");
+    let state = &connection(1, device.id.as_str()).await["trouble"][0];
+    assert_eq!(state["kind"], "takenOver", "{state}");
     assert_eq!(
-        (&told["count"], &told["countLastMinute"]),
+        (&state["count"], &state["countLastMinute"]),
         (&json!(6), &json!(6))
     );
     drop(clients);
@@ -144,7 +150,7 @@ async fn repeated_session_takeovers_are_reported() {
 async fn a_module_connects_with_its_devices_key_until_that_is_replaced() {
     let device = TestDevice::create("connection-owner").await;
     let path = "/devices/connection-owner/modules/m";
-    let put = ask(0, Method::PUT, path, &json!({}));
+    let put = json_request(0, Method::PUT, path, &json!({}));
     assert_eq!(put.send().await.unwrap().status(), 201);
     let credential = DeviceCredential {
         identity: "connection-owner/m".parse().unwrap(),
@@ -158,12 +164,12 @@ async fn a_module_connects_with_its_devices_key_until_that_is_replaced() {
     };
     let (mut module, code) = connect(node(1), &packet);
     assert_eq!(code, Some(ACCEPTED));
-    let told = &connection(2, "connection-owner/modules/m").await;
+    let state = &connection(2, "connection-owner/modules/m").await;
     let how = json!({"scope": "device", "type": "sas"});
-    assert_eq!(told["session"]["authentication"], how);
+    assert_eq!(state["session"]["authentication"], how);
 
     let body = json!({"policyKey": "both", "devices": [{"id": device.id.as_str()}]});
-    let regenerate = ask(2, Method::POST, "/devices/keys/regenerate", &body);
+    let regenerate = json_request(2, Method::POST, "/devices/keys/regenerate", &body);
     assert_eq!(regenerate.send().await.unwrap().status(), 200);
     module.expect_close().unwrap();
     assert_eq!(connect(node(0), &packet).1, Some(NOT_AUTHORIZED));
@@ -177,7 +183,7 @@ async fn an_id_that_is_invalid_in_topics_is_refused() {
         "/devices/connection%23names",
         "/devices/connection-names/modules/m%2B",
     ] {
-        let put = ask(1, Method::PUT, path, &json!({}));
+        let put = json_request(1, Method::PUT, path, &json!({}));
         expect(path, put, 400, "ArgumentInvalid", 400_004).await;
     }
     let many = json!([
@@ -185,7 +191,7 @@ async fn an_id_that_is_invalid_in_topics_is_refused() {
         {"id": "connection+names", "importMode": "createOrUpdate"},
         {"id": "connection-names-2", "importMode": "create"},
     ]);
-    let (status, result) = answer(ask(0, Method::POST, "/devices", &many)).await;
+    let (status, result) = fetch_json(json_request(0, Method::POST, "/devices", &many)).await;
     assert_eq!(status, 400, "{result}");
     let errors = result["errors"].as_array().unwrap();
     let refused: Vec<_> = errors.iter().map(|error| &error["deviceId"]).collect();
@@ -199,11 +205,11 @@ async fn an_id_that_is_invalid_in_topics_is_refused() {
 async fn an_unknown_identity_has_no_connection() {
     TestDevice::create("connection-modules").await;
     let get = |path: &str| owner(1).authorized(Method::GET, path);
-    let nobody = get("/devices/connection-nobody/connection");
-    expect("nobody", nobody, 404, "DeviceNotFound", 404_001).await;
+    let unknown = get("/devices/connection-nobody/connection");
+    expect("nobody", unknown, 404, "DeviceNotFound", 404_001).await;
     let module = get("/devices/connection-modules/modules/m/connection");
     expect("no module", module, 404, "ModuleNotFound", 404_010).await;
-    let put = ask(
+    let put = json_request(
         0,
         Method::PUT,
         "/devices/connection-modules/modules/m",
@@ -211,9 +217,9 @@ async fn an_unknown_identity_has_no_connection() {
     );
     assert_eq!(put.send().await.unwrap().status(), 201);
     let path = "/devices/connection-modules/modules/m/connection";
-    let told: Value = owner(2).call(Method::GET, path, None).await.unwrap();
+    let state: Value = owner(2).call(Method::GET, path, None).await.unwrap();
     assert_eq!(
-        (&told["moduleId"], &told["connectionState"]),
+        (&state["moduleId"], &state["connectionState"]),
         (&json!("m"), &json!("Disconnected"))
     );
 }
@@ -231,8 +237,8 @@ async fn a_version_that_the_client_has_is_not_sent_again() {
         ("\"AAAAAAAAAAA=\"".to_owned(), 200),
     ] {
         let get = owner(1).authorized(Method::GET, path);
-        let answer = get.header("If-None-Match", &value).send().await.unwrap();
-        assert_eq!(answer.status(), status, "{value}");
-        assert_eq!(answer.headers()["etag"], format!("\"{tag}\""));
+        let response = get.header("If-None-Match", &value).send().await.unwrap();
+        assert_eq!(response.status(), status, "{value}");
+        assert_eq!(response.headers()["etag"], format!("\"{tag}\""));
     }
 }

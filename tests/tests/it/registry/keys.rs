@@ -3,8 +3,8 @@ use roost_chaos::harness::DeviceCredential;
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
-use crate::fixture::{ACCEPTED, TestDevice, ask as connect, node, owner};
+use super::{fetch_json, json_request};
+use crate::fixture::{ACCEPTED, TestDevice, mqtt_connect as connect, node, owner};
 use crate::http::expect;
 
 const PATH: &str = "/devices/keys/regenerate";
@@ -12,7 +12,7 @@ const PATH: &str = "/devices/keys/regenerate";
 async fn regenerate(index: usize, which: &str, ids: &[&str]) -> (u16, Value) {
     let devices: Vec<Value> = ids.iter().map(|id| json!({ "id": id })).collect();
     let body = json!({"policyKey": which, "devices": devices});
-    answer(ask(index, Method::POST, PATH, &body)).await
+    fetch_json(json_request(index, Method::POST, PATH, &body)).await
 }
 
 async fn keys(id: &str) -> (String, String) {
@@ -63,7 +63,7 @@ async fn a_connection_closes_only_when_its_own_key_is_replaced() {
     let packet = connection.receive().unwrap();
     assert!(
         packet.is_some_and(|packet| packet.first == 0x90),
-        "it is still there"
+        "the connection is still open"
     );
     // The key is now the secondary one.
     assert_eq!(regenerate(1, "secondaryKey", &[id]).await.0, 200);
@@ -84,7 +84,7 @@ async fn failures_and_successes_are_reported_separately() {
     let device = TestDevice::create("keys-partly").await;
     let id = device.id.as_str();
     let certificate = json!({"authentication": {"type": "certificateAuthority"}});
-    let put = ask(0, Method::PUT, "/devices/keys-x509", &certificate);
+    let put = json_request(0, Method::PUT, "/devices/keys-x509", &certificate);
     assert_eq!(put.send().await.unwrap().status(), 200);
 
     let (status, result) = regenerate(1, "both", &[id, "keys-nobody", "keys-x509"]).await;
@@ -104,7 +104,7 @@ async fn failures_and_successes_are_reported_separately() {
         let devices: Vec<Value> = ids.iter().map(|id| json!({ "id": id })).collect();
         json!({"policyKey": which, "devices": devices})
     };
-    let post = |body: &Value| ask(0, Method::POST, PATH, body);
+    let post = |body: &Value| json_request(0, Method::POST, PATH, body);
     let all = post(&body("both", &["keys-nobody"]));
     let name = "BulkRegenerateDeviceKeyOperationFailure";
     expect("nobody", all, 400, name, 400_036).await;
@@ -126,40 +126,43 @@ async fn failures_and_successes_are_reported_separately() {
 async fn an_identity_without_credentials_gets_keys_on_request() {
     TestDevice::create("keys-none").await;
     let path = "/devices/keys-none/modules/idle";
-    let put = ask(
+    let put = json_request(
         0,
         Method::PUT,
         path,
         &json!({"authentication": {"type": "none"}}),
     );
-    assert_eq!(answer(put).await.0, 201);
+    assert_eq!(fetch_json(put).await.0, 201);
     let empty = json!({"authentication": {"type": "sas",
         "symmetricKey": {"primaryKey": "", "secondaryKey": ""}}});
-    let update = || ask(1, Method::PUT, path, &empty).header("If-Match", "*");
-    let (status, made) = answer(update()).await;
-    assert_eq!(status, 200, "{made}");
-    let keys = &made["authentication"]["symmetricKey"];
+    let update = || json_request(1, Method::PUT, path, &empty).header("If-Match", "*");
+    let (status, created) = fetch_json(update()).await;
+    assert_eq!(status, 200, "{created}");
+    let keys = &created["authentication"]["symmetricKey"];
     assert!(keys["primaryKey"].is_string() && keys["primaryKey"] != keys["secondaryKey"]);
-    let (_, again) = answer(update()).await;
-    assert_eq!(again["authentication"], made["authentication"], "they stay");
+    let (_, again) = fetch_json(update()).await;
+    assert_eq!(
+        again["authentication"], created["authentication"],
+        "they stay"
+    );
 }
 
 #[tokio::test]
 async fn modules_have_keys_of_their_own() {
     TestDevice::create("keys-modules").await;
     let path = "/devices/keys-modules/modules/pump";
-    let put = ask(0, Method::PUT, path, &json!({"managedBy": "me"}));
-    let (status, made) = answer(put).await;
-    assert_eq!((status, &made["managedBy"]), (201, &json!("me")));
+    let put = json_request(0, Method::PUT, path, &json!({"managedBy": "me"}));
+    let (status, created) = fetch_json(put).await;
+    assert_eq!((status, &created["managedBy"]), (201, &json!("me")));
     let body = json!({"policyKey": "primaryKey",
         "devices": [{"id": "keys-modules", "moduleId": "pump"}]});
-    let (status, result) = answer(ask(1, Method::POST, PATH, &body)).await;
+    let (status, result) = fetch_json(json_request(1, Method::POST, PATH, &body)).await;
     assert_eq!(status, 200, "{result}");
     assert_eq!(result["rotatedKeys"][0]["moduleId"], "pump");
     let found: Value = owner(2).call(Method::GET, path, None).await.unwrap();
     let keys = &found["authentication"]["symmetricKey"];
     assert_eq!(keys["primaryKey"], result["rotatedKeys"][0]["primaryKey"]);
-    let before = &made["authentication"]["symmetricKey"];
+    let before = &created["authentication"]["symmetricKey"];
     assert_ne!(keys["primaryKey"], before["primaryKey"]);
     assert_eq!(keys["secondaryKey"], before["secondaryKey"]);
 }
@@ -170,20 +173,29 @@ async fn a_bulk_update_switches_a_module_from_certificates_to_keys_once() {
     let id = "keys-switch/modules/pump";
     let module = json!({"authentication": {"type": "certificateAuthority"}});
     assert_eq!(
-        answer(ask(0, Method::PUT, &format!("/devices/{id}"), &module))
-            .await
-            .0,
+        fetch_json(json_request(
+            0,
+            Method::PUT,
+            &format!("/devices/{id}"),
+            &module
+        ))
+        .await
+        .0,
         201
     );
     let update = json!([{"id": "keys-switch", "moduleId": "pump", "importMode": "update",
         "authentication": {"type": "sas"}}]);
     assert_eq!(
-        answer(ask(0, Method::POST, "/devices", &update)).await.0,
+        fetch_json(json_request(0, Method::POST, "/devices", &update))
+            .await
+            .0,
         200
     );
     let generated = keys(id).await;
     assert_eq!(
-        answer(ask(0, Method::POST, "/devices", &update)).await.0,
+        fetch_json(json_request(0, Method::POST, "/devices", &update))
+            .await
+            .0,
         200
     );
     assert_eq!(keys(id).await, generated);

@@ -3,7 +3,7 @@
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 use crate::fixture::{TestDevice, owner};
 
 /// A request with the device's own credential.
@@ -18,11 +18,11 @@ async fn an_enabled_device_manages_its_modules_and_nothing_else() {
     TestDevice::create("modules-other").await;
     let module = "/devices/modules-own/modules/filter";
     let put = |index| as_device(&device, index, Method::PUT, module);
-    let (status, made) = answer(put(0).json(&json!({"managedBy": "iotEdge"}))).await;
-    assert_eq!((status, &made["managedBy"]), (201, &json!("iotEdge")));
-    let (_, found) = answer(as_device(&device, 1, Method::GET, module)).await;
-    assert_eq!(found["authentication"], made["authentication"]);
-    let (_, all) = answer(as_device(
+    let (status, created) = fetch_json(put(0).json(&json!({"managedBy": "iotEdge"}))).await;
+    assert_eq!((status, &created["managedBy"]), (201, &json!("iotEdge")));
+    let (_, found) = fetch_json(as_device(&device, 1, Method::GET, module)).await;
+    assert_eq!(found["authentication"], created["authentication"]);
+    let (_, all) = fetch_json(as_device(
         &device,
         2,
         Method::GET,
@@ -47,13 +47,14 @@ async fn an_enabled_device_manages_its_modules_and_nothing_else() {
         (Method::GET, "/devices"),
     ] {
         let request = as_device(&device, 0, method.clone(), path).json(&json!({}));
-        assert_eq!(answer(request).await.0, 401, "{method} {path}");
+        assert_eq!(fetch_json(request).await.0, 401, "{method} {path}");
     }
     let delete = as_device(&device, 2, Method::DELETE, module).header("If-Match", "*");
-    assert_eq!(answer(delete).await.0, 204);
+    assert_eq!(fetch_json(delete).await.0, 204);
 
     let disabled = json!({"status": "disabled"});
-    let update = ask(0, Method::PUT, "/devices/modules-own", &disabled).header("If-Match", "*");
-    assert_eq!(answer(update).await.0, 200);
-    assert_eq!(answer(put(1).json(&json!({}))).await.0, 403);
+    let update =
+        json_request(0, Method::PUT, "/devices/modules-own", &disabled).header("If-Match", "*");
+    assert_eq!(fetch_json(update).await.0, 200);
+    assert_eq!(fetch_json(put(1).json(&json!({}))).await.0, 403);
 }

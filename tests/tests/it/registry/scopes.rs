@@ -1,16 +1,16 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 use crate::fixture::owner;
 use crate::http::expect;
 
 async fn put(index: usize, id: &str, body: Value, update: bool) -> (u16, Value) {
-    let mut request = ask(index, Method::PUT, &format!("/devices/{id}"), &body);
+    let mut request = json_request(index, Method::PUT, &format!("/devices/{id}"), &body);
     if update {
         request = request.header("If-Match", "*");
     }
-    answer(request).await
+    fetch_json(request).await
 }
 
 fn edge() -> Value {
@@ -19,9 +19,9 @@ fn edge() -> Value {
 
 #[tokio::test]
 async fn an_edge_device_has_a_scope_and_the_modules_of_its_runtime() {
-    let (status, made) = put(0, "scopes-edge", edge(), false).await;
+    let (status, created) = put(0, "scopes-edge", edge(), false).await;
     assert_eq!(status, 200);
-    let scope = made["deviceScope"].as_str().unwrap();
+    let scope = created["deviceScope"].as_str().unwrap();
     assert!(
         scope.starts_with("ms-azure-iot-edge://scopes-edge-"),
         "{scope}"
@@ -39,8 +39,8 @@ async fn an_edge_device_has_a_scope_and_the_modules_of_its_runtime() {
 
     let mut other = edge();
     other["deviceScope"] = json!("ms-azure-iot-edge://scopes-edge-1");
-    let (status, told) = put(1, "scopes-edge", other, true).await;
-    assert_eq!((status, &told["errorCode"]), (400, &json!(400_028)));
+    let (status, error) = put(1, "scopes-edge", other, true).await;
+    assert_eq!((status, &error["errorCode"]), (400, &json!(400_028)));
     let (status, again) = put(2, "scopes-edge", edge(), true).await;
     assert_eq!((status, &again["deviceScope"]), (200, &json!(scope)));
 }
@@ -61,10 +61,11 @@ async fn a_parent_must_be_an_edge_device_of_the_hub() {
         "ms-azure-iot-edge://scopes-parent",
     ] {
         let body = json!({ "deviceScope": wrong });
-        let request = ask(2, Method::PUT, "/devices/scopes-leaf", &body).header("If-Match", "*");
+        let request =
+            json_request(2, Method::PUT, "/devices/scopes-leaf", &body).header("If-Match", "*");
         expect(wrong, request, 400, "InvalidDeviceScope", 400_028).await;
         let operation = json!([{"id": "scopes-leaf-2", "deviceScope": wrong}]);
-        let (_, result) = answer(ask(0, Method::POST, "/devices", &operation)).await;
+        let (_, result) = fetch_json(json_request(0, Method::POST, "/devices", &operation)).await;
         assert_eq!(
             result["errors"][0]["errorCode"], "ArgumentInvalid",
             "{wrong}"
@@ -91,16 +92,19 @@ async fn edge_devices_nest_without_cycles() {
     assert_eq!(status, 200, "{lower}");
     let mut circle = edge();
     circle["parentScopes"] = json!([lower["deviceScope"]]);
-    let (status, told) = put(2, "scopes-upper", circle, true).await;
-    assert_eq!((status, &told["errorCode"]), (400, &json!(400_028)));
+    let (status, error) = put(2, "scopes-upper", circle, true).await;
+    assert_eq!((status, &error["errorCode"]), (400, &json!(400_028)));
     let mut two = edge();
     two["parentScopes"] = json!([upper["deviceScope"], lower["deviceScope"]]);
-    let (status, told) = put(0, "scopes-two", two, false).await;
-    assert_eq!((status, &told["errorCode"]), (400, &json!(400_028)));
+    let (status, error) = put(0, "scopes-two", two, false).await;
+    assert_eq!((status, &error["errorCode"]), (400, &json!(400_028)));
 }
 
 #[tokio::test]
 async fn the_scope_of_a_leaf_may_be_free_text() {
-    let (status, made) = put(0, "scopes-text", json!({"deviceScope": "hall-4"}), false).await;
-    assert_eq!((status, &made["parentScopes"]), (200, &json!(["hall-4"])));
+    let (status, created) = put(0, "scopes-text", json!({"deviceScope": "hall-4"}), false).await;
+    assert_eq!(
+        (status, &created["parentScopes"]),
+        (200, &json!(["hall-4"]))
+    );
 }

@@ -1,18 +1,18 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 use crate::fixture::owner;
 use crate::http::expect;
-use crate::security::tools::bearer;
+use crate::security::tools::policy_client;
 
 async fn import(index: usize, query: &str, lines: &str) -> Vec<Value> {
     let path = format!("/admin/import{query}");
     let request = owner(index).authorized(Method::POST, &path);
-    let answer = request.body(lines.to_owned()).send().await.unwrap();
-    assert_eq!(answer.status(), 200);
-    assert_eq!(answer.headers()["content-type"], "application/x-ndjson");
-    let text = answer.text().await.unwrap();
+    let response = request.body(lines.to_owned()).send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["content-type"], "application/x-ndjson");
+    let text = response.text().await.unwrap();
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
@@ -20,9 +20,9 @@ async fn import(index: usize, query: &str, lines: &str) -> Vec<Value> {
 
 async fn export(index: usize, query: &str) -> String {
     let request = owner(index).authorized(Method::GET, &format!("/admin/export{query}"));
-    let answer = request.send().await.unwrap();
-    assert_eq!(answer.status(), 200);
-    answer.text().await.unwrap()
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    response.text().await.unwrap()
 }
 
 /// The lines about these devices.
@@ -45,8 +45,8 @@ async fn an_import_at_one_node_is_exported_at_another() {
     lines.push_str("{\"id\":\"through-edge\",\"capabilities\":{\"iotEdge\":true}}\r\n");
     lines.push_str("{\"id\":\"through-edge\",\"moduleId\":\"$edgeAgent\"}\r\n");
     lines.push_str("{\"id\":\"through-edge\",\"moduleId\":\"own\",\"managedBy\":\"me\"}");
-    let told = import(0, "", &lines).await;
-    let result = told.last().unwrap();
+    let report = import(0, "", &lines).await;
+    let result = report.last().unwrap();
     assert_eq!(
         *result,
         json!({"type": "result", "line": 303, "succeeded": 303, "failed": 0,
@@ -78,24 +78,21 @@ async fn export_and_import_round_trip() {
     let lines = "{\"id\":\"again-1\",\"statusReason\":\"why\"}\r\n{\"id\":\"again-1\",\"moduleId\":\"m\"}\r\n";
     import(0, "", lines).await;
     let twin = json!({"tags": {"floor": 3}, "properties": {"desired": {"fan": {"speed": 7}}}});
-    let (status, _) = answer(ask(1, Method::PATCH, "/twins/again-1", &twin)).await;
+    let (status, _) = fetch_json(json_request(1, Method::PATCH, "/twins/again-1", &twin)).await;
     assert_eq!(status, 200);
     let first = export(1, "").await;
     let before = lines_of(&first, "again-");
     let delete = owner(2).authorized(Method::DELETE, "/devices/again-1");
     assert_eq!(delete.send().await.unwrap().status(), 204);
     let text: String = before.iter().map(|line| format!("{line}\r\n")).collect();
-    let told = import(1, "", &text).await;
-    assert_eq!(told.last().unwrap()["succeeded"], 2, "{told:?}");
+    let report = import(1, "", &text).await;
+    assert_eq!(report.last().unwrap()["succeeded"], 2, "{report:?}");
     let after = lines_of(&export(2, "").await, "again-");
     for (before, after) in before.iter().zip(&after) {
         let mut before = before.clone();
         before["eTag"] = after["eTag"].clone();
         before["twinETag"] = after["twinETag"].clone();
-        assert_eq!(
-            before, *after,
-            "twins with their versions and times among it"
-        );
+        assert_eq!(before, *after, "twins keep their versions and timestamps");
     }
     let desired = &after[0]["properties"]["desired"];
     assert_eq!(desired["$version"], 2);
@@ -110,19 +107,19 @@ async fn lines_change_twins_alone_and_only_at_the_version_they_name() {
             "tags": {"floor": floor}, "properties": {"desired": {"on": true}}})
         .to_string()
     };
-    let told = import(1, "", &line("updateTwin", "", 1)).await;
-    assert_eq!(told.last().unwrap()["succeeded"], 1, "{told:?}");
-    let (_, twin) = answer(owner(2).authorized(Method::GET, "/twins/twin-line")).await;
+    let report = import(1, "", &line("updateTwin", "", 1)).await;
+    assert_eq!(report.last().unwrap()["succeeded"], 1, "{report:?}");
+    let (_, twin) = fetch_json(owner(2).authorized(Method::GET, "/twins/twin-line")).await;
     assert_eq!(twin["tags"]["floor"], 1);
     assert_eq!(twin["properties"]["desired"]["on"], true);
     assert_eq!(twin["status"], "disabled", "the identity stays as it was");
 
     let etag = twin["etag"].as_str().unwrap();
-    let told = import(2, "", &line("updateTwinIfMatchETag", etag, 2)).await;
-    assert_eq!(told.last().unwrap()["succeeded"], 1, "{told:?}");
-    let told = import(0, "", &line("updateTwinIfMatchETag", etag, 3)).await;
-    assert_eq!(told.last().unwrap()["failed"], 1, "{told:?}");
-    let (_, twin) = answer(owner(1).authorized(Method::GET, "/twins/twin-line")).await;
+    let report = import(2, "", &line("updateTwinIfMatchETag", etag, 2)).await;
+    assert_eq!(report.last().unwrap()["succeeded"], 1, "{report:?}");
+    let report = import(0, "", &line("updateTwinIfMatchETag", etag, 3)).await;
+    assert_eq!(report.last().unwrap()["failed"], 1, "{report:?}");
+    let (_, twin) = fetch_json(owner(1).authorized(Method::GET, "/twins/twin-line")).await;
     assert_eq!(twin["tags"]["floor"], 2, "the stale line changed nothing");
 }
 
@@ -140,8 +137,8 @@ async fn a_failed_line_is_reported_by_number_and_the_others_are_applied() {
         r#"{"id":"lines-2","moduleId":"m"}"#,
         r#"{"id":"lines-1","importMode":"delete"}"#,
     ];
-    let told = import(1, "?firstLine=101", &lines.join("\n")).await;
-    let mut errors: Vec<(u64, &str)> = told
+    let report = import(1, "?firstLine=101", &lines.join("\n")).await;
+    let mut errors: Vec<(u64, &str)> = report
         .iter()
         .filter(|line| line["type"] == "error")
         .map(|line| {
@@ -160,7 +157,7 @@ async fn a_failed_line_is_reported_by_number_and_the_others_are_applied() {
         (107, "DeviceNotFound"),
     ];
     assert_eq!(errors, expected);
-    let result = told.last().unwrap();
+    let result = report.last().unwrap();
     assert_eq!(
         (&result["line"], &result["succeeded"], &result["failed"]),
         (&json!(110), &json!(4), &json!(5))
@@ -191,14 +188,18 @@ async fn an_import_reports_how_many_identities_got_generated_keys() {
         r#"{"id":"unkeyed-5","importMode":"update"}"#.to_owned(),
         String::new(),
     ];
-    let counts = |told: &[Value]| {
-        let result = told.last().unwrap();
+    let counts = |report: &[Value]| {
+        let result = report.last().unwrap();
         ["newKeys", "succeeded", "failed"].map(|name| result[name].as_u64().unwrap())
     };
-    let told = import(0, "", &lines.join("\n")).await;
-    assert_eq!(counts(&told), [3, 4, 1], "{told:?}");
-    let told = import(1, "", &lines.join("\n")).await;
-    assert_eq!(counts(&told), [0, 3, 2], "they keep their keys: {told:?}");
+    let report = import(0, "", &lines.join("\n")).await;
+    assert_eq!(counts(&report), [3, 4, 1], "{report:?}");
+    let report = import(1, "", &lines.join("\n")).await;
+    assert_eq!(
+        counts(&report),
+        [0, 3, 2],
+        "they keep their keys: {report:?}"
+    );
 }
 
 #[tokio::test]
@@ -218,7 +219,7 @@ async fn a_file_is_read_however_it_was_saved() {
         ("as a list", list.into_bytes()),
     ] {
         let request = owner(0).authorized(Method::POST, "/admin/import");
-        let told = request
+        let report = request
             .body(body)
             .send()
             .await
@@ -227,10 +228,10 @@ async fn a_file_is_read_however_it_was_saved() {
             .await
             .unwrap();
         assert!(
-            told.contains(r#""succeeded":1,"failed":0"#),
-            "{how}: {told}"
+            report.contains(r#""succeeded":1,"failed":0"#),
+            "{how}: {report}"
         );
-        let (_, twin) = answer(owner(1).authorized(Method::GET, "/twins/saved-1")).await;
+        let (_, twin) = fetch_json(owner(1).authorized(Method::GET, "/twins/saved-1")).await;
         assert_eq!(twin["tags"]["ort"], "Köln", "{how}");
         let delete = owner(2).authorized(Method::DELETE, "/devices/saved-1");
         assert_eq!(delete.send().await.unwrap().status(), 204);
@@ -240,7 +241,7 @@ async fn a_file_is_read_however_it_was_saved() {
 #[tokio::test]
 async fn a_line_with_an_unknown_field_changes_nothing() {
     import(0, "", r#"{"id":"member-1","status":"disabled"}"#).await;
-    for (line, told) in [
+    for (line, expected) in [
         (r#"{"id":"member-1","ImportModee":"delete"}"#, "importMode"),
         (r#"{"id":"member-1","state":"enabled"}"#, "status"),
         (r#"{"id":"member-1","importMode":"remove"}"#, "`remove`"),
@@ -251,12 +252,12 @@ async fn a_line_with_an_unknown_field_changes_nothing() {
     ] {
         let report = import(1, "", line).await;
         let status = report[report.len() - 2]["errorStatus"].as_str().unwrap();
-        assert!(status.contains(told), "{line}: {status}");
+        assert!(status.contains(expected), "{line}: {status}");
     }
-    let (_, device) = answer(owner(2).authorized(Method::GET, "/devices/member-1")).await;
+    let (_, device) = fetch_json(owner(2).authorized(Method::GET, "/devices/member-1")).await;
     assert_eq!(device["status"], "disabled");
     import(0, "", r#"{"ID":"member-1","ImportMode":"Delete "}"#).await;
-    let (status, _) = answer(owner(2).authorized(Method::GET, "/devices/member-1")).await;
+    let (status, _) = fetch_json(owner(2).authorized(Method::GET, "/devices/member-1")).await;
     assert_eq!(status, 404);
 }
 
@@ -278,11 +279,11 @@ async fn invalid_transfer_requests_are_refused() {
 #[tokio::test]
 async fn transferring_twins_requires_the_rights_of_the_twin_routes() {
     let line = json!({"id": "transfer-twin", "tags": {"site": "north"}});
-    let told = import(0, "", &line.to_string()).await;
-    assert_eq!(told.last().unwrap()["failed"], 0);
+    let report = import(0, "", &line.to_string()).await;
+    assert_eq!(report.last().unwrap()["failed"], 0);
 
     println!("reading");
-    let reader = bearer(1, "registryRead").await;
+    let reader = policy_client(1, "registryRead").await;
     let request = reader.authorized(Method::GET, "/admin/export");
     let export = request.send().await.unwrap();
     assert_eq!(export.headers()["roost-left-out"], "twins");
@@ -299,14 +300,14 @@ async fn transferring_twins_requires_the_rights_of_the_twin_routes() {
     assert!(!whole.headers().contains_key("roost-left-out"));
 
     println!("writing");
-    let writer = bearer(2, "registryReadWrite").await;
+    let writer = policy_client(2, "registryReadWrite").await;
     let operations = json!([
         {"id": "transfer-twin", "importMode": "updateTwin", "tags": {"site": "south"}},
         {"id": "transfer-twin-2", "importMode": "create", "properties": {"desired": {"a": 1}}},
         {"id": "transfer-twin-3", "importMode": "create", "tags": {}},
     ]);
     let request = writer.authorized(Method::POST, "/devices");
-    let (status, result) = answer(request.json(&operations)).await;
+    let (status, result) = fetch_json(request.json(&operations)).await;
     assert_eq!(status, 400);
     let errors = result["errors"].as_array().unwrap();
     assert_eq!(errors.len(), 2, "{result}");
@@ -314,9 +315,9 @@ async fn transferring_twins_requires_the_rights_of_the_twin_routes() {
         assert_eq!(error["errorCode"], "IotHubUnauthorizedAccess", "{error}");
     }
     let request = writer.authorized(Method::POST, "/admin/import");
-    let told = request.body(line.to_string()).send().await.unwrap();
-    let told = told.text().await.unwrap();
-    assert!(told.contains("ServiceConnect"), "{told}");
+    let report = request.body(line.to_string()).send().await.unwrap();
+    let report = report.text().await.unwrap();
+    assert!(report.contains("ServiceConnect"), "{report}");
     let twin: Value = owner(0)
         .call(Method::GET, "/twins/transfer-twin", None)
         .await

@@ -3,20 +3,20 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{answer, ask};
+use super::{fetch_json, json_request};
 
 const AZURE_CLI: &str = "msrest/0.7.1 Azure-SDK-For-Python IoTPlatformCliExtension/0.25.0";
 const NODE: &str = "azure-iothub/1.16.6";
 
 async fn create(path: &str, body: Value) -> Value {
-    let (status, made) = answer(ask(0, Method::PUT, path, &body)).await;
-    assert!(status < 300, "{made}");
-    made
+    let (status, created) = fetch_json(json_request(0, Method::PUT, path, &body)).await;
+    assert!(status < 300, "{created}");
+    created
 }
 
 async fn update(agent: &str, path: &str, body: &Value, expected: u16) -> Value {
-    let request = ask(1, Method::PUT, path, body).header("If-Match", "*");
-    let (status, updated) = answer(request.header("User-Agent", agent)).await;
+    let request = json_request(1, Method::PUT, path, body).header("If-Match", "*");
+    let (status, updated) = fetch_json(request.header("User-Agent", agent)).await;
     assert_eq!(status, expected, "{updated}");
     updated
 }
@@ -28,13 +28,13 @@ fn empty_keys() -> Value {
 #[tokio::test]
 async fn empty_keys_are_regenerated_for_the_azure_cli_and_kept_for_node() {
     for path in ["/devices/updates-keys", "/devices/updates-keys/modules/m"] {
-        let made = create(path, json!({})).await;
+        let created = create(path, json!({})).await;
         let kept = update(NODE, path, &empty_keys(), 200).await;
-        assert_eq!(kept["authentication"], made["authentication"]);
+        assert_eq!(kept["authentication"], created["authentication"]);
         let renewed = update(AZURE_CLI, path, &empty_keys(), 200).await;
         for key in ["primaryKey", "secondaryKey"] {
             let pointer = format!("/authentication/symmetricKey/{key}");
-            assert_ne!(renewed.pointer(&pointer), made.pointer(&pointer));
+            assert_ne!(renewed.pointer(&pointer), created.pointer(&pointer));
         }
     }
 }

@@ -13,16 +13,16 @@ pub(super) fn list(api: &Value, offered: &mut BTreeSet<String>) {
             let route = format!("{} {path}", method.to_uppercase());
             for parameter in operation["parameters"].as_array().into_iter().flatten() {
                 let parameter = resolved(api, parameter);
-                let place = &parameter["in"];
+                let location = &parameter["in"];
                 let name = &parameter["name"];
-                offered.insert(format!("{route} {} {}", text(place), text(name)));
+                offered.insert(format!("{route} {} {}", text(location), text(name)));
             }
             let body = resolved(api, &operation["requestBody"]);
             document(api, body, &format!("{route} body "), offered);
-            for (status, answer) in members(&operation["responses"]) {
+            for (status, response) in members(&operation["responses"]) {
                 if status.starts_with('2') {
-                    let place = format!("{route} {status} ");
-                    document(api, resolved(api, answer), &place, offered);
+                    let location = format!("{route} {status} ");
+                    document(api, resolved(api, response), &location, offered);
                 }
             }
             offered.insert(route);
@@ -31,16 +31,16 @@ pub(super) fn list(api: &Value, offered: &mut BTreeSet<String>) {
 }
 
 /// Adds the fields of a body for each of its media types.
-fn document(api: &Value, body: &Value, place: &str, offered: &mut BTreeSet<String>) {
+fn document(api: &Value, body: &Value, location: &str, offered: &mut BTreeSet<String>) {
     for (_, form) in members(&body["content"]) {
-        fields(api, &form["schema"], place, &mut Vec::new(), offered);
+        fields(api, &form["schema"], location, &mut Vec::new(), offered);
     }
 }
 
 fn fields<'a>(
     api: &'a Value,
     schema: &'a Value,
-    place: &str,
+    location: &str,
     within: &mut Vec<&'a str>,
     offered: &mut BTreeSet<String>,
 ) {
@@ -53,22 +53,22 @@ fn fields<'a>(
     let schema = resolved(api, schema);
     for part in PARTS {
         for schema in schema[part].as_array().into_iter().flatten() {
-            fields(api, schema, place, within, offered);
+            fields(api, schema, location, within, offered);
         }
     }
     if schema["items"].is_object() {
         fields(
             api,
             &schema["items"],
-            &format!("{place}[]"),
+            &format!("{location}[]"),
             within,
             offered,
         );
     }
     for (name, schema) in members(&schema["properties"]) {
-        let place = format!("{place}.{name}");
-        fields(api, schema, &place, within, offered);
-        offered.insert(place);
+        let location = format!("{location}.{name}");
+        fields(api, schema, &location, within, offered);
+        offered.insert(location);
     }
     within.truncate(within.len() - usize::from(reference.is_some()));
 }
@@ -76,8 +76,8 @@ fn fields<'a>(
 /// Follows `$ref` to its target.
 fn resolved<'a>(api: &'a Value, mut value: &'a Value) -> &'a Value {
     while let Some(reference) = value["$ref"].as_str() {
-        let place = reference.trim_start_matches('#');
-        value = api.pointer(place).unwrap();
+        let location = reference.trim_start_matches('#');
+        value = api.pointer(location).unwrap();
     }
     value
 }

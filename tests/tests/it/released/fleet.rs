@@ -1,4 +1,4 @@
-//! Reads what hubs store since 0.3: files, jobs, configurations, plain MQTT and provisioning.
+//! Reads the data that hubs store since 0.3: files, jobs, configurations, plain MQTT and provisioning.
 //!
 //! The keys of the result match those of the release's `stored.json`.
 
@@ -12,7 +12,7 @@ use roost_model::SymmetricKey;
 use serde_json::{Map, Value, json};
 use tokio::task::block_in_place;
 
-use crate::fixture::{Connect, RawMqtt, SOON};
+use crate::fixture::{Connect, RawMqtt, WAIT_TIMEOUT};
 
 /// The credentials of the recorded enrollments and plain MQTT devices.
 const ENROLLMENT_KEY: &str = "c3RvcmVkLWtleS1vZi1hbi1vbGRlci1yZWxlYXNlLTE=";
@@ -158,7 +158,7 @@ async fn register(
     let put = request(Method::PUT, "register").json(&json!({ "registrationId": id }));
     let started: Value = put.send().await?.error_for_status()?.json().await?;
     let operation = started["operationId"].as_str().context("no operationId")?;
-    until("a finished registration", SOON, async || {
+    until("a finished registration", WAIT_TIMEOUT, async || {
         let poll = request(Method::GET, &format!("operations/{operation}"));
         let response: Value = poll.send().await?.error_for_status()?.json().await?;
         ensure!(response["status"] != "assigning", "{response}");

@@ -5,11 +5,11 @@ use reqwest::Method;
 use roost_chaos::harness::{Patience, ServiceClient, until};
 use serde_json::Value;
 
-const PATIENCE: Patience = Patience::seconds(180);
+const TIMEOUT: Patience = Patience::seconds(180);
 
 /// Resumes the rollout that is paused after three of its ten devices, and waits until all have succeeded.
 pub(super) async fn finish_paused_rollout(hub: &ServiceClient) -> anyhow::Result<()> {
-    until("the end of the rollout", PATIENCE, || resume_and_check(hub)).await
+    until("the end of the rollout", TIMEOUT, || resume_and_check(hub)).await
 }
 
 async fn resume_and_check(hub: &ServiceClient) -> anyhow::Result<()> {

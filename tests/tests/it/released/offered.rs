@@ -8,7 +8,7 @@ use std::process::Command;
 use roost_chaos::harness::roost_binary;
 use toml::{Table, Value};
 
-use super::stored::Copy;
+use super::stored::ReleaseData;
 use super::{RELEASES, commands, document, folder};
 use crate::house::tree;
 
@@ -16,10 +16,10 @@ use crate::house::tree;
 const RECORD: &str = "ROOST_RECORD_RELEASE";
 
 #[test]
-fn everything_that_a_release_offered_is_still_there() {
-    let now = offered();
+fn everything_that_a_release_offered_still_exists() {
+    let current = offered();
     if let Ok(release) = std::env::var(RECORD) {
-        let lines = now.iter().map(|line| format!("{line}\n"));
+        let lines = current.iter().map(|line| format!("{line}\n"));
         fs::create_dir_all(folder(&release)).unwrap();
         fs::write(
             folder(&release).join("offered.txt"),
@@ -28,9 +28,12 @@ fn everything_that_a_release_offered_is_still_there() {
         .unwrap();
     }
     for (release, _) in RELEASES {
-        let then = fs::read_to_string(folder(release).join("offered.txt")).unwrap();
-        let gone: Vec<&str> = then.lines().filter(|line| !now.contains(*line)).collect();
-        assert!(then.lines().count() > 1_000, "{release} offered more");
+        let recorded = fs::read_to_string(folder(release).join("offered.txt")).unwrap();
+        let gone: Vec<&str> = recorded
+            .lines()
+            .filter(|line| !current.contains(*line))
+            .collect();
+        assert!(recorded.lines().count() > 1_000, "{release} offered more");
         assert!(
             gone.is_empty(),
             "programs written for {release} miss:\n{}",
@@ -84,42 +87,48 @@ fn metric(line: &str, offered: &mut BTreeSet<String>) {
 #[test]
 fn a_released_configuration_keeps_its_meaning() {
     for (release, _) in RELEASES {
-        let data = Copy::of(release, "configuration");
+        let data = ReleaseData::of(release, "configuration");
         let file = data.path().join("node-1.toml");
         let output = Command::new(roost_binary().unwrap())
             .args(["config", "print", "--config"])
             .arg(&file)
             .output()
             .unwrap();
-        let trouble = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{release}: {trouble}");
-        let now: Table = toml::from_slice(&output.stdout).unwrap();
-        let then: Table = toml::from_slice(&fs::read(&file).unwrap()).unwrap();
-        assert_within(&data.path(), "", &Value::Table(then), &Value::Table(now));
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{release}: {stderr}");
+        let current: Table = toml::from_slice(&output.stdout).unwrap();
+        let recorded: Table = toml::from_slice(&fs::read(&file).unwrap()).unwrap();
+        assert_within(
+            &data.path(),
+            "",
+            &Value::Table(recorded),
+            &Value::Table(current),
+        );
     }
 }
 
 /// Relative paths start at `folder`.
-fn assert_within(folder: &Path, place: &str, then: &Value, now: &Value) {
-    match (then, now) {
-        (Value::Table(then), Value::Table(now)) => {
-            for (name, value) in then {
-                let place = format!("{place}.{name}");
-                let kept = now.get(name);
+fn assert_within(folder: &Path, location: &str, recorded: &Value, current: &Value) {
+    match (recorded, current) {
+        (Value::Table(recorded), Value::Table(current)) => {
+            for (name, value) in recorded {
+                let location = format!("{location}.{name}");
+                let kept = current.get(name);
                 assert_within(
                     folder,
-                    &place,
+                    &location,
                     value,
-                    kept.unwrap_or_else(|| panic!("no {place}")),
+                    kept.unwrap_or_else(|| panic!("no {location}")),
                 );
             }
         }
-        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
-            for (then, now) in then.iter().zip(now) {
-                assert_within(folder, place, then, now);
+        (Value::Array(recorded), Value::Array(current)) if recorded.len() == current.len() => {
+            for (recorded, current) in recorded.iter().zip(current) {
+                assert_within(folder, location, recorded, current);
             }
         }
-        (Value::String(then), Value::String(now)) if folder.join(then) == Path::new(now) => {}
-        (then, now) => assert_eq!(then, now, "{place}"),
+        (Value::String(recorded), Value::String(current))
+            if folder.join(recorded) == Path::new(current) => {}
+        (recorded, current) => assert_eq!(recorded, current, "{location}"),
     }
 }

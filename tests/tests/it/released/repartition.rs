@@ -8,12 +8,12 @@ use roost_chaos::harness::{DevCluster, ServiceClient};
 use serde_json::Value;
 use tokio::task::block_in_place;
 
-use super::stored::{Copy, compare, everything, lock_address, roost};
+use super::stored::{ReleaseData, compare, lock_address, read_all, roost};
 use super::{RELEASES, fleet, jobs};
 
-/// What a restored hub responds.
+/// The responses of a restored hub.
 struct Restored {
-    /// The differences from the release's responses, by their place.
+    /// The differences from the release's responses, by JSON path.
     changes: BTreeMap<String, String>,
     histories: Vec<Vec<Value>>,
 }
@@ -23,9 +23,9 @@ async fn more_partitions_change_nothing_that_a_plain_restore_keeps() {
     let plain = Box::pin(restore("", 4)).await;
     // From 4 to 6, some partitions have two sources.
     let mut grown = Box::pin(restore(" --partitions 6", 6)).await;
-    grown.changes.retain(|place, _| {
-        let is_file_tag = place.starts_with("/file ") && place.ends_with("/etag");
-        !(is_file_tag || plain.changes.contains_key(place))
+    grown.changes.retain(|location, _| {
+        let is_file_tag = location.starts_with("/file ") && location.ends_with("/etag");
+        !(is_file_tag || plain.changes.contains_key(location))
     });
     assert!(grown.changes.is_empty(), "{:#?}", grown.changes);
     assert!(plain.histories.iter().any(|events| !events.is_empty()));
@@ -35,7 +35,7 @@ async fn more_partitions_change_nothing_that_a_plain_restore_keeps() {
 async fn restore(options: &str, partitions: u16) -> Restored {
     let (release, address) = RELEASES[2];
     let _lock = block_in_place(|| lock_address(release));
-    let data = Copy::of(release, &format!("{partitions}-partitions")).path();
+    let data = ReleaseData::of(release, &format!("{partitions}-partitions")).path();
     fs::remove_dir_all(data.join("node-1")).unwrap();
     roost(
         &data,
@@ -45,7 +45,7 @@ async fn restore(options: &str, partitions: u16) -> Restored {
     let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
     assert_eq!(hub.partition_count().await.unwrap(), partitions);
 
-    let mut now = everything(&hub).await.unwrap();
+    let mut current = read_all(&hub).await.unwrap();
     let mut histories = Vec::new();
     for device in (0..8).map(|number| format!("sensor-{number}")) {
         for order in ["asc", "desc"] {
@@ -55,15 +55,15 @@ async fn restore(options: &str, partitions: u16) -> Restored {
         let merged: Value = hub.call(Method::GET, &path, None).await.unwrap();
         histories.push(merged["events"].as_array().unwrap().clone());
     }
-    now.extend(fleet::read(&hub, cluster.file()).await.unwrap());
+    current.extend(fleet::read(&hub, cluster.file()).await.unwrap());
     if !options.is_empty() {
         jobs::finish_paused_rollout(&hub).await.unwrap();
     }
 
-    let then: Value =
+    let recorded: Value =
         serde_json::from_slice(&fs::read(data.join("../stored.json")).unwrap()).unwrap();
     let mut changes = Vec::new();
-    compare("", &then, &Value::Object(now), &mut changes);
+    compare("", &recorded, &Value::Object(current), &mut changes);
     let by_place = |change: String| (change.split(" was ").next().unwrap().to_owned(), change);
     Restored {
         changes: changes.into_iter().map(by_place).collect(),

@@ -16,7 +16,7 @@ const SECOND_HUB: &str = "hub b.local";
 /// An entry that only the data of 0.3 and later has.
 const PROVISIONING: &str = "provisioning";
 /// Fields that describe live state rather than stored data.
-const PRESENT: [&str; 4] = [
+const VOLATILE_FIELDS: [&str; 4] = [
     "connectionState",
     "connectionStateUpdatedTime",
     "lastActivityTime",
@@ -27,31 +27,36 @@ const PRESENT: [&str; 4] = [
 async fn data_stored_by_a_release_is_read_unchanged() {
     for (release, address) in RELEASES {
         let _lock = tokio::task::block_in_place(|| lock_address(release));
-        let copy = Copy::of(release, "data");
+        let copy = ReleaseData::of(release, "data");
         let data = copy.path();
         let cluster = tokio::task::spawn_blocking(move || DevCluster::open(&data, address));
         let cluster = cluster.await.unwrap().unwrap();
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
-        let mut now = everything(&hub).await.unwrap();
+        let mut current = read_all(&hub).await.unwrap();
         assert_history_has_the_oldest_message(&hub).await;
         assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
-        let then: Map<String, Value> =
+        let recorded: Map<String, Value> =
             serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
-        if then.contains_key(SECOND_HUB) {
-            now.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
+        if recorded.contains_key(SECOND_HUB) {
+            current.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
         }
-        if then.contains_key(PROVISIONING) {
+        if recorded.contains_key(PROVISIONING) {
             for command in ["hub ceiling b.local", "cluster healing"] {
                 let output = roost(&copy.path(), &format!("{command} --json"));
-                now.insert(command.to_owned(), serde_json::from_slice(&output).unwrap());
+                current.insert(command.to_owned(), serde_json::from_slice(&output).unwrap());
             }
-            now.extend(fleet::read(&hub, cluster.file()).await.unwrap());
+            current.extend(fleet::read(&hub, cluster.file()).await.unwrap());
             roost(&copy.path(), "backup verify ../first-hub.backup");
             roost(&copy.path(), "cluster upgrade");
             jobs::finish_paused_rollout(&hub).await.unwrap();
         }
         let mut lost = Vec::new();
-        compare("", &Value::Object(then), &Value::Object(now), &mut lost);
+        compare(
+            "",
+            &Value::Object(recorded),
+            &Value::Object(current),
+            &mut lost,
+        );
         assert!(lost.is_empty(), "of {release}:\n{}", lost.join("\n"));
     }
 }
@@ -97,9 +102,9 @@ pub(super) fn lock_address(release: &str) -> fs::File {
 }
 
 /// A release's folder, unpacked for one test.
-pub(super) struct Copy(PathBuf);
+pub(super) struct ReleaseData(PathBuf);
 
-impl Copy {
+impl ReleaseData {
     pub(super) fn of(release: &str, purpose: &str) -> Self {
         let name = format!("released-{release}-{purpose}");
         let to = scratch(&name);
@@ -120,45 +125,46 @@ impl Copy {
     }
 }
 
-const RAISED: [&str; 2] = ["mqtt/max_subscriptions", "mqtt/max_stream_sessions"];
+const RAISED_DEFAULTS: [&str; 2] = ["mqtt/max_subscriptions", "mqtt/max_stream_sessions"];
 
 /// Appends missing or changed values to `lost`. Additions are ignored.
-pub(super) fn compare(place: &str, then: &Value, now: &Value, lost: &mut Vec<String>) {
-    match (then, now) {
-        (Value::Object(then), Value::Object(now)) => {
-            for (name, value) in then {
-                let now = now.get(name).unwrap_or(&Value::Null);
-                compare(&format!("{place}/{name}"), value, now, lost);
+pub(super) fn compare(location: &str, recorded: &Value, current: &Value, lost: &mut Vec<String>) {
+    match (recorded, current) {
+        (Value::Object(recorded), Value::Object(current)) => {
+            for (name, value) in recorded {
+                let current = current.get(name).unwrap_or(&Value::Null);
+                compare(&format!("{location}/{name}"), value, current, lost);
             }
         }
-        (Value::Array(then), Value::Array(now)) if then.len() <= now.len() => {
-            for (index, (then, now)) in then.iter().zip(now).enumerate() {
-                compare(&format!("{place}/{index}"), then, now, lost);
+        (Value::Array(recorded), Value::Array(current)) if recorded.len() <= current.len() => {
+            for (index, (recorded, current)) in recorded.iter().zip(current).enumerate() {
+                compare(&format!("{location}/{index}"), recorded, current, lost);
             }
         }
-        (then, now) if then == now => {}
+        (recorded, current) if recorded == current => {}
         // Earlier releases showed a job with a later start as queued.
-        (then, now) if then == "queued" && now == "scheduled" => {}
+        (recorded, current) if recorded == "queued" && current == "scheduled" => {}
         // Defaults that the hub never changed may rise.
-        (then, now)
-            if RAISED.iter().any(|name| place.ends_with(name)) && now.as_u64() > then.as_u64() => {}
-        (then, now) => lost.push(format!("{place} was {then} and is {now}")),
+        (recorded, current)
+            if RAISED_DEFAULTS.iter().any(|name| location.ends_with(name))
+                && current.as_u64() > recorded.as_u64() => {}
+        (recorded, current) => lost.push(format!("{location} was {recorded} and is {current}")),
     }
 }
 
 /// Reads everything that a hub stores, keyed as in the release's record.
-pub(super) async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
+pub(super) async fn read_all(hub: &ServiceClient) -> anyhow::Result<Map<String, Value>> {
     let get = async |path: &str| hub.call::<Value>(Method::GET, path, None).await;
     let mut all = Map::new();
     let devices: Vec<Value> = hub.call(Method::GET, "/devices?top=1000", None).await?;
     for mut identity in devices {
         let name = identity["deviceId"].as_str().unwrap_or_default().to_owned();
         let mut twin = get(&format!("/twins/{name}")).await?;
-        without_the_present(&mut identity);
-        without_the_present(&mut twin);
+        remove_volatile_fields(&mut identity);
+        remove_volatile_fields(&mut twin);
         let mut modules = Map::new();
-        let of_it = get(&format!("/devices/{name}/modules")).await?;
-        for module in of_it.as_array().into_iter().flatten() {
+        let module_list = get(&format!("/devices/{name}/modules")).await?;
+        for module in module_list.as_array().into_iter().flatten() {
             let id = module["moduleId"].as_str().unwrap_or_default();
             let twin = get(&format!("/twins/{name}/modules/{id}")).await?;
             let stored = json!([module["authentication"], twin["properties"]]);
@@ -178,11 +184,11 @@ pub(super) async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String
             format!("events {partition:02}"),
             events(hub, partition).await?,
         );
-        let place =
+        let location =
             format!("/messages/events/consumerGroups/analytics/partitions/{partition}/checkpoint");
-        let checkpoint = match get(&place).await {
+        let checkpoint = match get(&location).await {
             Err(error) if is_missing(&error) => Value::Null,
-            answer => answer?,
+            response => response?,
         };
         all.insert(format!("checkpoint {partition:02}"), checkpoint);
     }
@@ -198,10 +204,10 @@ pub(super) async fn everything(hub: &ServiceClient) -> anyhow::Result<Map<String
     Ok(all)
 }
 
-fn without_the_present(document: &mut Value) {
+fn remove_volatile_fields(document: &mut Value) {
     let members = document.as_object_mut();
     if let Some(members) = members {
-        members.retain(|name, _| !PRESENT.contains(&name.as_str()));
+        members.retain(|name, _| !VOLATILE_FIELDS.contains(&name.as_str()));
     }
 }
 
@@ -222,8 +228,8 @@ async fn events(hub: &ServiceClient, partition: u16) -> anyhow::Result<Value> {
         }
         let next = page["next"].as_str().unwrap_or_default();
         let query = next.split_once('?').map_or("", |(_, query)| query);
-        let place = query.split('&').filter(|part| !part.starts_with("max="));
-        from = place.collect::<Vec<_>>().join("&");
+        let location = query.split('&').filter(|part| !part.starts_with("max="));
+        from = location.collect::<Vec<_>>().join("&");
     }
 }
 

@@ -5,7 +5,7 @@ use roost_chaos::harness::{ServiceClient, until};
 use roost_model::Timestamp;
 use serde_json::{Value, json};
 
-use super::{PATIENCE, target};
+use super::{TIMEOUT, target};
 use crate::fixture::{TestCluster, TestDevice, leader_of};
 
 async fn post(device: &TestDevice, client: &ServiceClient) -> Result<(), String> {
@@ -41,7 +41,7 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     let leader = leader_of(&hub.owner(), busy.partition).await;
     hub.kill(leader);
     let client = hub.owner_at(leader % 3 + 1);
-    let raised = until("an alarm", PATIENCE, async || {
+    let raised = until("an alarm", TIMEOUT, async || {
         post(&busy, &client).await?;
         let page = client
             .call(Method::GET, "/alarms?rule=all&device=silent", None)
@@ -55,7 +55,7 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     assert_eq!(raised.await.unwrap()["lastMessageTime"], Value::Null);
 
     let webhook = tokio::sync::Mutex::new(webhook);
-    let delivered = until("both events at the webhook", PATIENCE, async || {
+    let delivered = until("both events at the webhook", TIMEOUT, async || {
         post(&busy, &client).await?;
         post(&silent, &client).await?;
         let arrivals = webhook.lock().await.read().await.unwrap();

@@ -30,7 +30,7 @@ async fn route(hub: &TestCluster, targets: &[Target], conditions: [&str; 2], sta
         .await;
 }
 
-async fn all_have(hub: &TestCluster, targets: &mut [Target], count: u64) {
+async fn assert_all_received(hub: &TestCluster, targets: &mut [Target], count: u64) {
     for target in targets {
         for suffix in ["a", "b"] {
             until_caught_up(hub, &format!("{}-{suffix}", target.name)).await;
@@ -43,26 +43,27 @@ async fn all_have(hub: &TestCluster, targets: &mut [Target], count: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_endpoint_a_restore_and_a_replay_overwrite_nothing() {
     let mut hub = hub("routes-archive").await;
-    let keeps = |name: &str| ["folder", "minio", "azurite", "postgresql", "nats"].contains(&name);
-    let mut targets = Target::start_chosen_among(keeps, &hub.host(), hub.folder())
+    let is_persistent =
+        |name: &str| ["folder", "minio", "azurite", "postgresql", "nats"].contains(&name);
+    let mut targets = Target::start_chosen_among(is_persistent, &hub.host(), hub.folder())
         .await
         .unwrap();
     let device = hub.device("pump").await;
     route(&hub, &targets, ["$body.n % 2 = 0", "$body.n % 2 = 1"], None).await;
 
-    println!("the backup falls into an open span of two endpoints with one place");
+    println!("the backup is taken during a batch interval of two endpoints with one destination");
     send(&hub, &device, &[], &numbered(0..3)).await;
     let backup = hub.folder().join("hub.backup");
     run(&hub, &format!("backup|{}", backup.display()))
         .await
         .unwrap();
     send(&hub, &device, &[], &numbered(3..10)).await;
-    all_have(&hub, &mut targets, 10).await;
+    assert_all_received(&hub, &mut targets, 10).await;
 
-    println!("the restored hub writes that span again, with fewer events");
+    println!("the restored hub writes that interval again, with fewer events");
     restore(&mut hub, &backup).await;
     send(&hub, &device, &[], &numbered(10..12)).await;
-    all_have(&hub, &mut targets, 12).await;
+    assert_all_received(&hub, &mut targets, 12).await;
 
     println!("so does a replay with narrower conditions");
     route(
@@ -72,12 +73,12 @@ async fn a_second_endpoint_a_restore_and_a_replay_overwrite_nothing() {
         Some("earliest"),
     )
     .await;
-    all_have(&hub, &mut targets, 12).await;
+    assert_all_received(&hub, &mut targets, 12).await;
 
     println!("a stream keeps an event for each endpoint that sends it");
     route(&hub, &targets, ["true", "true"], None).await;
     send(&hub, &device, &[], &numbered([12])).await;
-    all_have(&hub, &mut targets, 13).await;
+    assert_all_received(&hub, &mut targets, 13).await;
     for mut target in targets {
         if target.name == "nats" {
             assert!(numbers_at(&mut target).await.ends_with(&[12, 12]));

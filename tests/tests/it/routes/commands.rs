@@ -23,14 +23,14 @@ pub(super) async fn run(hub: &TestCluster, line: &str) -> Result<String, String>
     printed
 }
 
-pub(super) async fn says(hub: &TestCluster, line: &str, part: &str) {
+pub(super) async fn assert_prints(hub: &TestCluster, line: &str, part: &str) {
     assert!(
         run(hub, line).await.unwrap().contains(part),
         "{line}: no {part}"
     );
 }
 
-pub(super) async fn refuses(hub: &TestCluster, line: &str, cause: &str) {
+pub(super) async fn assert_fails(hub: &TestCluster, line: &str, cause: &str) {
     assert!(
         run(hub, line).await.unwrap_err().contains(cause),
         "{line}: no {cause}"
@@ -57,46 +57,46 @@ async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_res
     let device = hub.device("pump").await;
     send(&hub, &device, &[], &bodies(&[81])).await;
 
-    says(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1", "created").await;
-    says(&hub, "endpoint list", "no route").await;
-    refuses(
+    assert_prints(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1", "created").await;
+    assert_prints(&hub, "endpoint list", "no route").await;
+    assert_fails(
         &hub,
         "route|create|hot|--endpoint|archive|--condition|t > 80",
         "\n  t > 80\n  ^^^^^^",
     )
     .await;
-    refuses(
+    assert_fails(
         &hub,
         "route create hot --endpoint archiv",
         "did you mean archive?",
     )
     .await;
-    says(
+    assert_prints(
         &hub,
         "route|create|hot|--endpoint-name|archive|--condition|$body.t > 80",
         "created hot",
     )
     .await;
-    says(
+    assert_prints(
         &hub,
         "enrichment create hub $iothubname --endpoints archive",
         "created hub",
     )
     .await;
-    says(
+    assert_prints(
         &hub,
         "route list",
         "hot    DeviceMessages  archive   true     $body.t > 80",
     )
     .await;
-    says(&hub, "route test", "hot    true    archive").await;
-    says(
+    assert_prints(&hub, "route test", "hot    true    archive").await;
+    assert_prints(
         &hub,
         "route test hot --body {\"t\":90} --system-properties {}",
         "content encoding utf-8",
     )
     .await;
-    refuses(
+    assert_fails(
         &hub,
         "route test --event 9-1",
         "the stream has no event 9-1",
@@ -105,27 +105,27 @@ async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_res
     send(&hub, &device, &[], &bodies(&[82, 20])).await;
     assert_eq!(temperatures(&hub).await, [82]);
 
-    says(&hub, "endpoint pause archive", "paused").await;
+    assert_prints(&hub, "endpoint pause archive", "paused").await;
     send(&hub, &device, &[], &bodies(&[83])).await;
-    says(&hub, "endpoint list", "paused  1").await;
+    assert_prints(&hub, "endpoint list", "paused  1").await;
     let backup = hub.folder().join("hub.backup");
     run(&hub, &format!("backup|{}", backup.display()))
         .await
         .unwrap();
     restore(&mut hub, &backup).await;
-    says(&hub, "endpoint resume archive", "resumed").await;
+    assert_prints(&hub, "endpoint resume archive", "resumed").await;
     send(&hub, &device, &[], &bodies(&[84])).await;
     assert_eq!(temperatures(&hub).await, [82, 83, 84]);
 
-    println!("a folder that is away loses nothing, and a replay begins before the route did");
+    println!("a missing folder loses nothing, and a replay begins before the route did");
     let routed = hub.folder().join("routed");
     fs::remove_dir_all(&routed).unwrap();
-    says(&hub, "endpoint replay archive --from earliest", "replaying").await;
+    assert_prints(&hub, "endpoint replay archive --from earliest", "replaying").await;
     until_health(&hub, "archive", |health| {
         health["healthStatus"] == "unhealthy"
     })
     .await;
-    says(&hub, "endpoint show archive", "No such file or directory").await;
+    assert_prints(&hub, "endpoint show archive", "No such file or directory").await;
     fs::create_dir(&routed).unwrap();
     assert_eq!(temperatures(&hub).await, [81, 82, 83, 84]);
     let health = until_health(&hub, "archive", |health| {
@@ -134,7 +134,7 @@ async fn an_operator_makes_a_route_pauses_it_replays_it_and_finds_it_after_a_res
     .await;
     assert_eq!(sum(&health, "lostCount"), 0);
 
-    refuses(&hub, "endpoint delete archive", "--force").await;
-    says(&hub, "endpoint delete archive --force", "deleted").await;
+    assert_fails(&hub, "endpoint delete archive", "--force").await;
+    assert_prints(&hub, "endpoint delete archive --force", "deleted").await;
     assert!(!run(&hub, "route export").await.unwrap().contains("archive"));
 }

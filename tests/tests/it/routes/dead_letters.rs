@@ -3,16 +3,16 @@
 use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
-use super::commands::{refuses, run, says};
+use super::commands::{assert_fails, assert_prints, run};
 use super::refusals::invalid;
 use super::{
-    PATIENCE, hub, numbered, numbers_at, records, restore, route_all_to, send, sum, target,
+    TIMEOUT, hub, numbered, numbers_at, records, restore, route_all_to, send, sum, target,
     until_caught_up, until_health,
 };
 use crate::fixture::TestCluster;
 
 async fn until_dead_letters(hub: &TestCluster, endpoint: &str, count: usize) -> Vec<Value> {
-    let listed = until("the dead letters", PATIENCE, async || {
+    let listed = until("the dead letters", TIMEOUT, async || {
         let printed = hub
             .operator(1)
             .run(&["endpoint", "dead-letters", endpoint, "--json"])
@@ -49,14 +49,14 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
     })
     .await;
     let skip = format!("endpoint skip {name} --event {}-5", pump.partition);
-    says(&hub, &format!("endpoint show {name}"), &skip).await;
-    refuses(
+    assert_prints(&hub, &format!("endpoint show {name}"), &skip).await;
+    assert_fails(
         &hub,
         &format!("endpoint skip {name} --event {}-4", pump.partition),
         "does not wait",
     )
     .await;
-    says(&hub, &skip, "skipped").await;
+    assert_prints(&hub, &skip, "skipped").await;
     assert_eq!(sum(&until_caught_up(&hub, name).await, "setAsideCount"), 61);
     assert_eq!(numbers_at(&mut hook).await, [0, 1, 2, 3, 4, 65]);
     assert_eq!(
@@ -64,25 +64,25 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
         "skipped by the hub's owner"
     );
 
-    println!("they outlive a restore, and those that the mended endpoint takes leave the list");
-    says(&hub, "endpoint pause --all", "paused all endpoints").await;
+    println!("they outlive a restore, and those that the repaired endpoint accepts leave the list");
+    assert_prints(&hub, "endpoint pause --all", "paused all endpoints").await;
     let backup = hub.folder().join("hub.backup");
     run(&hub, &format!("backup|{}", backup.display()))
         .await
         .unwrap();
     restore(&mut hub, &backup).await;
-    says(&hub, "endpoint resume --all", "resumed all endpoints").await;
+    assert_prints(&hub, "endpoint resume --all", "resumed all endpoints").await;
     until_caught_up(&hub, name).await;
     until_dead_letters(&hub, name, 61).await;
     hook.call("relax").await.unwrap();
-    says(
+    assert_prints(
         &hub,
         &format!("endpoint resend {name} --event {}-7", pump.partition),
         "resending",
     )
     .await;
     until_dead_letters(&hub, name, 60).await;
-    says(&hub, &format!("endpoint resend {name}"), "resending").await;
+    assert_prints(&hub, &format!("endpoint resend {name}"), "resending").await;
     let left = until_dead_letters(&hub, name, 1).await;
     assert!(
         left[0]["reason"]
@@ -98,11 +98,11 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dead_letters_of_an_archive_get_a_file_and_an_import_names_what_it_removes() {
+async fn dead_letters_of_an_archive_get_a_file_and_an_import_lists_removed_endpoints() {
     let hub = hub("routes-resend").await;
-    says(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1 --max-message-size 100", "created").await;
-    says(&hub, "route create all --endpoint archive", "created").await;
-    refuses(&hub, "endpoint resend archive", "has no dead letter").await;
+    assert_prints(&hub, "endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 1 --max-message-size 100", "created").await;
+    assert_prints(&hub, "route create all --endpoint archive", "created").await;
+    assert_fails(&hub, "endpoint resend archive", "has no dead letter").await;
     let large = json!({"n": 0, "text": "x".repeat(100)}).to_string();
     send(
         &hub,
@@ -112,13 +112,13 @@ async fn dead_letters_of_an_archive_get_a_file_and_an_import_names_what_it_remov
     )
     .await;
     assert_eq!(records(&hub, "archive").await.len(), 1);
-    says(
+    assert_prints(
         &hub,
         "endpoint update archive --remove maxMessageSizeInBytes",
         "updated",
     )
     .await;
-    says(&hub, "endpoint resend archive", "resending").await;
+    assert_prints(&hub, "endpoint resend archive", "resending").await;
     until_dead_letters(&hub, "archive", 0).await;
     assert_eq!(records(&hub, "archive").await.len(), 2);
 

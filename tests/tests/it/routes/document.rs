@@ -11,15 +11,15 @@ async fn put(hub: &TestCluster, document: &Value, etag: &str) -> (u16, String, S
     let request = hub
         .request(Method::PUT, "/admin/routing")
         .header("If-Match", etag);
-    let answer = request.json(document).send().await.unwrap();
-    let etag = answer
+    let response = request.json(document).send().await.unwrap();
+    let etag = response
         .headers()
         .get("etag")
         .map(|etag| etag.to_str().unwrap().to_owned());
     (
-        answer.status().as_u16(),
+        response.status().as_u16(),
         etag.unwrap_or_default(),
-        answer.text().await.unwrap(),
+        response.text().await.unwrap(),
     )
 }
 
@@ -93,7 +93,7 @@ async fn routes_are_written_as_a_whole_and_select_from_all_sources() {
         200
     );
 
-    println!("routes turn the hub's own events on, and the fallback takes what is left");
+    println!("routes turn the hub's own events on, and the fallback gets the unmatched messages");
     let device = hub.device("pump").await;
     for site in ["A", "B"] {
         hub.call(

@@ -4,12 +4,12 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, has_all_servers, hub, send, sum, target, until_health};
+use super::{TIMEOUT, has_all_servers, hub, send, sum, target, until_health};
 use crate::fixture::TestCluster;
 
 /// Characters that are special in SQL, JSON, headers and the line protocol.
-const AWKWARD: &str = "O'Neil said \"a,b=c\" \\ -- ü";
-const SITE: &str = "hall B";
+const SPECIAL_CHARACTERS: &str = "O'Neil said \"a,b=c\" \\ -- ü";
+const CLUSTER: &str = "hall B";
 
 /// Returns a routing document with an endpoint for each target, and another for each of its invalid settings.
 fn routing(targets: &[Target]) -> Value {
@@ -33,7 +33,7 @@ fn routing(targets: &[Target]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_endpoint_gets_its_messages_and_names_what_is_wrong() {
+async fn every_endpoint_gets_its_messages_and_reports_its_errors() {
     let hub = hub("routes-endpoints").await;
     let targets = Target::start_chosen(&hub.host(), hub.folder()).await;
     check_all(&hub, targets.unwrap()).await;
@@ -72,12 +72,12 @@ async fn check_all(hub: &TestCluster, mut targets: Vec<Target>) {
 
     let body = |n: u32, text: &str| json!({"n": n, "text": text}).to_string();
     let bodies = [
-        body(1, AWKWARD),
+        body(1, SPECIAL_CHARACTERS),
         body(0, "no route"),
         body(2, &"x".repeat(60_000)),
         body(3, ""),
     ];
-    for (name, site) in [("pump", SITE), ("unrouted", "cellar")] {
+    for (name, site) in [("pump", CLUSTER), ("unrouted", "cellar")] {
         let device = hub.device(name).await;
         let tags = json!({"tags": {"site": site}});
         hub.call(Method::PATCH, &format!("/twins/{name}"), Some(&tags))
@@ -85,7 +85,7 @@ async fn check_all(hub: &TestCluster, mut targets: Vec<Target>) {
         send(
             hub,
             &device,
-            &[("site", "forged"), ("note", AWKWARD)],
+            &[("site", "forged"), ("note", SPECIAL_CHARACTERS)],
             &bodies,
         )
         .await;
@@ -140,7 +140,7 @@ async fn check_delivery(hub: &TestCluster, target: &mut Target) {
     assert_eq!(delivered, numbers.len() as f64, "{name}");
 
     let target = tokio::sync::Mutex::new(target);
-    let arrivals = until(&name, PATIENCE, async || {
+    let arrivals = until(&name, TIMEOUT, async || {
         let arrivals = target.lock().await.read().await.unwrap();
         if arrivals.len() < numbers.len() {
             Err(format!("{arrivals:?}"))
@@ -161,16 +161,16 @@ async fn check_delivery(hub: &TestCluster, target: &mut Target) {
         numbers,
         "{name}"
     );
-    assert_eq!(bodies[0]["text"], AWKWARD, "{name}");
+    assert_eq!(bodies[0]["text"], SPECIAL_CHARACTERS, "{name}");
     let first = &arrivals[0];
     assert_eq!(
         (first.device.as_str(), first.properties["site"].as_str()),
-        ("pump", SITE),
+        ("pump", CLUSTER),
         "{name}"
     );
     // InfluxDB has only enrichments as tags.
     assert!(
-        name.ends_with("influxdb") || first.properties["note"] == AWKWARD,
+        name.ends_with("influxdb") || first.properties["note"] == SPECIAL_CHARACTERS,
         "{name}: {first:?}"
     );
 }

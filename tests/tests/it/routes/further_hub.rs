@@ -1,11 +1,11 @@
-//! What the owner of a hub other than the first can reach.
+//! Restrictions on the endpoints of hubs other than the first.
 
 use std::fs;
 
 use roost_chaos::harness::until;
 
 use super::commands::run;
-use super::{PATIENCE, hub};
+use super::{TIMEOUT, hub};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_additional_hub_cannot_reach_the_node_or_foreign_folders() {
@@ -39,7 +39,7 @@ async fn an_additional_hub_cannot_reach_the_node_or_foreign_folders() {
         .with_connection_string(&key.trim().replace("second.test", &address));
     let roost = async |line: &str| owner.run(&Vec::from_iter(line.split(' '))).await;
     let shows = async |endpoint: &str, part: &str| {
-        let shown = until(part, PATIENCE, async || {
+        let shown = until(part, TIMEOUT, async || {
             match roost(&format!("endpoint show {endpoint}")).await {
                 Ok(shown) if shown.contains(part) => Ok(()),
                 other => Err(format!("{other:?}")),

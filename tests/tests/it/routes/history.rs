@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, hub, route_all_to, send, target, until_caught_up};
+use super::{TIMEOUT, hub, route_all_to, send, target, until_caught_up};
 use crate::fixture::{Publish, TestCluster, TestDevice};
 
 const PATH: &str = "/devices/pump/telemetry";
@@ -33,7 +33,7 @@ async fn roost(hub: &TestCluster, line: &str) -> String {
 /// Sends readings until they span three steps, and compares their aggregates.
 async fn compare_with_date_bin(hub: &TestCluster, device: &TestDevice, table: &mut Target) {
     let readings = [1.25, -7.5, 40.0, 3.0].map(|t| json!({"env": {"t": t}}).to_string());
-    let series = until("three steps", PATIENCE, async || {
+    let series = until("three steps", TIMEOUT, async || {
         send(hub, device, &[], &readings).await;
         let series = get(hub, SERIES).await;
         if series["points"][2].is_null() {
@@ -115,7 +115,7 @@ async fn check_commands(hub: &TestCluster, newest: &Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_history_of_a_device_equals_its_routed_events_and_is_found_behind_others() {
+async fn the_history_of_a_device_equals_its_routed_events_and_is_found_among_other_events() {
     let hub = hub("routes-history").await;
     let mut table = target(&hub, "postgresql").await;
     let device = hub.device("pump").await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::commands::says;
+use super::commands::assert_prints;
 use super::{
     hub, numbered, numbers_at, route_all_to, send, sum, target, until_caught_up, until_health,
 };
@@ -43,7 +43,7 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
         (sum(&health, "backlog"), sum(&health, "setAsideCount")),
         (20, 0)
     );
-    says(&hub, "endpoint list", "violates check constraint").await;
+    assert_prints(&hub, "endpoint list", "violates check constraint").await;
     table
         .call("sql ALTER TABLE events DROP CONSTRAINT closed")
         .await
@@ -54,15 +54,13 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
     );
     assert_eq!(numbers_at(&mut table).await, Vec::from_iter(0..21));
 
-    println!(
-        "a replay's repeats are passed over, and a conflict in another index is dead-lettered"
-    );
+    println!("a replay's duplicates are skipped, and a conflict in another index is dead-lettered");
     table
         .call("sql CREATE UNIQUE INDEX once ON events ((body->>'n'))")
         .await
         .unwrap();
     send(&hub, &device, &[], &numbered([20, 21])).await;
-    says(
+    assert_prints(
         &hub,
         "endpoint replay postgresql --from earliest",
         "replaying",
@@ -72,9 +70,9 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
         sum(&until_caught_up(&hub, "postgresql").await, "setAsideCount"),
         1
     );
-    says(&hub, "endpoint show postgresql", "the unique index once").await;
+    assert_prints(&hub, "endpoint show postgresql", "the unique index once").await;
 
-    println!("what jsonb cannot hold is kept as bytes");
+    println!("bodies that jsonb cannot hold are kept as bytes");
     let bodies = [
         r#"{"s":"ab\ud83d"}"#,
         r#"{"s":1e999999}"#,

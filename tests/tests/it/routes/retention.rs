@@ -65,7 +65,7 @@ async fn messages_lost_to_retention_are_counted_and_the_rest_is_delivered_in_bou
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_file_does_not_wait_for_the_end_of_its_span() {
+async fn a_full_file_does_not_wait_for_the_end_of_its_batch_interval() {
     let hub = hub("routes-full").await;
     let endpoint = json!({"name": "archive", "url": "folder://archive", "batchFrequencyInSeconds": 720, "maxChunkSizeInBytes": 1 << 20});
     let routing = json!({"endpoints": {"objects": [endpoint]}, "routes": [{"name": "all", "endpointNames": ["archive"]}]});

@@ -1,4 +1,4 @@
-//! Batches and files that are larger than what their endpoint takes in one request.
+//! Batches and files that exceed their endpoint's request size limit.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, hub, send, sum, until_caught_up, until_health};
+use super::{TIMEOUT, hub, send, sum, until_caught_up, until_health};
 
 /// JSON that does not compress well.
 fn body(number: usize, bytes: usize) -> String {
@@ -26,7 +26,7 @@ fn parsed(body: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_invalid_by_itself() {
+async fn a_topic_that_refuses_whole_batches_loses_only_oversized_or_invalid_messages() {
     let hub = hub("routes-batches").await;
     let started = Target::start("small-kafka", &hub.host(), hub.folder()).await;
     let mut target = started.unwrap().unwrap();
@@ -42,15 +42,15 @@ async fn a_topic_that_refuses_whole_batches_loses_only_what_is_too_large_or_inva
     let health = until_health(&hub, "topic", |health| sum(health, "backlog") == 0).await;
     assert_eq!(sum(&health, "setAsideCount"), 2, "{health}");
 
-    let wanted: BTreeSet<u64> = (0..60)
+    let expected: BTreeSet<u64> = (0..60)
         .filter(|number| ![17, 40].contains(number))
         .collect();
     let reader = tokio::sync::Mutex::new(&mut target);
-    let all = until("all other messages", PATIENCE, async || {
+    let all = until("all other messages", TIMEOUT, async || {
         let arrivals = reader.lock().await.read().await.unwrap();
         let numbers = arrivals.iter().map(|one| parsed(&one.body)["n"].as_u64());
         let numbers: BTreeSet<_> = numbers.flatten().collect();
-        (numbers == wanted)
+        (numbers == expected)
             .then_some(())
             .ok_or(format!("{numbers:?}"))
     });
@@ -67,7 +67,7 @@ async fn multipart_files_arrive_intact_even_if_their_names_collide() {
     // A part has 8 MiB, and a quarter of these bytes is compressed away.
     let bodies: Vec<_> = (0..100).map(|number| body(number, 250_000)).collect();
     let device = hub.device("camera").await;
-    let begun = std::time::Instant::now();
+    let send_start = std::time::Instant::now();
     send(&hub, &device, &[], &bodies).await;
 
     let mut document = json!({});
@@ -76,7 +76,7 @@ async fn multipart_files_arrive_intact_even_if_their_names_collide() {
         let name = format!("{}-{rest}", target.name);
         let endpoint = target.add_to(&mut document, &name, &format!("$body.n % 2 = {rest}"));
         endpoint["startAt"] = json!("earliest");
-        endpoint["batchFrequencyInSeconds"] = json!(begun.elapsed().as_secs() + 1);
+        endpoint["batchFrequencyInSeconds"] = json!(send_start.elapsed().as_secs() + 1);
     }
     hub.call(Method::PUT, "/admin/routing", Some(&document))
         .await;

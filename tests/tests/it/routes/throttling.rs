@@ -26,7 +26,7 @@ async fn a_backlog_arrives_whole_and_once_through_an_endpoint_that_throttles() {
         .await;
     }
     route_all_to(&hub, &Vec::from_iter(&targets)).await;
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     for mut target in targets {
         let reader = tokio::sync::Mutex::new(&mut target);
         let arrived = until("the whole backlog", Patience::seconds(300), async || {
@@ -42,7 +42,7 @@ async fn a_backlog_arrives_whole_and_once_through_an_endpoint_that_throttles() {
             "{}: {} messages within {:?}",
             target.name,
             numbers.len(),
-            begun.elapsed()
+            started.elapsed()
         );
         // The sort is stable, so it keeps the order of each device.
         numbers.sort_by_key(|number| number / each);

@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_chaos::harness::until;
 use serde_json::json;
 
-use super::{PATIENCE, hub, send};
+use super::{TIMEOUT, hub, send};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_undefined_condition_counts_once_however_often_its_page_is_read() {
@@ -22,7 +22,7 @@ async fn an_undefined_condition_counts_once_however_often_its_page_is_read() {
     hub.call(Method::PUT, "/admin/routing", Some(&routing(false)))
         .await;
 
-    let retried = until("three failures", PATIENCE, async || {
+    let retried = until("three failures", TIMEOUT, async || {
         match hub.metric("roost_route_failures_total").await {
             3.0.. => Ok(()),
             failures => Err(failures.to_string()),

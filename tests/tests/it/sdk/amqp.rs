@@ -3,7 +3,7 @@ use roost_mqtt::client::QoS;
 use serde_json::{Value, json};
 
 use super::{node_js, python};
-use crate::fixture::{FEEDBACK, Places, TestDevice, file, node, owner};
+use crate::fixture::{FEEDBACK, NodeRoles, TestDevice, file, node, owner};
 
 /// The device's connection string at the node with this index.
 fn at(device: &TestDevice, index: usize) -> String {
@@ -23,13 +23,13 @@ fn at_host(connection_string: &str, host: &str) -> String {
 }
 
 /// Device, leader and back end are on three nodes.
-async fn device_story(name: &str, transport: &str) {
+async fn run_device_scenario(name: &str, transport: &str) {
     let device = TestDevice::create(name).await;
-    let places = Places::apart(&device).await;
+    let nodes = NodeRoles::distinct(&device).await;
     let arguments = [
-        ("device", at(&device, places.device)),
+        ("device", at(&device, nodes.device)),
         ("owner", file().connection_strings.iothubowner.clone()),
-        ("service", node(places.service).address.to_string()),
+        ("service", node(nodes.service).address.to_string()),
         ("transport", transport.to_owned()),
         ("prefix", name.to_owned()),
     ];
@@ -41,14 +41,14 @@ async fn device_story(name: &str, transport: &str) {
 
 #[tokio::test]
 async fn the_npm_device_sdk_works_over_amqp() {
-    let _alone = FEEDBACK.lock().await;
-    device_story("sdk-amqp", "plain").await;
+    let _guard = FEEDBACK.lock().await;
+    run_device_scenario("sdk-amqp", "plain").await;
 }
 
 #[tokio::test]
 async fn the_npm_device_sdk_works_over_web_sockets() {
-    let _alone = FEEDBACK.lock().await;
-    device_story("sdk-amqp-ws", "web-sockets").await;
+    let _guard = FEEDBACK.lock().await;
+    run_device_scenario("sdk-amqp-ws", "web-sockets").await;
 }
 
 #[tokio::test]
@@ -56,11 +56,11 @@ async fn the_npm_device_sdk_serves_a_module_over_amqp_and_over_web_sockets() {
     let device = TestDevice::create("sdk-amqp-module").await;
     let path = format!("/devices/{}/modules/m", device.id);
     let body = json!({ "deviceId": device.id.as_str(), "moduleId": "m" });
-    let made: Value = owner(0)
+    let created: Value = owner(0)
         .call(Method::PUT, &path, Some(&body))
         .await
         .unwrap();
-    let key = made["authentication"]["symmetricKey"]["primaryKey"].as_str();
+    let key = created["authentication"]["symmetricKey"]["primaryKey"].as_str();
     let host = node(1).address;
     let id = &device.id;
     let key = key.unwrap();
@@ -102,7 +102,7 @@ async fn the_npm_event_hubs_client_receives_device_change_events() {
 }
 
 #[tokio::test]
-async fn the_npm_event_hubs_client_reads_what_a_device_sends() {
+async fn the_npm_event_hubs_client_reads_telemetry() {
     let device = TestDevice::create("sdk-eh-npm").await;
     for transport in ["plain", "web-sockets"] {
         let arguments = [
@@ -149,12 +149,12 @@ async fn the_pypi_event_hubs_client_resumes_at_its_position() {
         "--partition".into(),
         device.partition.to_string(),
     ];
-    let told = python::run("event_hubs.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("event_hubs.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }
 
 /// Prepares a partition with events and a consumer group for one test.
-async fn stream_of(name: &str) -> TestDevice {
+async fn prepare_stream(name: &str) -> TestDevice {
     let device = TestDevice::create(name).await;
     let client = device.client(node(0)).await.unwrap();
     let topic = device.topic();
@@ -164,14 +164,15 @@ async fn stream_of(name: &str) -> TestDevice {
     let group = format!("/messages/events/consumerGroups/{name}");
     let owner = owner(0);
     let body = json!({});
-    let made = owner.call::<Value>(Method::PUT, &group, Some(&body));
-    made.await.unwrap();
+    let created = owner.call::<Value>(Method::PUT, &group, Some(&body));
+    created.await.unwrap();
     device
 }
 
 #[tokio::test]
-async fn the_pypi_event_hubs_client_steals_a_partition_from_another_node_and_is_one_of_five() {
-    let device = stream_of("sdk-owners-pypi").await;
+async fn the_pypi_event_hubs_client_steals_a_partition_from_another_node_and_hits_the_reader_limit()
+{
+    let device = prepare_stream("sdk-owners-pypi").await;
     let mut arguments = vec![
         "--events".to_owned(),
         file().event_hub.clone(),
@@ -184,13 +185,13 @@ async fn the_pypi_event_hubs_client_steals_a_partition_from_another_node_and_is_
         "--hosts".into(),
     ];
     arguments.extend((0..3).map(|index| node(index).address.to_string()));
-    let told = python::run("owners.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("owners.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }
 
 #[tokio::test]
 async fn the_npm_event_hubs_client_steals_a_partition_from_another_node() {
-    let device = stream_of("sdk-owners-npm").await;
+    let device = prepare_stream("sdk-owners-npm").await;
     let hosts = [0, 1, 2].map(|index| node(index).address.to_string());
     let arguments = [
         ("events", file().event_hub.clone()),
@@ -206,7 +207,7 @@ async fn the_npm_event_hubs_client_steals_a_partition_from_another_node() {
 
 #[tokio::test]
 async fn the_pypi_service_sdk_sends_messages_and_receives_feedback() {
-    let _alone = FEEDBACK.lock().await;
+    let _guard = FEEDBACK.lock().await;
     let device = TestDevice::create("sdk-c2d-pypi").await;
     let arguments = [
         "--service".to_owned(),
@@ -216,6 +217,6 @@ async fn the_pypi_service_sdk_sends_messages_and_receives_feedback() {
         "--ca".into(),
         file().ca.display().to_string(),
     ];
-    let told = python::run("commands.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("commands.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }

@@ -3,23 +3,23 @@ use serde_json::{Value, json};
 
 use super::python;
 use crate::c2d::back_end::{enqueue, wait_until_empty};
-use crate::fixture::{Places, TestDevice, file, node, owner};
+use crate::fixture::{NodeRoles, TestDevice, file, node, owner};
 
 /// Messages that are sent while the device listens.
 const LIVE: usize = 20;
 
-/// The SDK's device, the partition's leader and the back end are on three nodes. One message waits
-/// before the device comes; the others are sent when it has taken that one.
-async fn story(name: &str, websockets: bool) {
+/// The SDK's device, the partition's leader and the back end are on three nodes. One message is queued before the
+/// device connects; the others are sent after it completes that one.
+async fn run_scenario(name: &str, websockets: bool) {
     let device = TestDevice::create(name).await;
-    let places = Places::apart(&device).await;
-    send_with_everything(places.service, &device).await;
+    let nodes = NodeRoles::distinct(&device).await;
+    send_with_all_properties(nodes.service, &device).await;
 
-    let listening = listen(&device, places.device, LIVE + 1, websockets);
+    let listening = listen(&device, nodes.device, LIVE + 1, websockets);
     let sending = async {
         wait_until_empty(&device).await;
         for number in 0..LIVE {
-            enqueue(places.service, &device, &[], &number.to_string()).await;
+            enqueue(nodes.service, &device, &[], &number.to_string()).await;
         }
     };
     let (messages, ()) = tokio::join!(listening, sending);
@@ -46,13 +46,15 @@ async fn listen(device: &TestDevice, at: usize, count: usize, websockets: bool) 
     if websockets {
         arguments.push("--websockets".to_owned());
     }
-    let told = python::run("c2d.py", &arguments).await.unwrap();
-    let messages = told.lines().map(|line| serde_json::from_str(line).unwrap());
+    let output = python::run("c2d.py", &arguments).await.unwrap();
+    let messages = output
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap());
     messages.collect()
 }
 
-/// A batch of one keeps the case of names.
-async fn send_with_everything(at: usize, device: &TestDevice) {
+/// Sends a batch of one message, because a batch preserves the case of property names.
+async fn send_with_all_properties(at: usize, device: &TestDevice) {
     let path = format!("/devices/{}/messages/devicebound", device.id);
     let batch = json!([{
         "body": "{\"first\": true}",
@@ -87,12 +89,12 @@ fn check(message: &Value) {
 
 #[tokio::test]
 async fn the_device_sdk_receives_messages_over_mqtt() {
-    story("sdk-c2d-mqtt", false).await;
+    run_scenario("sdk-c2d-mqtt", false).await;
 }
 
 #[tokio::test]
 async fn the_device_sdk_receives_messages_over_web_sockets() {
-    story("sdk-c2d-ws", true).await;
+    run_scenario("sdk-c2d-ws", true).await;
 }
 
 /// The SDK closes its socket right after its last packet, without a TLS `close_notify`.

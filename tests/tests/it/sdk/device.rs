@@ -14,7 +14,7 @@ enum Credential {
 }
 
 /// Sends 1,000 messages to one node and reads them back at the next.
-async fn story(index: usize, credential: Credential, websockets: bool) {
+async fn run_scenario(index: usize, credential: Credential, websockets: bool) {
     let transport = if websockets { "ws" } else { "mqtt" };
     let kind = format!("{credential:?}").to_lowercase();
     let run = format!("sdk-{transport}-{kind}-{}", node(index).id);
@@ -41,8 +41,8 @@ async fn story(index: usize, credential: Credential, websockets: bool) {
     if websockets {
         arguments.push("--websockets".to_owned());
     }
-    let told = python::run("device_mqtt.py", &arguments).await.unwrap();
-    println!("{run}: {}", told.trim());
+    let output = python::run("device_mqtt.py", &arguments).await.unwrap();
+    println!("{run}: {}", output.trim());
 
     let events = device.events_at((index + 1) % 3).await;
     assert_eq!(events.len(), COUNT, "{run}");
@@ -75,27 +75,27 @@ fn check(event: &Event, run: &str, n: usize) {
 #[tokio::test]
 async fn a_device_with_a_key_sends_over_mqtt_to_every_node() {
     for index in 0..3 {
-        story(index, Credential::Key, false).await;
+        run_scenario(index, Credential::Key, false).await;
     }
 }
 
 #[tokio::test]
 async fn a_device_with_a_key_sends_over_web_sockets_to_every_node() {
     for index in 0..3 {
-        story(index, Credential::Key, true).await;
+        run_scenario(index, Credential::Key, true).await;
     }
 }
 
 #[tokio::test]
 async fn a_device_with_a_token_sends_over_mqtt_to_every_node() {
     for index in 0..3 {
-        story(index, Credential::Token, false).await;
+        run_scenario(index, Credential::Token, false).await;
     }
 }
 
 #[tokio::test]
 async fn a_device_with_a_token_sends_over_web_sockets_to_every_node() {
     for index in 0..3 {
-        story(index, Credential::Token, true).await;
+        run_scenario(index, Credential::Token, true).await;
     }
 }

@@ -11,7 +11,7 @@ async fn run_on_own_hub(name: &str, script: &str) {
 }
 
 #[tokio::test]
-async fn responses_have_what_the_service_sdks_require() {
+async fn responses_have_the_fields_that_the_service_sdks_require() {
     run_on_own_hub("sdk-models", "sdk_models.py").await;
 }
 

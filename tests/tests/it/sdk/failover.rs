@@ -13,8 +13,8 @@ use crate::fixture::{TestCluster, scratch};
 const DEVICES: usize = 8;
 const MESSAGES: usize = 150;
 /// The send interval of each device, chosen so that sending spans both kills.
-const PACE: Duration = Duration::from_millis(40);
-const PATIENCE: Patience = Patience::seconds(180);
+const INTERVAL: Duration = Duration::from_millis(40);
+const TIMEOUT: Patience = Patience::seconds(180);
 /// Events that the client asks for before it has handled them.
 const PREFETCH: usize = 300;
 
@@ -39,9 +39,9 @@ async fn connect_all(cluster: &TestCluster<DevCluster>, name: &str) -> Vec<Devic
 }
 
 /// Asserts that every body was read and returns the count of each.
-fn count<'t>(devices: &[Device], told: &'t str) -> BTreeMap<&'t str, usize> {
+fn count<'t>(devices: &[Device], output: &'t str) -> BTreeMap<&'t str, usize> {
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
-    for line in told.lines() {
+    for line in output.lines() {
         let (_, body) = line.split_once('\t').unwrap();
         *seen.entry(body).or_default() += 1;
     }
@@ -56,7 +56,7 @@ fn count<'t>(devices: &[Device], told: &'t str) -> BTreeMap<&'t str, usize> {
 
 /// Publishes one message after the other, each when the last is acknowledged.
 async fn publish(Device { id, client, topic }: &Device) {
-    let mut pace = tokio::time::interval(PACE);
+    let mut pace = tokio::time::interval(INTERVAL);
     for number in 0..MESSAGES {
         pace.tick().await;
         let body = format!("{id} {number}");
@@ -81,12 +81,12 @@ async fn kill(cluster: &mut DevCluster, owner: &ServiceClient) {
     }
 }
 
-/// Waits until the partition leaders satisfy `fine`.
-async fn leaders(owner: &ServiceClient, fine: impl Fn(&[Option<u64>]) -> bool) {
-    let settled = until("leaders", PATIENCE, async || {
+/// Waits until the partition leaders satisfy `condition`.
+async fn leaders(owner: &ServiceClient, condition: impl Fn(&[Option<u64>]) -> bool) {
+    let settled = until("leaders", TIMEOUT, async || {
         let status = owner.cluster().await.map_err(|error| error.to_string())?;
         let leaders: Vec<_> = status.partitions.iter().map(|one| one.leader).collect();
-        if fine(&leaders) {
+        if condition(&leaders) {
             Ok(())
         } else {
             Err(format!("{leaders:?}"))
@@ -114,20 +114,20 @@ async fn the_pypi_event_hubs_client_misses_nothing_when_nodes_are_killed() {
         "--count".into(),
         (DEVICES * MESSAGES).to_string(),
     ];
-    let (told, (), ()) = tokio::join!(
+    let (output, (), ()) = tokio::join!(
         python::run_with(&file.ca, "reader.py", &arguments),
         publish_all(&devices),
         kill(cluster.processes(), &owner)
     );
-    let told = told.unwrap();
-    let twice = count(&devices, &told)
+    let output = output.unwrap();
+    let twice = count(&devices, &output)
         .into_iter()
         .find(|(_, count)| *count > 1);
     assert_eq!(twice, None, "no re-attach, no repetition");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_pypi_event_hubs_client_goes_on_at_another_node_when_its_own_is_killed() {
+async fn the_pypi_event_hubs_client_resumes_at_another_node_when_its_own_is_killed() {
     let mut cluster = TestCluster::dev("moving", 3, [127, 0, 14, 1]);
     let devices = connect_all(&cluster, "moving").await;
     let file = cluster.file().clone();
@@ -148,18 +148,21 @@ async fn the_pypi_event_hubs_client_goes_on_at_another_node_when_its_own_is_kill
         started.display().to_string(),
     ];
     let killing = async {
-        let reads = until("an event that was read", PATIENCE, async || {
+        let reads = until("an event that was read", TIMEOUT, async || {
             started.exists().then_some(()).ok_or("not yet")
         });
         reads.await.unwrap();
         cluster.processes().kill(2).unwrap();
     };
-    let (told, (), ()) = tokio::join!(
+    let (output, (), ()) = tokio::join!(
         python::run_with(&file.ca, "resume.py", &arguments),
         publish_all(&devices),
         killing
     );
-    let told = told.unwrap();
-    let repeated: usize = count(&devices, &told).values().map(|count| count - 1).sum();
+    let output = output.unwrap();
+    let repeated: usize = count(&devices, &output)
+        .values()
+        .map(|count| count - 1)
+        .sum();
     assert!(repeated <= PREFETCH, "{repeated} events were read twice");
 }

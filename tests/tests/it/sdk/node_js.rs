@@ -43,15 +43,15 @@ pub(crate) async fn run_with(
         .output()
         .await
         .context("node")?;
-    let told = String::from_utf8_lossy(&output.stdout);
-    if !output.status.success() || told.lines().last() != Some("ok") {
-        let trouble = String::from_utf8_lossy(&output.stderr);
-        bail!("{script} {}: {told}\n{trouble}", output.status);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    if !output.status.success() || stdout.lines().last() != Some("ok") {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("{script} {}: {stdout}\n{stderr}", output.status);
     }
     Ok(())
 }
 
-/// `ROOST_NODE_PATH`, or what the project's script installs once.
+/// Returns the folder of the npm packages: `ROOST_NODE_PATH`, or else one that is installed on first use.
 async fn modules() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("ROOST_NODE_PATH") {
         return Ok(path.into());

@@ -44,10 +44,10 @@ pub(crate) async fn run_with(
         .kill_on_drop(true)
         .output()
         .await?;
-    let told = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if !output.status.success() {
-        let trouble = String::from_utf8_lossy(&output.stderr);
-        bail!("{script} {}: {told}\n{trouble}", output.status);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("{script} {}: {stdout}\n{stderr}", output.status);
     }
-    Ok(told)
+    Ok(stdout)
 }

@@ -2,7 +2,7 @@ use super::method::service_string;
 use super::python;
 
 #[tokio::test]
-async fn queries_find_at_one_node_what_another_one_has_acknowledged() {
+async fn queries_see_writes_acknowledged_by_another_node() {
     for reader in 0..3 {
         let arguments = vec![
             "--writer".to_owned(),
@@ -12,7 +12,7 @@ async fn queries_find_at_one_node_what_another_one_has_acknowledged() {
             "--run".to_owned(),
             format!("sdk-query-{reader}"),
         ];
-        let told = python::run("query.py", &arguments).await.unwrap();
-        println!("node {reader}: {}", told.trim());
+        let output = python::run("query.py", &arguments).await.unwrap();
+        println!("node {reader}: {}", output.trim());
     }
 }

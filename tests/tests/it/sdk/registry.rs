@@ -1,17 +1,17 @@
 use super::method::service_string;
 use super::{node_js, python};
-use crate::fixture::{Places, TestCluster, TestDevice, file, node};
+use crate::fixture::{NodeRoles, TestCluster, TestDevice, file, node};
 
 /// The device that is cut off, its partition's leader and the back end are on three nodes.
 #[tokio::test]
 async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented() {
     let device = TestDevice::create("sdk-live").await;
-    let places = Places::apart(&device).await;
-    let gateway = node(places.device).address;
+    let nodes = NodeRoles::distinct(&device).await;
+    let gateway = node(nodes.device).address;
     let device_string = device.credential.connection_string();
     let arguments = [
         "--connection-string".to_owned(),
-        service_string(places.service),
+        service_string(nodes.service),
         "--prefix".into(),
         "sdk-reg".into(),
         "--device".into(),
@@ -19,8 +19,8 @@ async fn the_service_sdk_manages_identities_with_etags_and_errors_as_documented(
         "--ca".into(),
         file().ca.display().to_string(),
     ];
-    let told = python::run("registry.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("registry.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }
 
 /// A list has at most 1,000 devices, and the shared hub may have more.
@@ -46,8 +46,8 @@ async fn the_service_sdk_runs_bulk_operations_with_import_and_export() {
     for index in 1..3 {
         arguments.extend(["--host".to_owned(), node(index).https_address().to_string()]);
     }
-    let told = python::run("bulk.py", &arguments).await.unwrap();
-    assert_eq!(told.trim(), "ok");
+    let output = python::run("bulk.py", &arguments).await.unwrap();
+    assert_eq!(output.trim(), "ok");
 }
 
 #[tokio::test]

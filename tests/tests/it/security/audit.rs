@@ -5,11 +5,11 @@ use roost_chaos::harness::until;
 use serde_json::json;
 
 use super::tools::{expect, expect_error, upload};
-use crate::fixture::{POLICIES, SOON, cluster, file, owner};
+use crate::fixture::{POLICIES, WAIT_TIMEOUT, cluster, file, owner};
 
 /// Waits for audit lines at any node that contain all of `texts`, and returns them.
 async fn lines(texts: &[&str]) -> Vec<String> {
-    let found = until("a line about a change", SOON, async || {
+    let found = until("a line about a change", WAIT_TIMEOUT, async || {
         let logs = file().nodes.iter().map(|node| cluster().node_log(node.id));
         let lines = logs.flat_map(|log| log.lines().map(str::to_owned).collect::<Vec<_>>());
         let found: Vec<_> = lines
@@ -27,11 +27,11 @@ async fn lines(texts: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn each_change_is_one_line_with_who_made_it_and_from_where() {
+async fn each_change_is_one_line_with_its_caller_and_address() {
     let body = json!({});
     let device = "/devices/audit-lamp";
-    let made = owner(1).authorized(Method::PUT, device).json(&body);
-    let key = expect(200, made).await["authentication"]["symmetricKey"]["primaryKey"].clone();
+    let created = owner(1).authorized(Method::PUT, device).json(&body);
+    let key = expect(200, created).await["authentication"]["symmetricKey"]["primaryKey"].clone();
     expect(200, upload(0, Method::GET, device, "")).await;
     expect(204, upload(2, Method::DELETE, device, "")).await;
 
@@ -67,21 +67,21 @@ async fn a_bulk_call_is_one_line_with_counts_and_a_refusal_has_its_tracking_id()
     ])
     .await;
 
-    let _turn = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let path = "/admin/policies/audit-nobody";
     let refused = upload(0, Method::DELETE, path, "").send().await.unwrap();
     assert_eq!(refused.status(), 404);
     let tracking = refused.headers()["x-ms-request-id"].to_str().unwrap();
     lines(&["delete policy", "refused", tracking]).await;
-    let stranger = owner(0).request(Method::DELETE, "/devices/audit-any");
-    expect_error(401, 401_003, "IotHubUnauthorized", stranger).await;
+    let anonymous = owner(0).request(Method::DELETE, "/devices/audit-any");
+    expect_error(401, 401_003, "IotHubUnauthorized", anonymous).await;
     lines(&["delete device", "audit-any", "nobody known", "refused"]).await;
 }
 
 #[tokio::test]
 async fn a_line_has_the_granted_rights_or_the_new_values_and_never_a_key() {
     const KEY: &str = "YXVkaXQtYXVkaXQtYXVkaXQtYXVkaXQt";
-    let _turn = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let path = "/admin/policies/audit-granted";
     let policy = json!({ "rights": "RegistryRead", "primaryKey": KEY });
     expect(201, owner(0).authorized(Method::PUT, path).json(&policy)).await;
@@ -106,8 +106,8 @@ async fn exports_and_reads_of_policy_keys_have_their_lines() {
         ("/admin/export", ["export", "keys=true; twins=true"]),
         ("/admin/policies/service", ["read policy keys", "service"]),
     ] {
-        let answer = owner(0).authorized(Method::GET, path).send().await;
-        assert_eq!(answer.unwrap().status(), 200);
+        let response = owner(0).authorized(Method::GET, path).send().await;
+        assert_eq!(response.unwrap().status(), 200);
         lines(&texts).await;
     }
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 
-use crate::fixture::{SOON, TestCluster, cluster, file};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT, cluster, file};
 
 /// Returns the TLS configuration of a device without ECDSA support.
 fn rsa_only() -> Arc<ClientConfig> {
@@ -36,7 +36,7 @@ fn ports(node: &DevNode) -> [u16; 3] {
     [node.mqtt, node.amqp, node.https]
 }
 
-fn shake_hands(node: &DevNode, port: u16) -> std::io::Result<()> {
+fn handshake(node: &DevNode, port: u16) -> std::io::Result<()> {
     let mut socket = TcpStream::connect((node.address, port))?;
     let name = std::net::IpAddr::from(node.address).into();
     let mut tls = ClientConnection::new(rsa_only(), name).unwrap();
@@ -47,23 +47,25 @@ fn shake_hands(node: &DevNode, port: u16) -> std::io::Result<()> {
 }
 
 /// Sends bytes and returns everything received until the connection closes.
-fn say(node: &DevNode, port: u16, bytes: &[u8]) -> Vec<u8> {
+fn exchange(node: &DevNode, port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect((node.address, port)).unwrap();
     // Below the hub's handshake timeout of 30 s, which closes connections too.
-    socket.set_read_timeout(Some(SOON.limit / 2)).unwrap();
+    socket
+        .set_read_timeout(Some(WAIT_TIMEOUT.limit / 2))
+        .unwrap();
     socket.write_all(bytes).unwrap();
-    let mut answer = Vec::new();
-    let _ = socket.read_to_end(&mut answer);
-    answer
+    let mut response = Vec::new();
+    let _ = socket.read_to_end(&mut response);
+    response
 }
 
 #[tokio::test]
 async fn rsa_only_devices_can_connect() {
     let node = &file().nodes[0];
     // The RSA key is generated after the cluster starts serving.
-    let served = until("an RSA certificate", SOON, async || {
+    let served = until("an RSA certificate", WAIT_TIMEOUT, async || {
         let mut ports = ports(node).into_iter();
-        ports.try_for_each(|port| shake_hands(node, port))
+        ports.try_for_each(|port| handshake(node, port))
     });
     served.await.unwrap();
 }
@@ -72,14 +74,14 @@ async fn rsa_only_devices_can_connect() {
 async fn an_unexpected_proxy_header_is_reported_with_the_setting_name() {
     let node = &file().nodes[0];
     for (number, port) in ports(node).into_iter().enumerate() {
-        let answer = say(node, port, b"PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883\r\n");
+        let response = exchange(node, port, b"PROXY TCP4 192.0.2.7 10.0.0.1 50000 8883\r\n");
         // A fatal alert of TLS.
         assert_eq!(
-            answer.get(..6),
+            response.get(..6),
             Some(&[21, 3, 3, 0, 2, 2][..]),
             "port {port}"
         );
-        let told = until("a line in the log", SOON, async || {
+        let logged = until("a line in the log", WAIT_TIMEOUT, async || {
             let log = cluster().node_log(node.id);
             let lines = log.lines().filter(|line| line.contains("`proxy.from`"));
             match lines.count() {
@@ -87,7 +89,7 @@ async fn an_unexpected_proxy_header_is_reported_with_the_setting_name() {
                 count => Err(format!("{count} lines, after port {port}")),
             }
         });
-        told.await.unwrap();
+        logged.await.unwrap();
     }
 }
 
@@ -98,10 +100,10 @@ async fn the_client_behind_a_load_balancer_is_logged() {
     for port in ports(&node) {
         let client = format!("192.0.2.7:{port}");
         let header = format!("PROXY TCP4 192.0.2.7 10.0.0.1 {port} 1\r\nGET / HTTP/1.1\r\n\r\n");
-        say(&node, port, header.as_bytes());
+        exchange(&node, port, header.as_bytes());
         // A connection without the required PROXY header.
-        say(&node, port, b"GET / HTTP/1.1\r\n\r\n");
-        let told = until("both lines in the log", SOON, async || {
+        exchange(&node, port, b"GET / HTTP/1.1\r\n\r\n");
+        let logged = until("both lines in the log", WAIT_TIMEOUT, async || {
             let log = hub.log(1);
             let has = |words: [&str; 2]| {
                 let mut lines = log.lines();
@@ -113,6 +115,6 @@ async fn the_client_behind_a_load_balancer_is_logged() {
                 Err(log)
             }
         });
-        told.await.unwrap();
+        logged.await.unwrap();
     }
 }

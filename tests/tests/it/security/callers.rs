@@ -7,8 +7,8 @@ use roost_chaos::harness::{DeviceCredential, from_now};
 use roost_model::{ConnectionString, ConnectionSubject, HubName, Identity, SymmetricKey};
 use serde_json::{Value, json};
 
-use super::tools::{bearer, path};
-use crate::fixture::{SOON, file, owner};
+use super::tools::{path, policy_client};
+use crate::fixture::{WAIT_TIMEOUT, file, owner};
 
 /// The policies of a new hub.
 const POLICIES: [(&str, &str); 5] = [
@@ -19,7 +19,7 @@ const POLICIES: [(&str, &str); 5] = [
     ("W", "registryReadWrite"),
 ];
 
-/// Somebody who calls about a device or its module `module`.
+/// A client that makes requests for a device or its module `module`.
 ///
 /// | name | |
 /// |---|---|
@@ -72,10 +72,10 @@ pub(super) fn fill(template: &str, device: &str) -> String {
 pub(super) async fn policies(device: &'static str) -> Vec<Caller> {
     let mut callers = Vec::new();
     for (name, policy) in POLICIES {
-        let client = bearer(0, policy).await;
+        let client = policy_client(0, policy).await;
         callers.push(Caller {
             name,
-            token: Some(client.token(&[], from_now(SOON.limit * 30))),
+            token: Some(client.token(&[], from_now(WAIT_TIMEOUT.limit * 30))),
             device,
             identity: None,
         });
@@ -105,8 +105,8 @@ async fn identity(name: &'static str, id: &str, body: &Value, device: &'static s
     let identity: Identity = id.parse().unwrap();
     let owner = owner(0);
     let path = path(&identity);
-    let made: Value = owner.call(Method::PUT, &path, Some(body)).await.unwrap();
-    let key = made["authentication"]["symmetricKey"]["primaryKey"].as_str();
+    let created: Value = owner.call(Method::PUT, &path, Some(body)).await.unwrap();
+    let key = created["authentication"]["symmetricKey"]["primaryKey"].as_str();
     let credential = DeviceCredential {
         host: HubName::parse(&file().hostname).unwrap(),
         identity: identity.clone(),
@@ -121,7 +121,7 @@ async fn identity(name: &'static str, id: &str, body: &Value, device: &'static s
 }
 
 /// Callers without a valid credential: one has no token, one an owner's token signed with a wrong key.
-pub(super) fn strangers(device: &'static str) -> Vec<Caller> {
+pub(super) fn unauthenticated(device: &'static str) -> Vec<Caller> {
     let text = &file().connection_strings.iothubowner;
     let own: ConnectionString = text.parse().unwrap();
     let ConnectionSubject::Policy(policy) = &own.subject else {
@@ -129,7 +129,7 @@ pub(super) fn strangers(device: &'static str) -> Vec<Caller> {
     };
     let wrong = SymmetricKey::from_bytes(vec![7; 32]).unwrap();
     let resource = roost_model::encode_resource(&own.host, &[]);
-    let expires = from_now(SOON.limit * 30);
+    let expires = from_now(WAIT_TIMEOUT.limit * 30);
     let token = roost_model::sign(&resource, &wrong, expires, Some(policy));
     let caller = |name, token| Caller {
         name,

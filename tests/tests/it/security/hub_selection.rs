@@ -1,4 +1,4 @@
-//! A connection gets the hub that its credential names, keeps it, and ends with it.
+//! A connection is bound to the hub that its credential names, and closes when that hub is deleted.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use super::tools::self_signed;
 use crate::fixture::{
-    Connect, NOT_AUTHORIZED, SOON, TELEMETRY, TestCertificate, TestCluster, accepted, refused,
+    Connect, NOT_AUTHORIZED, TELEMETRY, TestCertificate, TestCluster, WAIT_TIMEOUT, refused,
+    send_telemetry,
 };
 
 const B: &str = "b.test";
@@ -43,7 +44,7 @@ async fn a_connection_belongs_to_one_hub_and_ends_with_it() {
         c,
     };
 
-    println!("a token opens no other hub than its own");
+    println!("a token is valid only for its own hub");
     tenants.assert_tokens_stay_in_their_hub().await;
     println!("a raw key finds its hub");
     tenants.assert_key_selects_hub();
@@ -61,7 +62,7 @@ async fn a_connection_belongs_to_one_hub_and_ends_with_it() {
 
 impl Tenants {
     fn dial(&self, tls: Arc<ClientConfig>) -> Wire {
-        Wire::connect(self.node.node(1).amqp_address(), tls, SOON.limit).unwrap()
+        Wire::connect(self.node.node(1).amqp_address(), tls, WAIT_TIMEOUT.limit).unwrap()
     }
 
     fn amqp(&self, hostname: &str) -> Peer {
@@ -159,7 +160,7 @@ impl Tenants {
                 "{hostname} {address}: {attached:?}"
             );
             if is_of_b {
-                accepted(&mut peer, b"on");
+                send_telemetry(&mut peer, b"on");
             }
         }
         let series = format!("roost_edge_events_total{{protocol=\"amqp\",hub=\"{B}\"}}");
@@ -233,7 +234,7 @@ impl Tenants {
     }
 
     async fn await_log_line(&self, parts: &[&str]) {
-        let logged = until("a line in the log", SOON, async || {
+        let logged = until("a line in the log", WAIT_TIMEOUT, async || {
             let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
             let found = self.node.log(1).lines().any(has_all);
             found.then_some(()).ok_or(format!("none has {parts:?}"))
@@ -249,7 +250,7 @@ fn token(key: &ConnectionString) -> String {
     sign(
         key.host.as_str(),
         &key.key,
-        from_now(SOON.limit * 30),
+        from_now(WAIT_TIMEOUT.limit * 30),
         Some(policy),
     )
 }
@@ -272,13 +273,13 @@ async fn create_hub(
     name: &str,
 ) -> ConnectionString {
     let create = request(node, operator, Method::POST, "/admin/hubs");
-    let answer = create
+    let response = create
         .json(&json!({ "name": name, "partitions": 1 }))
         .send()
         .await
         .unwrap();
-    assert_eq!(answer.status(), 201);
-    let created: Value = answer.json().await.unwrap();
+    assert_eq!(response.status(), 201);
+    let created: Value = response.json().await.unwrap();
     created["connectionStrings"]["iothubowner"]
         .as_str()
         .unwrap()

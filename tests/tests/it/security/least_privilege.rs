@@ -1,4 +1,4 @@
-//! What lesser policies reach through logins, files and jobs, and what ends with them.
+//! The indirect access of restricted policies through logins, files and jobs, and its revocation.
 
 use std::net::TcpListener;
 
@@ -7,7 +7,7 @@ use roost_chaos::harness::until;
 use roost_model::{SymmetricKey, Timestamp, sign};
 use serde_json::{Value, json};
 
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
 const EXPIRY: Timestamp = Timestamp(4_000_000_000_000);
 
@@ -66,7 +66,7 @@ async fn hub_name(hub: &TestCluster) -> String {
 
 /// Waits for a job's end, and checks that its document contains `expected`.
 async fn assert_ends_with(hub: &TestCluster, path: &str, expected: &str) {
-    let ended = until("the job's end", SOON, async || {
+    let ended = until("the job's end", WAIT_TIMEOUT, async || {
         let job = hub.call(Method::GET, path, None).await.to_string();
         if job.contains("endTimeUtc") {
             Ok(job)
@@ -127,7 +127,7 @@ async fn least_privilege_removes_the_indirect_access_of_policies() {
     let export = Client::owner(&hub, &[]).create_job("export", &folder).await;
     assert_ends_with(&hub, &export, "completed").await;
 
-    // The default keeps what these rights have always allowed.
+    // By default these rights allow indirect access, for backward compatibility.
     let backend = json!({"profile": "backend", "primaryPassword": "secret"});
     let file = "/admin/files/out/devices.txt";
     expect(

@@ -7,14 +7,14 @@ use roost_amqp::codec::performative::Performative;
 use roost_amqp::codec::{Encode as _, Map, Role, Value};
 use roost_chaos::harness::amqp::{Peer, frames};
 
-use super::callers::{Caller, fill, identities, policies, strangers};
+use super::callers::{Caller, fill, identities, policies, unauthenticated};
 use crate::fixture::{FEEDBACK, RawAmqp, event_stream, node};
 use crate::house::tree;
 
 /// The kind of a link, its address, the [`Caller`]s that may send to it, and those that may receive from it.
 ///
 /// `*` is anyone: each request on such a link is authorized by itself. Unlike over MQTT and HTTPS, a token that names
-/// only a device and is signed with its key opens nothing of its modules.
+/// only a device and is signed with its key grants no access to its modules.
 const LINKS: &str = "
 cbs                | $cbs                                             | *         | *
 management         | $management                                      | *         | *
@@ -54,7 +54,7 @@ fn rows() -> impl Iterator<Item = [&'static str; 4]> {
 async fn callers(lamp: &'static str, edge: &'static str) -> Vec<Caller> {
     let mut callers = identities(lamp, edge).await;
     callers.extend(policies(lamp).await);
-    callers.extend(strangers(lamp));
+    callers.extend(unauthenticated(lamp));
     callers
 }
 
@@ -87,17 +87,17 @@ fn every_kind_of_link_in_the_documented_metrics_has_its_row() {
 }
 
 #[tokio::test]
-async fn every_caller_has_the_links_that_the_table_says_and_no_others() {
+async fn every_caller_has_the_links_listed_in_the_table_and_no_others() {
     // One of the links is for feedback.
-    let _alone = FEEDBACK.lock().await;
+    let _guard = FEEDBACK.lock().await;
     let mut wrong = Vec::new();
     for caller in callers("links-lamp", "links-edge").await {
         for [kind, address, senders, receivers] in rows() {
             let address = fill(&address.replace("{stream}", &event_stream()), caller.device);
             for (role, names) in [(Role::Sender, senders), (Role::Receiver, receivers)] {
                 let is_allowed = names == "*" || names.split(' ').any(|name| name == caller.name);
-                let answer = connect(&caller).attach(&frames::attach(10, role, &address));
-                let refusal = answer.unwrap().err().map(|detach| detach.condition);
+                let response = connect(&caller).attach(&frames::attach(10, role, &address));
+                let refusal = response.unwrap().err().map(|detach| detach.condition);
                 let is_right = match refusal.as_deref() {
                     None => is_allowed && kind != REDIRECT,
                     Some("amqp:link:redirect") => is_allowed && kind == REDIRECT,
@@ -116,13 +116,13 @@ async fn every_caller_has_the_links_that_the_table_says_and_no_others() {
 /// Queries `$management` for the event stream and returns the response status.
 fn management_status(peer: &mut Peer) -> Value {
     let requests = 10;
-    let answers = 11;
-    for (handle, role) in [(requests, Role::Sender), (answers, Role::Receiver)] {
+    let responses = 11;
+    for (handle, role) in [(requests, Role::Sender), (responses, Role::Receiver)] {
         peer.attached(&frames::attach(handle, role, "$management"))
             .unwrap();
     }
-    peer.say(&frames::credit(answers, 0, 1)).unwrap();
-    let question = Map::new()
+    peer.say(&frames::credit(responses, 0, 1)).unwrap();
+    let query = Map::new()
         .string("operation", "READ")
         .string("type", "com.microsoft:eventhub")
         .string("name", event_stream());
@@ -131,16 +131,16 @@ fn management_status(peer: &mut Peer) -> Value {
             message_id: Some(MessageId::String("1".to_owned())),
             ..Properties::default()
         }),
-        application_properties: Some(question),
+        application_properties: Some(query),
         ..Message::default()
     };
     peer.queue_message(requests, 0, &request.to_bytes());
     peer.wire.flush().unwrap();
-    let said = peer.await_said("an answer", |said| {
-        matches!(said.performative, Performative::Transfer(_))
+    let frame = peer.await_said("a response", |frame| {
+        matches!(frame.performative, Performative::Transfer(_))
     });
-    let answer = Message::decode(&said.unwrap().payload).unwrap();
-    let properties = answer.application_properties.unwrap();
+    let response = Message::decode(&frame.unwrap().payload).unwrap();
+    let properties = response.application_properties.unwrap();
     properties.get("status-code").unwrap().clone()
 }
 

@@ -6,11 +6,11 @@ use std::path::Path;
 use reqwest::{Method, Response};
 use serde_json::Value;
 
-use super::callers::{fill, identities, policies, rows, strangers};
+use super::callers::{fill, identities, policies, rows, unauthenticated};
 use crate::fixture::{FEEDBACK, NOTIFICATIONS, cluster, owner};
 
-/// Each route and the names of its [callers](super::callers::Caller). All others get 401, among them strangers and
-/// other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
+/// Each route and the names of its [callers](super::callers::Caller). All others get 401, including unauthenticated
+/// clients and other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
 pub(super) const RIGHTS: &str = "
 GET    /devices                                                        O R W
 POST   /devices                                                        O W
@@ -244,7 +244,7 @@ GET    /bridges/{hub}/{node}/{stream}/{side}                           *
 const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
 
 /// No identity has this entity tag, so an authorized DELETE removes nothing.
-pub(super) const NO_VERSION: &str = "\"bm9uZQ==\"";
+pub(super) const UNKNOWN_ETAG: &str = "\"bm9uZQ==\"";
 
 const LAMP: &str = "rights-lamp";
 
@@ -271,8 +271,8 @@ fn every_route_has_its_row() {
 }
 
 /// Abandons the feedback or file notification that a read has locked, so that other tests need not wait for it.
-async fn abandon_feedback(path: &str, answer: &Response) {
-    let lock = answer
+async fn abandon_feedback(path: &str, response: &Response) {
+    let lock = response
         .headers()
         .get("ETag")
         .and_then(|tag| tag.to_str().ok());
@@ -284,41 +284,41 @@ async fn abandon_feedback(path: &str, answer: &Response) {
 }
 
 #[tokio::test]
-async fn every_caller_may_do_what_the_table_says_and_nothing_else() {
+async fn every_caller_has_exactly_the_rights_in_the_table() {
     // Some of the calls lock feedback or file notifications.
-    let _alone = (FEEDBACK.lock().await, NOTIFICATIONS.lock().await);
+    let _guard = (FEEDBACK.lock().await, NOTIFICATIONS.lock().await);
     let _ = cluster();
     let devices = identities(LAMP, "rights-edge").await;
     let policies = policies(LAMP).await;
-    let strangers = strangers(LAMP);
-    let callers = devices.iter().chain(&policies).chain(&strangers);
+    let unauthenticated = unauthenticated(LAMP);
+    let callers = devices.iter().chain(&policies).chain(&unauthenticated);
     let mut refused = 0;
     let mut allowed = 0;
     let mut wrong = Vec::new();
     for (index, caller) in callers.enumerate() {
         let client = owner(index % 3);
-        for ((method, template), may) in &rows(RIGHTS) {
-            let is_allowed = may.contains("*") || may.contains(caller.name);
+        for ((method, template), allowed_callers) in &rows(RIGHTS) {
+            let is_allowed = allowed_callers.contains("*") || allowed_callers.contains(caller.name);
             if is_allowed && NOT_CALLED.contains(&template.as_str()) {
                 continue;
             }
             let path = fill(template, caller.device);
             let request = client.request(method.parse().unwrap(), &path);
-            let mut request = request.header("If-Match", NO_VERSION);
+            let mut request = request.header("If-Match", UNKNOWN_ETAG);
             if let Some(token) = &caller.token {
                 request = request.header("Authorization", token);
             }
-            let answer = request.send().await.unwrap();
-            if (answer.status() != 401) != is_allowed {
+            let response = request.send().await.unwrap();
+            if (response.status() != 401) != is_allowed {
                 wrong.push(format!(
                     "{}: {method} {path}: {}",
                     caller.name,
-                    answer.status()
+                    response.status()
                 ));
             }
             allowed += usize::from(is_allowed);
             refused += usize::from(!is_allowed);
-            abandon_feedback(&path, &answer).await;
+            abandon_feedback(&path, &response).await;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::tools::{expect, expect_error, upload};
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, POLICIES, TestDevice, ask, file, node, owner,
+    ACCEPTED, Connect, NOT_AUTHORIZED, POLICIES, TestDevice, file, mqtt_connect, node, owner,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -20,13 +20,13 @@ fn path(name: &str) -> String {
 
 async fn put(name: &str, body: Value) -> Value {
     let request = owner(0).authorized(Method::PUT, &path(name)).json(&body);
-    let answer = request.send().await.unwrap();
+    let response = request.send().await.unwrap();
     assert!(
-        answer.status().is_success(),
+        response.status().is_success(),
         "{}",
-        answer.text().await.unwrap()
+        response.text().await.unwrap()
     );
-    answer.json().await.unwrap()
+    response.json().await.unwrap()
 }
 
 async fn delete(name: &str) {
@@ -54,7 +54,7 @@ async fn status(client: &ServiceClient, method: Method, path: &str) -> u16 {
 
 #[tokio::test]
 async fn a_policy_is_in_force_at_every_node_as_soon_as_it_is_acknowledged() {
-    let _turn = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let policy = put("at-once", json!({ "rights": "RegistryRead" })).await;
     for index in 0..3 {
         let client = client(index, &policy, "primaryKey");
@@ -100,7 +100,7 @@ async fn a_policy_is_in_force_at_every_node_as_soon_as_it_is_acknowledged() {
     expect_error(404, 404_000, "GenericNotFound", request).await;
 }
 
-/// CONNECT in the name of a policy.
+/// Returns a CONNECT packet with a policy's token.
 fn connect(device: &TestDevice, policy: &Value, key: &str) -> Connect {
     let token = client(0, policy, key).token(&["devices"], from_now(HOUR));
     Connect {
@@ -110,8 +110,8 @@ fn connect(device: &TestDevice, policy: &Value, key: &str) -> Connect {
 }
 
 #[tokio::test]
-async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_stay() {
-    let _turn = POLICIES.lock().await;
+async fn revoking_a_policy_key_closes_only_the_sessions_that_use_it() {
+    let _guard = POLICIES.lock().await;
     let policy = put("gateway", json!({ "rights": "DeviceConnect" })).await;
     let one = TestDevice::create("policies-one").await;
     let two = TestDevice::create("policies-two").await;
@@ -123,7 +123,7 @@ async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_s
     expect(200, upload(2, Method::POST, &rotate, "")).await;
     by_primary.expect_close().unwrap();
     for index in 0..3 {
-        let (_, code) = ask(node(index), &connect(&one, &policy, "primaryKey"));
+        let (_, code) = mqtt_connect(node(index), &connect(&one, &policy, "primaryKey"));
         assert_eq!(code, Some(NOT_AUTHORIZED), "node {index}");
     }
     by_secondary.send(&[0xc0, 0]);
@@ -137,7 +137,7 @@ async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_s
     println!("the permission is taken away");
     put("gateway", json!({ "rights": "RegistryRead" })).await;
     by_secondary.expect_close().unwrap();
-    let (_, code) = ask(node(1), &connect(&two, &policy, "secondaryKey"));
+    let (_, code) = mqtt_connect(node(1), &connect(&two, &policy, "secondaryKey"));
     assert_eq!(code, Some(NOT_AUTHORIZED));
 
     println!("the policy is deleted");
@@ -149,24 +149,27 @@ async fn sessions_that_a_key_opened_are_cut_with_it_and_those_of_the_other_key_s
     assert_eq!(
         own.receive().unwrap().unwrap().first,
         0xd0,
-        "its own key opened it"
+        "the session with the device's own key stays open"
     );
-    assert_eq!(ask(node(0), &one.connect_packet()).1, Some(ACCEPTED));
+    assert_eq!(
+        mqtt_connect(node(0), &one.connect_packet()).1,
+        Some(ACCEPTED)
+    );
 }
 
 #[tokio::test]
 async fn a_hub_has_at_most_sixteen_policies_ten_for_services_and_always_an_owner() {
-    let _turn = POLICIES.lock().await;
-    let there: Vec<Value> = owner(0)
+    let _guard = POLICIES.lock().await;
+    let existing: Vec<Value> = owner(0)
         .call(Method::GET, "/admin/policies", None)
         .await
         .unwrap();
     assert!(
-        there
+        existing
             .iter()
             .all(|policy| policy.get("primaryKey").is_none())
     );
-    let serving = there
+    let serving = existing
         .iter()
         .filter(|policy| {
             policy["rights"]
@@ -175,11 +178,11 @@ async fn a_hub_has_at_most_sixteen_policies_ten_for_services_and_always_an_owner
                 .contains("ServiceConnect")
         })
         .count();
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for number in serving..MAX_SERVICE_POLICIES {
         let name = format!("serving-{number}");
         put(&name, json!({ "rights": "ServiceConnect" })).await;
-        made.push(name);
+        created.push(name);
     }
     let request = |name: &str, rights: &str| {
         let body = json!({ "rights": rights });
@@ -187,15 +190,15 @@ async fn a_hub_has_at_most_sixteen_policies_ten_for_services_and_always_an_owner
     };
     let eleventh = request("serving", "ServiceConnect");
     expect_error(400, 400_004, "ArgumentInvalid", eleventh).await;
-    let most = Limits::default().max_policies as usize;
-    for number in there.len() + made.len()..most {
+    let max = Limits::default().max_policies as usize;
+    for number in existing.len() + created.len()..max {
         let name = format!("reading-{number}");
         put(&name, json!({ "rights": "RegistryRead" })).await;
-        made.push(name);
+        created.push(name);
     }
     let seventeenth = request("reading", "RegistryRead");
     expect_error(400, 400_004, "ArgumentInvalid", seventeenth).await;
-    for name in &made {
+    for name in &created {
         delete(name).await;
     }
 
@@ -208,7 +211,7 @@ async fn a_hub_has_at_most_sixteen_policies_ten_for_services_and_always_an_owner
         expect(200, request("iothubowner", ALL)).await["rights"],
         ALL
     );
-    // All four are there, as writing includes reading.
+    // The policy keeps all four rights, as writing includes reading.
     assert_eq!(expect(200, less).await["rights"], ALL);
     let less = request("iothubowner", "RegistryRead");
     expect_error(400, 400_003, "InvalidOperation", less).await;
@@ -220,7 +223,7 @@ const ALL: &str = "RegistryRead, RegistryWrite, ServiceConnect, DeviceConnect";
 
 #[tokio::test]
 async fn invalid_policies_and_stale_etags_are_refused() {
-    let _turn = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let request =
         |name: &str, body: Value| owner(2).authorized(Method::PUT, &path(name)).json(&body);
     for (name, body) in [

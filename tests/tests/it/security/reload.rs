@@ -9,7 +9,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::fixture::{RawMqtt, SOON, TestDevice, cluster, file, node};
+use crate::fixture::{RawMqtt, TestDevice, WAIT_TIMEOUT, cluster, file, node};
 
 /// Returns the development cluster's folder, which also holds its CA.
 fn folder() -> PathBuf {
@@ -40,7 +40,7 @@ fn on_disk() -> CertificateDer<'static> {
 }
 
 /// Returns the certificate from a full handshake. A resumed handshake would present none.
-fn shown(node: &DevNode, https: bool) -> CertificateDer<'static> {
+fn served_certificate(node: &DevNode, https: bool) -> CertificateDer<'static> {
     let mut roots = RootCertStore::empty();
     roots
         .add(CertificateDer::from_pem_slice(file().trust().unwrap().as_bytes()).unwrap())
@@ -62,15 +62,15 @@ fn shown(node: &DevNode, https: bool) -> CertificateDer<'static> {
     tls.peer_certificates().unwrap()[0].clone().into_owned()
 }
 
-async fn every_listener_shows_what_is_on_disk() {
-    let wanted = on_disk();
-    let done = until("the new certificate", SOON, async || {
+async fn wait_for_certificate_reload() {
+    let expected = on_disk();
+    let done = until("the new certificate", WAIT_TIMEOUT, async || {
         let old = file()
             .nodes
             .iter()
             .flat_map(|node| [(node, false), (node, true)]);
         let old = old
-            .filter(|(node, https)| shown(node, *https) != wanted)
+            .filter(|(node, https)| served_certificate(node, *https) != expected)
             .count();
         if old == 0 {
             Ok(())
@@ -94,39 +94,39 @@ fn ping(connection: &mut RawMqtt) {
 async fn new_handshakes_see_the_new_certificate_and_connections_stay() {
     let device = TestDevice::create("reload").await;
     let mut connection = device.attach(node(0));
-    every_listener_shows_what_is_on_disk().await;
+    wait_for_certificate_reload().await;
 
     println!("the files are replaced, and noticed");
     let before = on_disk();
     issue_again();
     assert_ne!(on_disk(), before);
-    every_listener_shows_what_is_on_disk().await;
+    wait_for_certificate_reload().await;
     ping(&mut connection);
 
-    println!("files that do not go together change nothing");
+    println!("a mismatched key and certificate change nothing");
     let key = folder().join("server-key.pem");
     let good = std::fs::read(&key).unwrap();
     std::fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
-    let complained = until("a complaint", SOON, async || {
+    let logged = until("a complaint", WAIT_TIMEOUT, async || {
         let log = cluster().node_log(node(1).id);
         if log.contains("the certificate is not replaced; the previous one stays") {
             Ok(())
         } else {
-            Err("nothing is told")
+            Err("not logged yet")
         }
     });
-    complained.await.unwrap();
-    assert_eq!(shown(node(1), false), on_disk());
+    logged.await.unwrap();
+    assert_eq!(served_certificate(node(1), false), on_disk());
     std::fs::write(&key, good).unwrap();
 
-    println!("SIGHUP has them read at once, and ends nothing");
+    println!("SIGHUP reloads the files and closes no connection");
     let pid = cluster().pid(node(2).id).unwrap();
     let hang_up = Command::new("kill")
         .args(["-HUP", &pid.to_string()])
         .status()
         .unwrap();
     assert!(hang_up.success());
-    every_listener_shows_what_is_on_disk().await;
+    wait_for_certificate_reload().await;
     ping(&mut connection);
     let mut another = device.attach_with(node(2), &device.connect_packet());
     ping(&mut another);

@@ -7,7 +7,8 @@ use roost_chaos::harness::until;
 use serde_json::Value;
 
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, Publish, SOON, TestDevice, ask, connack, file, node, owner,
+    ACCEPTED, Connect, NOT_AUTHORIZED, Publish, TestDevice, WAIT_TIMEOUT, connack, file,
+    mqtt_connect, node, owner,
 };
 use crate::sdk::python;
 
@@ -30,11 +31,11 @@ async fn the_sdk_sends_through_renewals_and_nothing_is_lost_and_no_will_is_fired
         "--renewals".into(),
         RENEWALS.to_string(),
     ];
-    let told = python::run("renewal.py", &arguments).await.unwrap();
-    let told: Value = serde_json::from_str(told.trim()).unwrap();
-    println!("renewals of a token under load: {told}");
-    let sent = told["sent"].as_u64().unwrap();
-    assert!(told["renewals"].as_u64().unwrap() >= RENEWALS, "{told}");
+    let output = python::run("renewal.py", &arguments).await.unwrap();
+    let output: Value = serde_json::from_str(output.trim()).unwrap();
+    println!("renewals of a token under load: {output}");
+    let sent = output["sent"].as_u64().unwrap();
+    assert!(output["renewals"].as_u64().unwrap() >= RENEWALS, "{output}");
 
     let events = device.events().await;
     let will =
@@ -64,7 +65,7 @@ fn short_lived(device: &TestDevice, seconds: u64) -> Connect {
 }
 
 #[tokio::test]
-async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
+async fn taking_over_with_a_new_token_fires_no_will_and_loses_no_message() {
     let device = TestDevice::create("renewal-raw").await;
     let with_will = |mut connect: Connect| {
         connect.will = Some((device.topic(), b"gone".to_vec()));
@@ -77,7 +78,7 @@ async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
         old.send(&publish.bytes());
     }
     // Reconnect at another node while the messages are in flight.
-    let (mut new, code) = ask(node(1), &with_will(device.connect_packet()));
+    let (mut new, code) = mqtt_connect(node(1), &with_will(device.connect_packet()));
     assert_eq!(code, Some(ACCEPTED));
     let mut acknowledged = 0;
     while let Some(packet) = old.receive().unwrap() {
@@ -112,13 +113,13 @@ async fn taking_over_with_a_new_token_fires_no_will_and_keeps_what_was_sent() {
 }
 
 #[tokio::test]
-async fn a_session_outlives_its_token_by_the_grace_and_then_counts_as_gone() {
+async fn a_session_outlives_its_token_by_the_grace_period_and_is_then_disconnected() {
     let device = TestDevice::create("renewal-expiry").await;
     let connect = short_lived(&device, 6);
     let mut connection = device.attach_with(node(2), &connect);
     connection.expect_close().unwrap();
     assert_eq!(connack(&connect), Some(NOT_AUTHORIZED));
-    let gone = until("the end of the session", SOON, async || {
+    let gone = until("the end of the session", WAIT_TIMEOUT, async || {
         let document = owner(0).device(&device.id).await.unwrap();
         match document["connectionState"].as_str() {
             Some("Disconnected") => Ok(()),

@@ -11,11 +11,11 @@ use roost_model::{ConnectionString, HubName, Role, SymmetricKey, encode_resource
 use serde_json::{Value, json};
 
 use super::callers::{fill, rows};
-use super::permissions::{NO_VERSION, RIGHTS, routes};
+use super::permissions::{RIGHTS, UNKNOWN_ETAG, routes};
 use super::tools::{expect, expect_error};
-use crate::fixture::{SOON, TestCluster};
+use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
-/// The roles that may read, and those that may change, what is below a path. The first row that matches counts.
+/// Each path prefix, the roles that may read it, and those that may write it. The first matching row applies.
 ///
 /// `r` reader, `c` consumer, `t` twin-contributor, `g` registry-contributor, `C` contributor, `u` tunnel-user, `o` owner.
 const ROLES: &str = "
@@ -84,17 +84,17 @@ fn key() -> SymmetricKey {
 }
 
 struct Hub {
-    own: TestCluster,
+    cluster: TestCluster,
     name: HubName,
 }
 
 impl Hub {
     /// Starts a hub that has a policy for each role, and one of everything that has keys.
     async fn start() -> Hub {
-        let own = TestCluster::start("roles", 1, &[]).await;
-        let caller = own.call(Method::GET, "/admin/whoami", None).await;
+        let cluster = TestCluster::start("roles", 1, &[]).await;
+        let caller = cluster.call(Method::GET, "/admin/whoami", None).await;
         let name = HubName::parse(caller["hub"].as_str().unwrap()).unwrap();
-        let hub = Hub { own, name };
+        let hub = Hub { cluster, name };
         for role in Role::ALL {
             hub.put_policy(role.name(), &[role.name()]).await;
         }
@@ -110,7 +110,7 @@ impl Hub {
             ("/enrollments/lamp", &enrollment),
             ("/enrollmentGroups/lamp", &group),
         ] {
-            hub.own.call(Method::PUT, path, Some(body)).await;
+            hub.cluster.call(Method::PUT, path, Some(body)).await;
         }
         hub
     }
@@ -118,7 +118,7 @@ impl Hub {
     async fn put_policy(&self, name: &str, roles: &[&str]) {
         let body = json!({ "roles": roles, "primaryKey": key().to_base64() });
         let path = format!("/admin/policies/{name}");
-        let policy = self.own.call(Method::PUT, &path, Some(&body)).await;
+        let policy = self.cluster.call(Method::PUT, &path, Some(&body)).await;
         assert_eq!(policy["roles"], body["roles"]);
     }
 
@@ -133,15 +133,16 @@ impl Hub {
     }
 
     fn request(&self, policy: &str, method: Method, path: &str) -> reqwest::RequestBuilder {
-        self.own
+        self.cluster
             .owner()
             .request(method, path)
             .header("Authorization", self.token(policy))
     }
 
     fn connect(&self, policy: &str) -> Peer {
-        let address = self.own.node(1).amqp_address();
-        let mut peer = Peer::open(address, self.own.trust().config(), SOON.limit).unwrap();
+        let address = self.cluster.node(1).amqp_address();
+        let mut peer =
+            Peer::open(address, self.cluster.trust().config(), WAIT_TIMEOUT.limit).unwrap();
         assert_eq!(peer.put_token(&self.token(policy)).unwrap(), 200);
         peer
     }
@@ -163,7 +164,7 @@ async fn a_role_allows_its_operations_and_links_and_nothing_else() {
     check_links(&hub);
     check_commands(&hub).await;
 
-    hub.own.restart().await;
+    hub.cluster.restart().await;
     let caller = expect(
         200,
         hub.request("tunnel-user", Method::GET, "/admin/whoami"),
@@ -203,7 +204,7 @@ async fn check_keys(hub: &Hub) {
 
 async fn check_operations(hub: &Hub) {
     assert_eq!(Role::ALL.len(), LETTERS.len());
-    let client = hub.own.owner();
+    let client = hub.cluster.owner();
     let rights = rows(RIGHTS);
     let mut wrong = Vec::new();
     for (role, letter) in Role::ALL.iter().zip(LETTERS.chars()) {
@@ -221,7 +222,7 @@ async fn check_operations(hub: &Hub) {
             };
             let request = client
                 .request(method.parse().unwrap(), &fill(template, LAMP))
-                .header("If-Match", NO_VERSION)
+                .header("If-Match", UNKNOWN_ETAG)
                 .header("Authorization", hub.token(role.name()));
             let response = request.send().await.unwrap();
             let status = response.status();
@@ -265,7 +266,7 @@ fn check_links(hub: &Hub) {
     }
 }
 
-/// A link or stream ends with the action that it relies on, although its token still allows others.
+/// A link or stream closes when its permission is revoked, even if its token keeps other permissions.
 async fn check_revocation(hub: &Hub) {
     hub.put_policy("demoted", &["owner"]).await;
     let mut peer = hub.connect("demoted");
@@ -293,7 +294,7 @@ async fn check_revocation(hub: &Hub) {
 }
 
 async fn check_commands(hub: &Hub) {
-    let operator = hub.own.operator(1);
+    let operator = hub.cluster.operator(1);
     let create = [
         "policy",
         "create",
@@ -307,7 +308,7 @@ async fn check_commands(hub: &Hub) {
     let shown = operator.run(&update).await.unwrap();
     assert!(!shown.contains("role reader"), "{shown}");
 
-    let request = hub.own.request(Method::PUT, "/admin/policies/grafana");
+    let request = hub.cluster.request(Method::PUT, "/admin/policies/grafana");
     expect_error(
         400,
         400_004,

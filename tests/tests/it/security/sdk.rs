@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::authorities::with_authority;
+use super::authorities::with_ca;
 use super::tools::{create, self_signed};
 use crate::fixture::{TestCertificate, file, node, owner, scratch};
 use crate::sdk::{node_js, python};
@@ -19,7 +19,7 @@ fn write(run: &str, certificate: &TestCertificate) -> PathBuf {
 }
 
 /// Sends over MQTT or WebSockets to every node; then with a certificate that is refused.
-async fn story(id: &str, certificate: &TestCertificate, stranger: &TestCertificate) {
+async fn run_scenario(id: &str, certificate: &TestCertificate, untrusted: &TestCertificate) {
     let partitions = owner(0).partition_count().await.unwrap();
     let device = id.parse().unwrap();
     let partition = roost_model::partition_of(&device, partitions).get();
@@ -29,12 +29,12 @@ async fn story(id: &str, certificate: &TestCertificate, stranger: &TestCertifica
     for index in 0..3 {
         for websockets in [false, true] {
             let run = format!("{id}-{index}-{websockets}");
-            let told = send(id, &pem, index, websockets, &run).await.unwrap();
-            println!("{run}: {}", told.trim());
+            let output = send(id, &pem, index, websockets, &run).await.unwrap();
+            println!("{run}: {}", output.trim());
             runs.push(run);
         }
     }
-    let refused = write(&format!("{id}-stranger"), stranger);
+    let refused = write(&format!("{id}-stranger"), untrusted);
     for websockets in [false, true] {
         let error = send(id, &refused, 1, websockets, "stranger")
             .await
@@ -44,10 +44,10 @@ async fn story(id: &str, certificate: &TestCertificate, stranger: &TestCertifica
     }
     let events = owner(2).events(partition, begin).await.unwrap();
     for run in runs {
-        let mine = events
+        let matching = events
             .iter()
             .filter(|event| event.system("correlation-id") == Some(&run));
-        assert_eq!(mine.count(), COUNT, "{run}");
+        assert_eq!(matching.count(), COUNT, "{run}");
     }
     let by_certificate = events
         .iter()
@@ -91,32 +91,32 @@ async fn a_device_with_a_self_signed_certificate_sends_over_both_transports_to_e
     let certificate = TestCertificate::self_signed("sdk-x509-self");
     let [sha1, _] = certificate.thumbprints();
     create("sdk-x509-self", self_signed(&sha1, None)).await;
-    let stranger = TestCertificate::self_signed("sdk-x509-self");
-    story("sdk-x509-self", &certificate, &stranger).await;
+    let untrusted = TestCertificate::self_signed("sdk-x509-self");
+    run_scenario("sdk-x509-self", &certificate, &untrusted).await;
 }
 
 #[tokio::test]
 async fn a_device_with_a_ca_signed_certificate_sends_over_both_transports_to_every_node() {
-    with_authority("sdk", async |authority| {
+    with_ca("sdk", async |authority| {
         create("sdk-x509-ca", json!({ "type": "certificateAuthority" })).await;
         let certificate = authority.issue_through("Factory", "sdk-x509-ca");
-        let stranger = authority.issue("sdk-x509-ca-other");
-        story("sdk-x509-ca", &certificate, &stranger).await;
+        let untrusted = authority.issue("sdk-x509-ca-other");
+        run_scenario("sdk-x509-ca", &certificate, &untrusted).await;
     })
     .await;
 }
 
 #[tokio::test]
-async fn the_npm_sdk_shows_certificates_over_amqp() {
+async fn the_npm_sdk_presents_certificates_over_amqp() {
     let id = "sdk-x509-amqp";
     let certificate = TestCertificate::self_signed(id);
-    let stranger = TestCertificate::self_signed(id);
+    let untrusted = TestCertificate::self_signed(id);
     create(id, self_signed(&certificate.thumbprints()[0], None)).await;
     let partitions = owner(0).partition_count().await.unwrap();
     let partition = roost_model::partition_of(&id.parse().unwrap(), partitions).get();
     let begin = owner(0).end_of(partition).await.unwrap();
     let pem = write(id, &certificate);
-    let other = write(&format!("{id}-other"), &stranger);
+    let other = write(&format!("{id}-other"), &untrusted);
     let host = node(1).address.to_string();
     let arguments = [
         ("host", host.as_str()),
@@ -127,10 +127,10 @@ async fn the_npm_sdk_shows_certificates_over_amqp() {
     ];
     node_js::run("certificate.js", &arguments).await.unwrap();
     let events = owner(2).events(partition, begin).await.unwrap();
-    let mine = events
+    let matching = events
         .iter()
         .filter(|event| event.system("correlation-id") == Some(id));
-    let methods = mine.map(|event| event.system("iothub-connection-auth-method"));
+    let methods = matching.map(|event| event.system("iothub-connection-auth-method"));
     let methods: Vec<_> = methods.map(|one| one.unwrap_or_default()).collect();
     assert_eq!(methods.len(), 20);
     let expected = r#""scope":"device","type":"x509""#;

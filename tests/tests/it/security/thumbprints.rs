@@ -1,15 +1,17 @@
-//! `selfSigned`: certificates that the hub knows by their thumbprints.
+//! `selfSigned`: certificates that the hub identifies by their thumbprints.
 
 use reqwest::Method;
 use serde_json::json;
 
-use super::tools::{answers, connect, create, expect, expect_error, log_tells, path, self_signed};
+use super::tools::{
+    connack_codes, connect, create, expect, expect_error, path, self_signed, wait_for_log,
+};
 use crate::fixture::{
-    ACCEPTED, NOT_AUTHORIZED, Publish, TestCertificate, ask_with, file, node, owner,
+    ACCEPTED, NOT_AUTHORIZED, Publish, TestCertificate, file, mqtt_connect_with, node, owner,
 };
 
-const YES: [Option<u8>; 2] = [Some(ACCEPTED); 2];
-const NO: [Option<u8>; 2] = [Some(NOT_AUTHORIZED); 2];
+const BOTH_ACCEPTED: [Option<u8>; 2] = [Some(ACCEPTED); 2];
+const BOTH_REFUSED: [Option<u8>; 2] = [Some(NOT_AUTHORIZED); 2];
 
 #[tokio::test]
 async fn the_primary_and_secondary_certificates_authenticate_at_every_node() {
@@ -20,13 +22,21 @@ async fn the_primary_and_secondary_certificates_authenticate_at_every_node() {
     let authentication = self_signed(&sha256, Some(&sha1.to_lowercase()));
     let device = create("x509-both", authentication).await;
     for index in 0..3 {
-        assert_eq!(answers(node(index), &device, &first), YES, "primary");
-        assert_eq!(answers(node(index), &device, &second), YES, "secondary");
+        assert_eq!(
+            connack_codes(node(index), &device, &first),
+            BOTH_ACCEPTED,
+            "primary"
+        );
+        assert_eq!(
+            connack_codes(node(index), &device, &second),
+            BOTH_ACCEPTED,
+            "secondary"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_thumbprint_is_taken_as_openssl_and_the_windows_dialog_show_it() {
+async fn a_thumbprint_is_accepted_as_openssl_and_the_windows_dialog_show_it() {
     let certificate = TestCertificate::self_signed("shown");
     let [_, sha256] = certificate.thumbprints();
     let pairs = |between: &str| {
@@ -37,25 +47,29 @@ async fn a_thumbprint_is_taken_as_openssl_and_the_windows_dialog_show_it() {
     let windows = format!("\u{200e}{}", pairs(" ").to_lowercase());
     for (id, shown) in [("x509-openssl", openssl), ("x509-windows", windows)] {
         let device = create(id, self_signed(&shown, None)).await;
-        assert_eq!(answers(node(1), &device, &certificate), YES, "{shown}");
+        assert_eq!(
+            connack_codes(node(1), &device, &certificate),
+            BOTH_ACCEPTED,
+            "{shown}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_certificate_that_does_not_fit_is_answered_with_connack_5_and_its_reason_in_the_log() {
+async fn a_mismatched_certificate_is_answered_with_connack_5_and_its_reason_in_the_log() {
     let own = TestCertificate::self_signed("x509-wrong");
     let [_, sha256] = own.thumbprints();
     let device = create("x509-wrong", self_signed(&sha256, None)).await;
 
-    let stranger = TestCertificate::self_signed("x509-wrong");
-    assert_eq!(answers(node(0), &device, &stranger), NO);
-    let [_, found] = stranger.thumbprints();
-    let told = format!("the certificate's thumbprint {found} is not one of the identity's");
-    log_tells(&device, &told).await;
+    let untrusted = TestCertificate::self_signed("x509-wrong");
+    assert_eq!(connack_codes(node(0), &device, &untrusted), BOTH_REFUSED);
+    let [_, found] = untrusted.thumbprints();
+    let expected = format!("the certificate's thumbprint {found} is not one of the identity's");
+    wait_for_log(&device, &expected).await;
 
-    let (_, code) = crate::fixture::ask(node(1), &connect(&device));
+    let (_, code) = crate::fixture::mqtt_connect(node(1), &connect(&device));
     assert_eq!(code, Some(NOT_AUTHORIZED));
-    log_tells(
+    wait_for_log(
         &device,
         "neither a shared access signature nor a client certificate",
     )
@@ -64,13 +78,13 @@ async fn a_certificate_that_does_not_fit_is_answered_with_connack_5_and_its_reas
     let old = TestCertificate::self_signed_and_expired("x509-old");
     let [_, sha256] = old.thumbprints();
     let expired = create("x509-expired", self_signed(&sha256, None)).await;
-    assert_eq!(answers(node(2), &expired, &old), NO);
-    log_tells(&expired, "the certificate expired at 2001-01-01").await;
+    assert_eq!(connack_codes(node(2), &expired, &old), BOTH_REFUSED);
+    wait_for_log(&expired, "the certificate expired at 2001-01-01").await;
 
     // A device registered with a key cannot authenticate with a certificate.
     let with_key = create("x509-key", json!({ "type": "sas" })).await;
-    assert_eq!(answers(node(0), &with_key, &own), NO);
-    log_tells(
+    assert_eq!(connack_codes(node(0), &with_key, &own), BOTH_REFUSED);
+    wait_for_log(
         &with_key,
         "the identity does not authenticate with a certificate",
     )
@@ -88,7 +102,7 @@ async fn events_carry_the_senders_authentication_method() {
     let begin = owner(0).end_of(partition).await.unwrap();
 
     let tls = certificate.tls(rustls::ALL_VERSIONS);
-    let (mut connection, code) = ask_with(node(1), &connect(&module), tls);
+    let (mut connection, code) = mqtt_connect_with(node(1), &connect(&module), tls);
     assert_eq!(code, Some(ACCEPTED));
     let topic = "devices/x509-stamp/modules/m/messages/events/";
     connection.send(&Publish::new(topic, "over MQTT").bytes());
@@ -102,16 +116,16 @@ async fn events_carry_the_senders_authentication_method() {
     let host = &file().hostname;
     let post = |client: &reqwest::Client| client.post(&url).header("Host", host).body("over HTTPS");
     expect(204, post(&https)).await;
-    let stranger = TestCertificate::self_signed("any").https();
-    expect_error(401, 401_003, "IotHubUnauthorized", post(&stranger)).await;
+    let untrusted = TestCertificate::self_signed("any").https();
+    expect_error(401, 401_003, "IotHubUnauthorized", post(&untrusted)).await;
 
     let events = owner(0).events(partition, begin).await.unwrap();
-    let mine: Vec<_> = events
+    let matching: Vec<_> = events
         .iter()
         .filter(|event| event.device() == "x509-stamp")
         .collect();
-    assert_eq!(mine.len(), 2);
-    for event in mine {
+    assert_eq!(matching.len(), 2);
+    for event in matching {
         let method = event.system("iothub-connection-auth-method").unwrap();
         assert!(
             method.contains(r#""scope":"module","type":"x509""#),
@@ -121,13 +135,13 @@ async fn events_carry_the_senders_authentication_method() {
 }
 
 #[tokio::test]
-async fn another_thumbprint_cuts_the_session_of_the_old_one() {
+async fn a_new_thumbprint_closes_the_session_of_the_old_one() {
     let old = TestCertificate::self_signed("old");
     let new = TestCertificate::self_signed("new");
     let [_, sha256] = old.thumbprints();
     let device = create("x509-changed", self_signed(&sha256, None)).await;
     let tls = old.tls(rustls::ALL_VERSIONS);
-    let (mut connection, code) = ask_with(node(1), &connect(&device), tls);
+    let (mut connection, code) = mqtt_connect_with(node(1), &connect(&device), tls);
     assert_eq!(code, Some(ACCEPTED));
 
     let mut document = owner(0).device(&device.device).await.unwrap();
@@ -140,7 +154,7 @@ async fn another_thumbprint_cuts_the_session_of_the_old_one() {
     expect(200, update).await;
     connection.expect_close().unwrap();
     for index in 0..3 {
-        assert_eq!(answers(node(index), &device, &old), NO);
-        assert_eq!(answers(node(index), &device, &new), YES);
+        assert_eq!(connack_codes(node(index), &device, &old), BOTH_REFUSED);
+        assert_eq!(connack_codes(node(index), &device, &new), BOTH_ACCEPTED);
     }
 }

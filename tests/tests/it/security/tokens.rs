@@ -10,8 +10,8 @@ use roost_model::{Timestamp, encode_resource, sign};
 use serde_json::json;
 
 use crate::fixture::{
-    Connect, NOT_AUTHORIZED, RawAmqp, TELEMETRY, TestCluster, TestDevice, accepted, connack, node,
-    owner, telemetry_of,
+    Connect, NOT_AUTHORIZED, RawAmqp, TELEMETRY, TestCluster, TestDevice, connack, node, owner,
+    send_telemetry, telemetry_address,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -23,7 +23,7 @@ fn token(device: &TestDevice, endpoint: &str, expiry: Timestamp) -> String {
 }
 
 #[tokio::test]
-async fn a_token_for_an_endpoint_opens_no_other_route_and_no_mqtt_session() {
+async fn a_token_for_an_endpoint_authorizes_no_other_route_and_no_mqtt_session() {
     let device = TestDevice::create("endpoint-https").await;
     let hub = owner(0);
     for (endpoint, method, path, status) in [
@@ -61,10 +61,10 @@ async fn each_amqp_link_needs_a_token_that_covers_its_address() {
     peer.attached(&frames::attach(
         TELEMETRY,
         Role::Sender,
-        &telemetry_of(&device),
+        &telemetry_address(&device),
     ))
     .unwrap();
-    accepted(&mut peer, b"x");
+    send_telemetry(&mut peer, b"x");
 
     let twin = |handle| frames::attach(handle, Role::Sender, "/devices/endpoint-amqp/twin");
     let refused = peer.attach(&twin(10)).unwrap().unwrap_err();

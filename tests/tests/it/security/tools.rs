@@ -6,7 +6,8 @@ use rustls::version::{TLS12, TLS13};
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    Connect, SOON, TestCertificate, ask_with, assert_error, cluster, file, node, owner,
+    Connect, TestCertificate, WAIT_TIMEOUT, assert_error, cluster, file, mqtt_connect_with, node,
+    owner,
 };
 
 /// Creates an identity with this authentication.
@@ -21,16 +22,16 @@ pub(crate) async fn create(identity: &str, authentication: Value) -> Identity {
             "deviceId": device, "moduleId": module.as_str(), "authentication": authentication
         }),
     };
-    let answer: Value = owner(0)
+    let response: Value = owner(0)
         .call(Method::PUT, &path(&identity), Some(&body))
         .await
         .unwrap();
-    assert!(answer["etag"].is_string(), "{answer}");
+    assert!(response["etag"].is_string(), "{response}");
     identity
 }
 
 /// Returns a client that uses `policy` at the node with this index.
-pub(crate) async fn bearer(index: usize, policy: &str) -> ServiceClient {
+pub(crate) async fn policy_client(index: usize, policy: &str) -> ServiceClient {
     let path = format!("/admin/policies/{policy}");
     let found: Value = owner(0).call(Method::GET, &path, None).await.unwrap();
     let host = &file().hostname;
@@ -68,21 +69,21 @@ pub(super) fn connect(identity: &Identity) -> Connect {
 }
 
 /// Connects with a client certificate over TLS 1.2 and 1.3 to get the node's CONNACK.
-pub(super) fn answers(
+pub(super) fn connack_codes(
     node: &DevNode,
     identity: &Identity,
     certificate: &TestCertificate,
 ) -> [Option<u8>; 2] {
     [&TLS12, &TLS13].map(|version| {
         let tls = certificate.tls(&[version]);
-        ask_with(node, &connect(identity), tls).1
+        mqtt_connect_with(node, &connect(identity), tls).1
     })
 }
 
 /// Waits until any node logs a line about `identity` that contains `text`.
-pub(super) async fn log_tells(identity: &Identity, text: &str) {
+pub(super) async fn wait_for_log(identity: &Identity, text: &str) {
     let id = identity.to_string();
-    let told = until("a line in a log", SOON, async || {
+    let logged = until("a line in a log", WAIT_TIMEOUT, async || {
         let nodes = file().nodes.iter();
         let found = nodes.map(|node| cluster().node_log(node.id)).any(|log| {
             log.lines()
@@ -91,10 +92,10 @@ pub(super) async fn log_tells(identity: &Identity, text: &str) {
         if found {
             Ok(())
         } else {
-            Err(format!("nothing about {id} says {text:?}"))
+            Err(format!("no line about {id} contains {text:?}"))
         }
     });
-    told.await.unwrap();
+    logged.await.unwrap();
 }
 
 /// Builds an owner request with a raw body.
@@ -104,15 +105,15 @@ pub(super) fn upload(index: usize, method: Method, path: &str, body: &str) -> Re
 
 /// Asserts the response status and returns the JSON body, or null.
 pub(super) async fn expect(status: u16, request: RequestBuilder) -> Value {
-    let answer = request.send().await.unwrap();
-    let found = answer.status().as_u16();
-    let text = answer.text().await.unwrap();
+    let response = request.send().await.unwrap();
+    let found = response.status().as_u16();
+    let text = response.text().await.unwrap();
     assert_eq!(found, status, "{text}");
     serde_json::from_str(&text).unwrap_or_default()
 }
 
 /// Asserts that the response has this error in both its header and its body.
 pub(super) async fn expect_error(status: u16, code: u64, name: &str, request: RequestBuilder) {
-    let answer = request.send().await.unwrap();
-    assert_error(name, answer, status, name, code).await;
+    let response = request.send().await.unwrap();
+    assert_error(name, response, status, name, code).await;
 }

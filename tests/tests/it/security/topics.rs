@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use roost_mqtt::azure;
 
-use super::callers::{Caller, fill, identities, policies, rows, strangers};
+use super::callers::{Caller, fill, identities, policies, rows, unauthenticated};
 use crate::fixture::{
-    ACCEPTED, Connect, NOT_AUTHORIZED, Packet, Publish, RawMqtt, ask, file, node,
+    ACCEPTED, Connect, NOT_AUTHORIZED, Packet, Publish, RawMqtt, file, mqtt_connect, node,
 };
 
 /// Client ids, and whose credentials connect as them; see [`Caller`] for the names. All others get CONNACK 5.
@@ -86,17 +86,17 @@ fn connect(client: &str, caller: &Caller) -> Connect {
 }
 
 #[tokio::test]
-async fn every_credential_connects_as_whom_the_table_says_and_as_nobody_else() {
+async fn every_credential_connects_only_with_the_client_ids_in_the_table() {
     let lamp = "clients-lamp";
     let mut callers = identities(lamp, "clients-edge").await;
     callers.extend(policies(lamp).await);
-    callers.extend(strangers(lamp));
+    callers.extend(unauthenticated(lamp));
     let mut wrong = Vec::new();
     for (index, caller) in callers.iter().enumerate() {
-        for ((_, template), may) in &rows(CLIENTS) {
+        for ((_, template), allowed) in &rows(CLIENTS) {
             let client = fill(template, caller.device);
-            let (_, code) = ask(node(index % 3), &connect(&client, caller));
-            let expected = if may.contains(caller.name) {
+            let (_, code) = mqtt_connect(node(index % 3), &connect(&client, caller));
+            let expected = if allowed.contains(caller.name) {
                 ACCEPTED
             } else {
                 NOT_AUTHORIZED
@@ -112,7 +112,7 @@ async fn every_credential_connects_as_whom_the_table_says_and_as_nobody_else() {
 /// A connection of the caller as itself.
 fn attach(index: usize, caller: &Caller) -> RawMqtt {
     let client = caller.identity.as_ref().unwrap().to_string();
-    let (connection, code) = ask(node(index % 3), &connect(&client, caller));
+    let (connection, code) = mqtt_connect(node(index % 3), &connect(&client, caller));
     assert_eq!(code, Some(ACCEPTED), "{client}");
     connection
 }
@@ -128,37 +128,37 @@ fn publishes(connection: &mut RawMqtt, topic: &str) -> bool {
 }
 
 #[tokio::test]
-async fn every_client_has_the_topics_that_the_table_says_and_no_others() {
+async fn every_client_has_the_topics_listed_in_the_table_and_no_others() {
     let mut wrong = Vec::new();
     let callers = identities("topics-lamp", "topics-edge").await;
     for (index, caller) in callers.iter().enumerate() {
-        let mut compare = |topic: &str, may: bool, is: bool| {
-            if may != is {
-                wrong.push(format!("{}: {topic}: {is}", caller.name));
+        let mut compare = |topic: &str, allowed: bool, actual: bool| {
+            if allowed != actual {
+                wrong.push(format!("{}: {topic}: {actual}", caller.name));
             }
         };
         let topics = |table| -> BTreeMap<String, bool> {
             let rows = rows(table).into_iter();
-            let rows = rows.map(|((_, template), may)| {
-                let may = may.contains("*") || may.contains(caller.name);
-                (fill(&template, caller.device), may)
+            let rows = rows.map(|((_, template), allowed)| {
+                let allowed = allowed.contains("*") || allowed.contains(caller.name);
+                (fill(&template, caller.device), allowed)
             });
             rows.collect()
         };
         let mut connection = attach(index, caller);
-        for (topic, may) in topics(PUBLISHED) {
-            let is_taken = publishes(&mut connection, &topic);
-            compare(&topic, may, is_taken);
-            if !is_taken {
+        for (topic, allowed) in topics(PUBLISHED) {
+            let is_accepted = publishes(&mut connection, &topic);
+            compare(&topic, allowed, is_accepted);
+            if !is_accepted {
                 connection = attach(index, caller);
             }
         }
         let filters = topics(SUBSCRIBED);
-        let asked: Vec<_> = filters.keys().map(|filter| (filter.as_str(), 1)).collect();
-        let granted = connection.subscribed(&asked);
+        let requested: Vec<_> = filters.keys().map(|filter| (filter.as_str(), 1)).collect();
+        let granted = connection.subscribed(&requested);
         assert_eq!(granted.len(), filters.len());
-        for ((filter, may), code) in filters.iter().zip(granted) {
-            compare(filter, *may, code != 0x80);
+        for ((filter, allowed), code) in filters.iter().zip(granted) {
+            compare(filter, *allowed, code != 0x80);
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

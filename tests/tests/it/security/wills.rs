@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_chaos::harness::until;
 use serde_json::{Value, json};
 
-use crate::fixture::{Connect, SOON, TestDevice, node, owner};
+use crate::fixture::{Connect, TestDevice, WAIT_TIMEOUT, node, owner};
 
 async fn put(path: &str, body: Value) {
     let _: Value = owner(0).call(Method::PUT, path, Some(&body)).await.unwrap();
@@ -37,7 +37,7 @@ async fn a_will_is_dropped_if_its_client_has_lost_the_topic() {
         put(&login, json!({"profile": "wills"})).await;
         drop(connections);
         let path = format!("/devices/{id}/modules");
-        let ended = until("the end of both sessions", SOON, async || {
+        let ended = until("the end of both sessions", WAIT_TIMEOUT, async || {
             let modules: Value = owner(0).call(Method::GET, &path, None).await.unwrap();
             (modules == json!([]))
                 .then_some(())

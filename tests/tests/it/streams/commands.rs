@@ -15,12 +15,14 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::ends::{self, Running, assert_echoes, assert_reset, echo_server, echoing};
+use super::ends::{self, Running, assert_echoes, assert_reset, connect_to_echo, echo_server};
 use super::protocol::online;
 use super::raw::{Ticket, assert_closed, receive};
 use crate::cli::roost as output_of;
-use crate::fixture::{Publish, SOON, TestCertificate, TestDevice, file, node, owner, scratch};
-use crate::security::authorities::with_authority;
+use crate::fixture::{
+    Publish, TestCertificate, TestDevice, WAIT_TIMEOUT, file, node, owner, scratch,
+};
+use crate::security::authorities::with_ca;
 
 pub(super) fn roost(line: &str) -> Command {
     ends::roost(file().ca.parent().unwrap(), line)
@@ -64,7 +66,7 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
     let port = tunnel.port_to("echo").await;
 
     println!("one client writes and never reads");
-    let mut stalled = echoing(port).await;
+    let mut stalled = connect_to_echo(port).await;
     let block = vec![7; 1 << 20];
     let mut sent = 0;
     while timeout(Duration::from_secs(1), stalled.write_all(&block))
@@ -95,7 +97,7 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
 
     println!("the 65th connection gets a second tunnel");
     drop(stalled);
-    let mut open = join_all((0..65).map(|_| echoing(port))).await;
+    let mut open = join_all((0..65).map(|_| connect_to_echo(port))).await;
     let streams = streams_of("tunnel-many/roost-agent").await;
     assert_eq!(streams.len(), 2);
     for stream in streams {
@@ -107,7 +109,7 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
     tunnel
         .line_with("the tunnel has ended: closed by an operator")
         .await;
-    echoing(port).await;
+    connect_to_echo(port).await;
 }
 
 #[tokio::test]
@@ -121,14 +123,23 @@ async fn an_aborted_download_ends_at_the_device_too() {
         .await
         .unwrap();
     client.shutdown().await.unwrap();
-    let (mut served, _) = timeout(SOON.limit, server.accept()).await.unwrap().unwrap();
+    let (mut served, _) = timeout(WAIT_TIMEOUT.limit, server.accept())
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(served.read(&mut [0]).await.unwrap(), 0);
     served.write_u8(1).await.unwrap();
     assert_eq!(client.read_u8().await.unwrap(), 1);
     drop(client);
     let mut endless = tokio::io::repeat(0);
-    let written = timeout(SOON.limit, tokio::io::copy(&mut endless, &mut served)).await;
-    written.expect("the server is told").unwrap_err();
+    let written = timeout(
+        WAIT_TIMEOUT.limit,
+        tokio::io::copy(&mut endless, &mut served),
+    )
+    .await;
+    written
+        .expect("the server's write fails in time")
+        .unwrap_err();
 }
 
 #[tokio::test]
@@ -157,7 +168,7 @@ async fn input_outlives_the_targets_half_close_and_an_agents_death_is_a_reset() 
 }
 
 #[tokio::test]
-async fn what_cannot_be_reached_is_refused_with_its_cause() {
+async fn an_unreachable_target_is_refused_with_its_cause() {
     let device = TestDevice::create("tunnel-refused").await;
     let stdio = |target: &str| {
         roost(&format!(
@@ -184,9 +195,9 @@ async fn what_cannot_be_reached_is_refused_with_its_cause() {
     assert_fails(of_policy, "belongs to a policy").await;
 
     println!("another device's key creates no module");
-    let mut stranger = TestDevice::create("tunnel-stranger").await;
-    stranger.credential.identity = device.credential.identity.clone();
-    Running::start(&mut agent_of(&stranger, "--allow 22"))
+    let mut impostor = TestDevice::create("tunnel-stranger").await;
+    impostor.credential.identity = device.credential.identity.clone();
+    Running::start(&mut agent_of(&impostor, "--allow 22"))
         .line_with("not authorized")
         .await;
     let modules: Vec<Value> = owner(0)
@@ -242,7 +253,7 @@ async fn a_device_without_the_agent_gets_a_stream_for_each_connection() {
         client.write_u8(number).await.unwrap();
         let offer = device.next_offer().await;
         assert_eq!(offer.name, "22");
-        device.answer(&offer, 200).await;
+        device.respond(&offer, 200).await;
         let mut socket = offer.ticket.open(&owner(1)).await.unwrap();
         assert_eq!(receive(&mut socket).await, Message::binary(vec![number]));
         socket.send(Message::binary("answer")).await.unwrap();
@@ -250,13 +261,13 @@ async fn a_device_without_the_agent_gets_a_stream_for_each_connection() {
     }
     let ((mut first, ended), (second, mut left)) = (open.remove(0), open.remove(0));
     drop((ended, second));
-    let mut answer = String::new();
-    first.read_to_string(&mut answer).await.unwrap();
-    assert_eq!(answer, "answer");
+    let mut response = String::new();
+    first.read_to_string(&mut response).await.unwrap();
+    assert_eq!(response, "answer");
     assert_closed(&mut left, 1000, "").await;
 
     let _rejected = TcpStream::connect(port).await.unwrap();
-    device.answer(&device.next_offer().await, 400).await;
+    device.respond(&device.next_offer().await, 400).await;
     tunnel.line_with("has rejected the stream").await;
 }
 
@@ -272,16 +283,19 @@ async fn the_stream_of_an_azure_service_goes_to_the_named_target_or_the_first() 
     let _agent = Running::agent(&mut agent_of(&device, &options)).await;
     for (name, server) in [("web", web), ("TestStream", first)] {
         let path = format!("/twins/tunnel-azure-service/modules/roost-agent/streams/{name}");
-        let answer = owner(2)
+        let response = owner(2)
             .authorized(Method::POST, &path)
             .send()
             .await
             .unwrap();
-        let mut socket = Ticket::of(&answer).open(&owner(2)).await.unwrap();
+        let mut socket = Ticket::of(&response).open(&owner(2)).await.unwrap();
         socket.send(Message::binary(vec![1])).await.unwrap();
         server.set_nonblocking(true).unwrap();
         let server = TcpListener::from_std(server).unwrap();
-        let (mut served, _) = timeout(SOON.limit, server.accept()).await.unwrap().unwrap();
+        let (mut served, _) = timeout(WAIT_TIMEOUT.limit, server.accept())
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(served.read_u8().await.unwrap(), 1);
         served.write_u8(2).await.unwrap();
         drop(served);
@@ -304,7 +318,7 @@ async fn with_certificate(id: &str, certificate: &TestCertificate) -> ([Running;
         .env("ROOST_CA", &file().ca);
     let agent = Running::agent(agent.env("ROOST_CERTIFICATE", &pem).env("ROOST_KEY", &pem)).await;
     let tunnel = Running::start(&mut roost(&format!("tunnel {id} --port 0:echo")));
-    let connection = echoing(tunnel.port_to("echo").await).await;
+    let connection = connect_to_echo(tunnel.port_to("echo").await).await;
     ([agent, tunnel], connection)
 }
 
@@ -343,7 +357,7 @@ async fn an_agent_loses_its_tunnels_when_its_certificate_is_revoked() {
 
     output_of(&["device", "create", "tunnel-ca", "--x509-ca"]).await;
     let mut open = None;
-    with_authority("tunnel-ca", async |authority| {
+    with_ca("tunnel-ca", async |authority| {
         open = Some(with_certificate("tunnel-ca", &authority.issue("tunnel-ca")).await);
     })
     .await;
@@ -355,7 +369,7 @@ async fn an_agent_loses_its_tunnels_when_its_certificate_is_revoked() {
     agent.line_with("not authorized").await;
 }
 
-/// A proxy that leads every CONNECT to one node, and reports its request lines.
+/// Starts a proxy that forwards every CONNECT to one node, and reports its request lines.
 async fn proxy() -> (SocketAddr, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, (seen, requests)) = (listener.local_addr().unwrap(), mpsc::channel(64));
@@ -389,7 +403,7 @@ async fn both_ends_go_through_the_proxy_in_the_environment() {
     }
     let _agent = Running::agent(&mut agent).await;
     let tunnel = Running::start(&mut tunnel);
-    assert_echoes(&mut echoing(tunnel.port_to("echo").await).await).await;
+    assert_echoes(&mut connect_to_echo(tunnel.port_to("echo").await).await).await;
     for mut requests in proxies {
         assert!(
             requests

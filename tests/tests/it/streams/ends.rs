@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::fixture::SOON;
+use crate::fixture::WAIT_TIMEOUT;
 
 /// A process that runs until it is dropped.
 pub(crate) struct Running {
@@ -22,7 +22,7 @@ pub(crate) struct Running {
     lines: Arc<Mutex<Vec<String>>>,
 }
 
-/// `roost` with the words of `line`, for the development cluster in `data`.
+/// Builds a `roost` command from the space-separated `line`, for the development cluster in `data`.
 pub(crate) fn roost(data: &Path, line: &str) -> Command {
     let mut command = Command::new(roost_binary().unwrap());
     command
@@ -63,7 +63,7 @@ impl Running {
 
     /// The first line that contains `text`, once there is one.
     pub(crate) async fn line_with(&self, text: &str) -> String {
-        let found = until(text, SOON, async || {
+        let found = until(text, WAIT_TIMEOUT, async || {
             let lines = self.lines.lock().unwrap();
             let line = lines.iter().find(|line| line.contains(text));
             line.cloned().ok_or_else(|| lines.join("\n"))
@@ -85,7 +85,7 @@ async fn collect(output: impl AsyncRead + Unpin, all: Arc<Mutex<Vec<String>>>) {
     }
 }
 
-/// A server that returns what it reads, and `.` after the client's half-close.
+/// Starts a server that echoes its input, and writes `.` after the client's half-close.
 pub(crate) async fn echo_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -102,7 +102,7 @@ pub(crate) async fn echo_server() -> SocketAddr {
 }
 
 /// Connects and verifies one echo.
-pub(crate) async fn echoing(address: SocketAddr) -> TcpStream {
+pub(crate) async fn connect_to_echo(address: SocketAddr) -> TcpStream {
     let mut socket = TcpStream::connect(address).await.unwrap();
     assert_echoes(&mut socket).await;
     socket
@@ -110,13 +110,15 @@ pub(crate) async fn echoing(address: SocketAddr) -> TcpStream {
 
 pub(crate) async fn assert_echoes(socket: &mut TcpStream) {
     socket.write_u32(0x1234_5678).await.unwrap();
-    let echoed = timeout(SOON.limit, socket.read_u32()).await.unwrap();
+    let echoed = timeout(WAIT_TIMEOUT.limit, socket.read_u32())
+        .await
+        .unwrap();
     assert_eq!(echoed.unwrap(), 0x1234_5678);
 }
 
 /// Asserts a connection reset, which cannot be mistaken for a complete transfer.
 pub(crate) async fn assert_reset(socket: &mut TcpStream) {
-    let error = timeout(SOON.limit, socket.read_u8())
+    let error = timeout(WAIT_TIMEOUT.limit, socket.read_u8())
         .await
         .unwrap()
         .unwrap_err();

@@ -1,4 +1,4 @@
-//! The hub's side, with clients as Azure's preview has them.
+//! The hub's side of the protocol, with clients that behave like those of Azure's preview.
 
 use std::time::{Duration, Instant};
 
@@ -19,8 +19,10 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::frame::{CloseFrame, Frame};
 
-use super::raw::{StreamDevice, Ticket, assert_carries, assert_closed, assert_cut, receive};
-use crate::fixture::{RawAmqp, SOON, TestDevice, cluster, file, node, owner, refused, trust};
+use super::raw::{StreamDevice, Ticket, assert_closed, assert_relays, assert_revoked, receive};
+use crate::fixture::{
+    RawAmqp, TestDevice, WAIT_TIMEOUT, cluster, file, node, owner, refused, trust,
+};
 use crate::sdk::node_js;
 
 const CONNECT_TIMEOUT: &str = "iothub-streaming-connect-timeout-in-seconds";
@@ -73,11 +75,11 @@ async fn messages_keep_their_types_and_boundaries_wherever_the_ends_are() {
             let frame = Frame::message(part, OpCode::Data(opcode), is_final);
             second.send(Message::Frame(frame)).await.unwrap();
         }
-        let goodbye = CloseFrame {
+        let close_frame = CloseFrame {
             code: 4000.into(),
             reason: "done".into(),
         };
-        second.close(Some(goodbye)).await.unwrap();
+        second.close(Some(close_frame)).await.unwrap();
         assert_eq!(receive(&mut first).await, Message::text("fragments"));
         assert_closed(&mut first, 4000, "done").await;
     }
@@ -98,14 +100,17 @@ async fn a_module_may_open_its_socket_before_it_accepts_and_just_drop_it() {
         ..device.credential
     };
     let module = StreamDevice::connect(trust().options(node(2).mqtt_address(), &credential)).await;
-    let (answer, ()) = tokio::join!(module.request(&service).send(), async {
+    let (response, ()) = tokio::join!(module.request(&service).send(), async {
         let offer = module.next_offer().await;
         assert_eq!(offer.name, "test");
         let mut socket = offer.ticket.open(&owner(1)).await.unwrap();
         socket.send(Message::binary("hello")).await.unwrap();
-        module.answer(&offer, 200).await;
+        module.respond(&offer, 200).await;
     });
-    let mut socket = Ticket::of(&answer.unwrap()).open(&owner(2)).await.unwrap();
+    let mut socket = Ticket::of(&response.unwrap())
+        .open(&owner(2))
+        .await
+        .unwrap();
     assert_eq!(receive(&mut socket).await, Message::binary("hello"));
     assert_closed(&mut socket, 1000, "").await;
 }
@@ -120,7 +125,7 @@ async fn a_request_that_fails_names_the_cause() {
         "streams-failing/streams/{}",
         "n".repeat(MAX_STREAM_NAME_CHARS)
     );
-    for (what, request, code) in [
+    for (case, request, code) in [
         (
             "no device",
             post("streams-nobody/streams/a"),
@@ -153,28 +158,32 @@ async fn a_request_that_fails_names_the_cause() {
             ErrorCode::ArgumentInvalid,
         ),
     ] {
-        refused(what, request, code).await;
+        refused(case, request, code).await;
     }
 
     println!("it connects while the request waits, and rejects");
-    let (answer, (online, offer)) =
+    let (response, (online, offer)) =
         tokio::join!(usual().header(CONNECT_TIMEOUT, 20).send(), async {
             let online = StreamDevice::connect(device.options(node(0))).await;
             let offer = online.next_offer().await;
-            online.answer(&offer, 400).await;
+            online.respond(&offer, 400).await;
             (online, offer)
         });
-    let answer = answer.unwrap();
-    assert_eq!(answer.status(), 200);
-    assert_eq!(answer.headers()["iothub-streaming-is-accepted"], "False");
-    assert!(!answer.headers().contains_key("iothub-streaming-auth-token"));
+    let response = response.unwrap();
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()["iothub-streaming-is-accepted"], "False");
+    assert!(
+        !response
+            .headers()
+            .contains_key("iothub-streaming-auth-token")
+    );
     offer.ticket.assert_refused(&service, "was rejected").await;
 
     println!("it stays silent, and then its connection ends");
-    let begun = Instant::now();
+    let started = Instant::now();
     let request = usual().header(RESPONSE_TIMEOUT, 1);
     refused("silent", request, ErrorCode::GatewayTimeout).await;
-    assert!(begun.elapsed() > Duration::from_millis(700));
+    assert!(started.elapsed() > Duration::from_millis(700));
     online.next_offer().await;
     tokio::join!(refused("gone", usual(), ErrorCode::GatewayTimeout), async {
         online.next_offer().await;
@@ -183,7 +192,7 @@ async fn a_request_that_fails_names_the_cause() {
 }
 
 #[tokio::test]
-async fn a_token_opens_its_own_side_once() {
+async fn a_token_is_valid_once_and_only_for_its_own_side() {
     let (_, device) = online("streams-tokens").await;
     let (near, far) = device.tickets(&owner(0)).await;
     for token in [far.token.as_str(), "guess"] {
@@ -197,7 +206,7 @@ async fn a_token_opens_its_own_side_once() {
     near.assert_refused(&owner(2), "already used").await;
     let mut ends = [service, far.open(&owner(2)).await.unwrap()];
     far.assert_refused(&owner(0), "already used").await;
-    assert_carries(&mut ends).await;
+    assert_relays(&mut ends).await;
     for id in 1..=3 {
         let log = cluster().node_log(id);
         assert!(!log.contains(&near.token) && !log.contains(&far.token));
@@ -233,7 +242,7 @@ async fn garbage_and_a_stalled_reader_affect_their_own_streams_only() {
         // The kernel's buffers take some megabytes, the nodes less than two.
         assert!(sent < 1_000, "the hub reads without bound");
     }
-    assert_carries(&mut neighbour).await;
+    assert_relays(&mut neighbour).await;
     for _ in 0..sent {
         assert!(receive(&mut stalled).await == block);
     }
@@ -247,7 +256,7 @@ async fn a_stream_is_listed_closed_and_audited() {
         near.open(&owner(1)).await.unwrap(),
         far.open(&owner(2)).await.unwrap(),
     ];
-    assert_carries(&mut ends).await;
+    assert_relays(&mut ends).await;
     let all: Vec<Value> = owner(0)
         .call(Method::GET, "/admin/streams", None)
         .await
@@ -267,9 +276,9 @@ async fn a_stream_is_listed_closed_and_audited() {
     let path = format!("/admin/streams/{}", near.id());
     let close = || owner(2).authorized(Method::DELETE, &path).send();
     assert_eq!(close().await.unwrap().status(), 204);
-    assert_cut(ends, "closed by an operator").await;
+    assert_revoked(ends, "closed by an operator").await;
     assert_eq!(close().await.unwrap().status(), 404);
-    let audited = until("the audit log", SOON, async || {
+    let audited = until("the audit log", WAIT_TIMEOUT, async || {
         let log = cluster().node_log(node(1).id);
         let lines = Vec::from_iter(log.lines().filter(|line| line.contains(near.id())));
         match lines[..] {
@@ -303,9 +312,9 @@ async fn a_device_accepts_and_rejects_over_amqp() {
         ("true".to_owned().into(), "True"),
     ] {
         let request = owner(0).authorized(Method::POST, "/twins/streams-amqp/streams/ssh");
-        let answer = tokio::spawn(request.header(CONNECT_TIMEOUT, 10).send());
-        let offer = peer.await_said("a request", |said| {
-            matches!(said.performative, Performative::Transfer(_))
+        let response = tokio::spawn(request.header(CONNECT_TIMEOUT, 10).send());
+        let offer = peer.await_said("a request", |frame| {
+            matches!(frame.performative, Performative::Transfer(_))
         });
         let offer = AmqpMessage::decode(&offer.unwrap().payload).unwrap();
         let correlation_id = offer.properties.unwrap().correlation_id;
@@ -330,12 +339,12 @@ async fn a_device_accepts_and_rejects_over_amqp() {
             peer.send(21, 0, &reply.to_bytes()).unwrap(),
             DeliveryState::Accepted
         );
-        let answer = answer.await.unwrap().unwrap();
-        assert_eq!(answer.headers()["iothub-streaming-is-accepted"], header);
+        let response = response.await.unwrap().unwrap();
+        assert_eq!(response.headers()["iothub-streaming-is-accepted"], header);
         if header == "True" {
-            let near = Ticket::of(&answer).open(&owner(0)).await.unwrap();
+            let near = Ticket::of(&response).open(&owner(0)).await.unwrap();
             let far = Ticket { url, token }.open(&owner(2)).await.unwrap();
-            assert_carries(&mut [near, far]).await;
+            assert_relays(&mut [near, far]).await;
         }
     }
 }
@@ -356,7 +365,7 @@ async fn the_published_node_package_opens_a_stream() {
             .publish(&topic, b"", roost_mqtt::client::QoS::AtMostOnce);
         sent.await.unwrap();
         let offer = device.next_offer().await;
-        device.answer(&offer, 200).await;
+        device.respond(&offer, 200).await;
         let mut socket = offer.ticket.open(&owner(2)).await.unwrap();
         while let message @ Message::Binary(_) = receive(&mut socket).await {
             socket.send(message).await.unwrap();

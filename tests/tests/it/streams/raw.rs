@@ -1,4 +1,4 @@
-//! Both ends of a stream as Azure's samples have them: an HTTPS request, an MQTT client, and two WebSockets.
+//! Both ends of a stream as in Azure's samples: an HTTPS request, an MQTT client, and two WebSockets.
 
 use futures::{SinkExt as _, StreamExt as _};
 use reqwest::{Method, RequestBuilder, Response, Upgraded};
@@ -10,11 +10,11 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use crate::fixture::SOON;
+use crate::fixture::WAIT_TIMEOUT;
 
 pub(crate) type Socket = WebSocketStream<Upgraded>;
 
-/// What one end needs for its WebSocket.
+/// The URL and token of one end's WebSocket.
 #[derive(Debug, Clone)]
 pub(crate) struct Ticket {
     pub(crate) url: String,
@@ -36,9 +36,9 @@ pub(crate) struct Offer {
 }
 
 impl Ticket {
-    pub(crate) fn of(answer: &Response) -> Ticket {
-        let header = |name| answer.headers()[name].to_str().unwrap().to_owned();
-        assert_eq!(answer.status(), 200, "{answer:?}");
+    pub(crate) fn of(response: &Response) -> Ticket {
+        let header = |name| response.headers()[name].to_str().unwrap().to_owned();
+        assert_eq!(response.status(), 200, "{response:?}");
         assert_eq!(header("iothub-streaming-is-accepted"), "True");
         Ticket {
             url: header("iothub-streaming-url"),
@@ -84,7 +84,7 @@ impl StreamDevice {
     }
 
     pub(crate) async fn next_offer(&self) -> Offer {
-        let message = timeout(SOON.limit, self.client.next_message()).await;
+        let message = timeout(WAIT_TIMEOUT.limit, self.client.next_message()).await;
         let topic = message.unwrap().unwrap().topic;
         // The SDK for C splits at these characters, and takes the values by position.
         let parts: Vec<_> = topic.split(['/', '&', '=']).collect();
@@ -114,7 +114,7 @@ impl StreamDevice {
         }
     }
 
-    pub(crate) async fn answer(&self, offer: &Offer, status: u16) {
+    pub(crate) async fn respond(&self, offer: &Offer, status: u16) {
         let topic = format!("$iothub/streams/res/{status}/?$rid={}", offer.rid);
         self.client
             .publish(&topic, b"", QoS::AtMostOnce)
@@ -126,7 +126,7 @@ impl StreamDevice {
     pub(crate) async fn tickets(&self, service: &ServiceClient) -> (Ticket, Ticket) {
         let accept = async {
             let offer = self.next_offer().await;
-            self.answer(&offer, 200).await;
+            self.respond(&offer, 200).await;
             offer.ticket
         };
         let request = async { Ticket::of(&self.request(service).send().await.unwrap()) };
@@ -140,7 +140,7 @@ impl StreamDevice {
             near.open(service).await.unwrap(),
             far.open(at).await.unwrap(),
         ];
-        assert_carries(&mut ends).await;
+        assert_relays(&mut ends).await;
         ends
     }
 }
@@ -148,7 +148,7 @@ impl StreamDevice {
 /// Returns the next message, skipping pings.
 pub(crate) async fn receive(socket: &mut Socket) -> Message {
     loop {
-        match timeout(SOON.limit, socket.next())
+        match timeout(WAIT_TIMEOUT.limit, socket.next())
             .await
             .unwrap()
             .unwrap()
@@ -161,7 +161,7 @@ pub(crate) async fn receive(socket: &mut Socket) -> Message {
 }
 
 /// Asserts that a message passes in each direction.
-pub(crate) async fn assert_carries([service, device]: &mut [Socket; 2]) {
+pub(crate) async fn assert_relays([service, device]: &mut [Socket; 2]) {
     service.send(Message::binary("there")).await.unwrap();
     assert_eq!(receive(device).await, Message::binary("there"));
     device.send(Message::binary("back")).await.unwrap();
@@ -178,7 +178,7 @@ pub(crate) async fn assert_closed(socket: &mut Socket, code: u16, cause: &str) {
 }
 
 /// Asserts that the hub closed the stream for a policy violation and forwards nothing more.
-pub(crate) async fn assert_cut(mut ends: [Socket; 2], cause: &str) {
+pub(crate) async fn assert_revoked(mut ends: [Socket; 2], cause: &str) {
     for end in &mut ends {
         end.send(Message::binary("too late")).await.unwrap();
     }

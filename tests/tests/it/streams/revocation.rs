@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::protocol::online;
-use super::raw::{StreamDevice, assert_carries, assert_cut};
+use super::raw::{StreamDevice, assert_relays, assert_revoked};
 use crate::cli::roost;
 use crate::fixture::{POLICIES, TestDevice, file, node, owner};
 
@@ -17,9 +17,9 @@ async fn a_stream_outlives_the_devices_session_but_not_its_key() {
     let regenerate =
         async |key| roost(&["device", "regenerate-key", "streams-key", "--key", key]).await;
     regenerate("secondary").await;
-    assert_carries(&mut ends).await;
+    assert_relays(&mut ends).await;
     regenerate("primary").await;
-    assert_cut(ends, "the device's credential was changed").await;
+    assert_revoked(ends, "the device's credential was changed").await;
     unopened
         .assert_refused(&owner(1), "credential was changed")
         .await;
@@ -45,15 +45,15 @@ async fn a_stream_ends_when_its_device_is_disabled_or_deleted() {
                 .authorized(Method::POST, "/devices")
                 .json(&json!([{"id": id, "importMode": "delete"}])),
         };
-        let answer = change.header("If-Match", "*").send().await.unwrap();
-        assert!(answer.status().is_success(), "{answer:?}");
-        assert_cut(ends, cause).await;
+        let response = change.header("If-Match", "*").send().await.unwrap();
+        assert!(response.status().is_success(), "{response:?}");
+        assert_revoked(ends, cause).await;
     }
 }
 
 #[tokio::test]
 async fn a_stream_ends_with_the_key_of_its_policy() {
-    let _room = POLICIES.lock().await;
+    let _guard = POLICIES.lock().await;
     let (_, device) = online("streams-policy").await;
     roost(&["policy", "create", "streams", "--rights", "ServiceConnect"]).await;
     let policy: Value = owner(0)
@@ -66,9 +66,9 @@ async fn a_stream_ends_with_the_key_of_its_policy() {
     let service = roost_chaos::harness::ServiceClient::new(file(), node(1), &text).unwrap();
     let mut ends = device.stream(&service, &owner(2)).await;
     roost(&["policy", "rotate-key", "streams", "secondary"]).await;
-    assert_carries(&mut ends).await;
+    assert_relays(&mut ends).await;
     roost(&["policy", "rotate-key", "streams", "primary"]).await;
-    assert_cut(ends, "the policy streams was changed").await;
+    assert_revoked(ends, "the policy streams was changed").await;
     let deleted = owner(0).authorized(Method::DELETE, "/admin/policies/streams");
     assert_eq!(deleted.send().await.unwrap().status(), 204);
 }
@@ -80,7 +80,7 @@ async fn a_stream_ends_with_the_gateway_that_connected_its_device() {
     options.password = Some(child.add_gateway("streams-gateway").await.token());
     let device = StreamDevice::connect(options).await;
     let mut ends = device.stream(&owner(0), &owner(2)).await;
-    assert_carries(&mut ends).await;
+    assert_relays(&mut ends).await;
     roost(&["device", "disable", "streams-gateway"]).await;
-    assert_cut(ends, "the device's credential was changed").await;
+    assert_revoked(ends, "the device's credential was changed").await;
 }

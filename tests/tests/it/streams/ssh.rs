@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::commands::{agent_of, roost};
 use super::ends::Running;
-use crate::fixture::{SOON, TestDevice, file, scratch};
+use crate::fixture::{TestDevice, WAIT_TIMEOUT, file, scratch};
 
 /// An address that no other test listens on.
 const SSHD: &str = "127.0.12.22:2222";
@@ -25,7 +25,7 @@ async fn shell(folder: &Path, line: &str) -> String {
     command
         .env_remove("ROOST_CONNECTION_STRING")
         .env_remove("ROOST_CA");
-    let output = tokio::time::timeout(SOON.limit * 3, command.output()).await;
+    let output = tokio::time::timeout(WAIT_TIMEOUT.limit * 3, command.output()).await;
     let output = output.unwrap_or_else(|_| panic!("{line} hangs")).unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -73,9 +73,9 @@ async fn ssh_scp_and_rsync_work_through_a_tunnel() {
     let _agent = Running::agent(&mut agent_of(&device, &format!("--allow 22={SSHD}"))).await;
 
     println!("ProxyCommand");
-    let begun = Instant::now();
+    let started = Instant::now();
     shell(&folder, "ssh -F config Tunnel-SSH true").await;
-    println!("`ssh HOST true` took {:?}", begun.elapsed());
+    println!("`ssh HOST true` took {:?}", started.elapsed());
     let line = "echo half-close | ssh -F config Tunnel-SSH 'cat; exit 3'; echo $?";
     assert_eq!(shell(&folder, line).await, "half-close\n3\n");
     let copy = "head -c 8000000 /dev/urandom >sent && scp -F config sent Tunnel-SSH:$PWD/there \
