@@ -145,13 +145,13 @@ enum Command {
 impl Cli {
     /// Parses the command line. Exits on a usage error, or after printing help.
     pub(crate) fn from_arguments() -> Self {
-        Self::try_parse().unwrap_or_else(|error| without_secrets(error).exit())
+        Self::try_parse().unwrap_or_else(|error| redact_secrets(error).exit())
     }
 
-    /// Runs the command to its end.
+    /// Runs the command to completion.
     ///
     /// # Errors
-    /// The command's failure, in words for the user.
+    /// The command failed. The error's message is written for the user.
     pub(crate) fn execute(self) -> anyhow::Result<()> {
         match self.command {
             Command::Config(args) => args.execute(),
@@ -220,9 +220,9 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
 }
 
 /// Redacts connection string keys from a usage error, which quotes invalid arguments and may end up in logs.
-fn without_secrets(mut error: clap::Error) -> clap::Error {
+fn redact_secrets(mut error: clap::Error) -> clap::Error {
     const KEY: &str = "SharedAccessKey=";
-    let hidden: Vec<_> = error
+    let redacted: Vec<_> = error
         .context()
         .filter_map(|(kind, value)| match value {
             ContextValue::String(text) => {
@@ -232,7 +232,7 @@ fn without_secrets(mut error: clap::Error) -> clap::Error {
             _ => None,
         })
         .collect();
-    for (kind, value) in hidden {
+    for (kind, value) in redacted {
         error.insert(kind, value);
     }
     error

@@ -5,10 +5,10 @@
 //!                                                          │
 //!      dev.json, summary ◄── devices ◄── /readyz of each ◄─┴─ one process per node
 //!            │
-//!       supervise: report deaths and returns ── SIGINT/SIGTERM ──► stop all
+//!       supervise: report exits and restarts ── SIGINT/SIGTERM ──► stop all
 //! ```
 //!
-//! A node that dies is not started again: that is what the printed command is for, and a node that
+//! A node that dies is not restarted automatically. The command to restart it is printed, and a node that
 //! is started by hand is recognised by the lock on its data folder.
 
 mod dashboard;
@@ -38,7 +38,7 @@ use roost_model::{HubName, SymmetricKey};
 use files::Prepared;
 use nodes::DevNode;
 use rollback::Rollback;
-use settings::{Settings, Wanted};
+use settings::{Requested, Settings};
 use summary::Summary;
 use supervise::Supervisor;
 
@@ -71,11 +71,11 @@ pub(crate) struct Options {
     pub(crate) until_stdin_closes: bool,
 }
 
-/// Runs the cluster until it is told to stop. `populate` runs once the nodes serve, before `dev.json` is written.
+/// Runs the cluster until a stop signal arrives. `populate` runs once the nodes serve, before `dev.json` is written.
 /// Its result is dropped before the nodes stop.
 ///
 /// # Errors
-/// The cluster cannot be started; what was started is stopped again.
+/// The cluster cannot be started; any nodes that did start are stopped.
 pub(crate) async fn run<T>(
     options: Options,
     populate: impl AsyncFnOnce(&Manifest) -> Result<T, DevError>,
@@ -101,12 +101,12 @@ pub(crate) async fn run<T>(
     manifest::remove(&directory)?;
 
     let mut supervisor = Supervisor::start(nodes).inspect_err(|_| rollback.undo())?;
-    let came_up = tokio::select! {
+    let startup = tokio::select! {
         biased;
         () = signals.stop() => Err(DevError::Interrupted),
-        manifest = come_up(&mut supervisor, &settings, &prepared, populate) => manifest,
+        manifest = wait_and_populate(&mut supervisor, &settings, &prepared, populate) => manifest,
     };
-    let announced = came_up
+    let announced = startup
         .and_then(|(manifest, clients)| manifest.write(&directory).map(|()| (manifest, clients)));
     let (manifest, clients) = match announced {
         Ok(announced) => announced,
@@ -115,7 +115,7 @@ pub(crate) async fn run<T>(
             return match error {
                 DevError::Interrupted => Ok(()),
                 // Keep the folder, because these errors refer to a log in it.
-                DevError::Ended { .. } | DevError::NotReady { .. } => Err(error),
+                DevError::Exited { .. } | DevError::NotReady { .. } => Err(error),
                 error => {
                     rollback.undo();
                     Err(error)
@@ -129,10 +129,10 @@ pub(crate) async fn run<T>(
         settings: &settings,
         listen: options.listen,
         plaintext: options.plaintext,
-        took: started.elapsed(),
+        elapsed: started.elapsed(),
     };
     note!("{summary}");
-    prepared.rsa.complete();
+    prepared.rsa.generate_in_background();
     tokio::select! {
         () = supervisor.watch(manifest, &directory) => {}
         () = signals.stop() => {}
@@ -144,7 +144,7 @@ pub(crate) async fn run<T>(
 
 /// Checks the options against the folder and the machine's ports, and changes nothing.
 fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>), DevError> {
-    let wanted = Wanted {
+    let requested = Requested {
         nodes: options.nodes,
         hub: options.hub.clone(),
         partitions: options.partitions,
@@ -155,28 +155,28 @@ fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>),
             .is_some_and(|address| address.is_unspecified()),
     };
     let settings = if options.fresh {
-        Settings::new(wanted)?
+        Settings::new(requested)?
     } else {
-        Settings::load_or_default(directory, wanted)?
+        Settings::load_or_default(directory, requested)?
     };
     let mut nodes = nodes::plan(directory, &settings, options.listen)?;
     ports::check_no_node_runs(directory)?;
     let dashboard_port = dashboard::free_port(&nodes);
     for node in &mut nodes {
         node.dashboard_port = dashboard_port;
-        node.takes_plaintext = options.plaintext;
+        node.accepts_plaintext = options.plaintext;
     }
     ports::check(&nodes)?;
     Ok((settings, nodes))
 }
 
-async fn come_up<T>(
+async fn wait_and_populate<T>(
     supervisor: &mut Supervisor,
     settings: &Settings,
     prepared: &Prepared,
     populate: impl AsyncFnOnce(&Manifest) -> Result<T, DevError>,
 ) -> Result<(Manifest, T), DevError> {
-    supervisor.until_ready().await?;
+    supervisor.wait_until_ready().await?;
     let manifest = Manifest::new(settings, prepared, supervisor.processes())?;
     let clients = populate(&manifest).await?;
     Ok((manifest, clients))

@@ -27,7 +27,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The burst with which a rate-limited backup may catch up after a delay.
 const MAX_BURST: Duration = Duration::from_millis(50);
-/// Limited because the file ids are in the request URL.
+/// The batch size for files. It is limited because the file ids are in the request URL.
 pub(crate) const FILES_PER_REQUEST: usize = 64;
 /// After each renewal, nodes keep the data of deleted files for this long.
 const HOLD_DURATION: Duration = Duration::from_secs(90);
@@ -51,21 +51,21 @@ struct Fetch<'a> {
     contents: Contents,
     exact: bool,
     rate: Option<ByteSize>,
-    /// When the rate allows the next piece.
+    /// The earliest time at which the rate limit allows the next chunk.
     due: Instant,
     bytes: u64,
     bar: Bar,
-    /// The files that are being asked for.
+    /// The files of the current request.
     batch: Vec<FileContent>,
 }
 
 /// The length-prefixed chunks of a response from a backup route.
 pub(crate) struct Chunks {
     response: Response,
-    rest: Bytes,
+    buffered: Bytes,
 }
 
-/// A part has ended before its last piece.
+/// A response ended before its end marker.
 #[derive(Debug, thiserror::Error)]
 #[error("the hub's response was truncated; its log may say why")]
 struct Truncated;
@@ -145,9 +145,9 @@ async fn with_files_held<T>(client: &ServiceClient, work: impl Future<Output = T
             hold(HOLD_DURATION).await;
         };
         tokio::select! {
-            done = &mut work => {
+            result = &mut work => {
                 hold(Duration::ZERO).await;
-                return done;
+                return result;
             }
             () = renew => {}
         }
@@ -165,7 +165,7 @@ impl Fetch<'_> {
             rows.with_context(|| format!("cannot back up partition {id}"))?;
         }
         for id in partitions.filter(|_| with_files) {
-            let wanted = Vec::from_iter(
+            let requested = Vec::from_iter(
                 self.contents
                     .partition(id)?
                     .files()
@@ -173,7 +173,7 @@ impl Fetch<'_> {
                     .iter()
                     .copied(),
             );
-            for batch in wanted.chunks(FILES_PER_REQUEST) {
+            for batch in requested.chunks(FILES_PER_REQUEST) {
                 self.bar.say(&format!("files of partition {id}"));
                 self.batch = batch.to_vec();
                 let files = self.part(Kind::Files, id).await;
@@ -229,28 +229,28 @@ impl Fetch<'_> {
 
     async fn request(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<Response> {
         let number = id.to_string();
-        let of_partition = |what| ["admin", "backup", "partitions", &number, what];
+        let partition_path = |resource| ["admin", "backup", "partitions", &number, resource];
         Ok(match kind {
             Kind::Rows if self.exact => {
                 self.client
-                    .download(&of_partition("rows"), &[("exact", "true")])
+                    .download(&partition_path("rows"), &[("exact", "true")])
                     .await?
             }
-            Kind::Rows => self.client.download(&of_partition("rows"), &[]).await?,
+            Kind::Rows => self.client.download(&partition_path("rows"), &[]).await?,
             Kind::Files => {
                 let missing = self.contents.partition(id)?.files().missing();
-                let wanted = self
+                let requested = self
                     .batch
                     .iter()
                     .filter(|content| missing.contains(content));
-                request_files(self.client, id, wanted).await?
+                request_files(self.client, id, requested).await?
             }
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
                 let from = missing.start.to_string();
                 let to = missing.end.to_string();
                 self.client
-                    .download(&of_partition("events"), &[("from", &from), ("to", &to)])
+                    .download(&partition_path("events"), &[("from", &from), ("to", &to)])
                     .await?
             }
             _ => match self
@@ -264,7 +264,7 @@ impl Fetch<'_> {
                         .download(&["admin", "backup", "hub"], &[])
                         .await?
                 }
-                answer => answer?,
+                response => response?,
             },
         })
     }
@@ -286,8 +286,8 @@ impl Fetch<'_> {
         self.bytes += length as u64;
         self.bar.at(self.bytes);
         if let Some(rate) = self.rate {
-            let takes = Duration::from_secs_f64(length as f64 / rate.bytes().max(1) as f64);
-            self.due = self.due.max(Instant::now() - MAX_BURST) + takes;
+            let delay = Duration::from_secs_f64(length as f64 / rate.bytes().max(1) as f64);
+            self.due = self.due.max(Instant::now() - MAX_BURST) + delay;
             sleep_until(self.due).await;
         }
         Ok(())
@@ -301,7 +301,7 @@ impl Chunks {
         match timeout(IDLE_TIMEOUT, Box::pin(request)).await {
             Ok(Ok(response)) => Ok(Self {
                 response,
-                rest: Bytes::new(),
+                buffered: Bytes::new(),
             }),
             Ok(Err(error)) => Err(error.into()),
             Err(_) => Err(Truncated.into()),
@@ -310,8 +310,8 @@ impl Chunks {
 
     /// Returns the next chunk, or `None` at the end marker.
     pub(crate) async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
-        let Self { response, rest } = self;
-        let length = read_exact(response, rest, size_of::<u32>())
+        let Self { response, buffered } = self;
+        let length = read_exact(response, buffered, size_of::<u32>())
             .await?
             .get_u32_le();
         match length as usize {
@@ -320,7 +320,7 @@ impl Chunks {
                 let _ = timeout(RETRY_DELAY, response.chunk()).await;
                 Ok(None)
             }
-            length @ ..=MAX_PAYLOAD => Ok(Some(read_exact(response, rest, length).await?)),
+            length @ ..=MAX_PAYLOAD => Ok(Some(read_exact(response, buffered, length).await?)),
             _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
         }
     }
@@ -330,29 +330,29 @@ impl Chunks {
 pub(crate) async fn request_files(
     client: &ServiceClient,
     id: PartitionId,
-    wanted: impl Iterator<Item = &FileContent>,
+    requested: impl Iterator<Item = &FileContent>,
 ) -> Result<Response, ServiceError> {
-    let listed = URL_SAFE_NO_PAD.encode(Vec::from_iter(wanted.flat_map(FileContent::to_bytes)));
+    let encoded = URL_SAFE_NO_PAD.encode(Vec::from_iter(requested.flat_map(FileContent::to_bytes)));
     let number = id.to_string();
     let path = ["admin", "backup", "partitions", &number, "files"];
-    client.download(&path, &[("contents", &listed)]).await
+    client.download(&path, &[("contents", &encoded)]).await
 }
 
-/// Reads exactly `length` bytes of the body, and keeps any excess in `rest`.
+/// Reads exactly `length` bytes of the body, and keeps any excess in `buffered`.
 async fn read_exact(
     response: &mut Response,
-    rest: &mut Bytes,
+    buffered: &mut Bytes,
     length: usize,
 ) -> Result<Bytes, Truncated> {
     let mut bytes = BytesMut::with_capacity(length);
     while bytes.len() < length {
-        if rest.is_empty() {
+        if buffered.is_empty() {
             let Ok(Ok(Some(chunk))) = timeout(IDLE_TIMEOUT, response.chunk()).await else {
                 return Err(Truncated);
             };
-            *rest = chunk;
+            *buffered = chunk;
         }
-        bytes.extend_from_slice(&rest.split_to(rest.len().min(length - bytes.len())));
+        bytes.extend_from_slice(&buffered.split_to(buffered.len().min(length - bytes.len())));
     }
     Ok(bytes.freeze())
 }

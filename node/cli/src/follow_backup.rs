@@ -22,7 +22,7 @@ use crate::service::ServiceClient;
 pub(crate) use session::FollowOptions;
 use session::{Backoff, Progress, Session, log, status_of};
 
-/// How long a stop waits for the last segment.
+/// How long shutdown waits for the last segment.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Follows the hub until a signal arrives.
@@ -38,11 +38,11 @@ pub(crate) async fn follow(
     let stop = CancellationToken::new();
     let mut sessions = Box::pin(run_sessions(client, archive, options, &stop));
     tokio::select! {
-        ended = &mut sessions => return ended,
+        result = &mut sessions => return result,
         () = signals.stop() => stop.cancel(),
     }
     match timeout(STOP_TIMEOUT, sessions).await {
-        Ok(ended) => ended?,
+        Ok(result) => result?,
         Err(_) => log("the last segment could not be stored; the next start fetches it again"),
     }
     log(format!(
@@ -97,7 +97,7 @@ async fn run_sessions(
             slot.timeline
         ));
         tokio::select! {
-            ended = Box::pin(ship::run(&session, &slot.positions)) => ended?,
+            result = Box::pin(ship::run(&session, &slot.positions)) => result?,
             never = Box::pin(bases::run(&session)) => match never {},
             error = Box::pin(session.renew()) => return Err(error),
         }

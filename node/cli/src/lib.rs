@@ -1,4 +1,4 @@
-//! The command line, and what its commands need: the hub's HTTPS client, transfers, certificates, `roost dev`.
+//! The command line, and its supporting modules: the hub's HTTPS client, transfers, certificates, `roost dev`.
 //!
 //! This crate is internal to the `roost` binary and has no stable API.
 
@@ -17,7 +17,7 @@ mod transfer;
 
 use std::process::ExitCode;
 
-/// Runs the command that the process's arguments name, and prints its error if it fails.
+/// Runs the command given on the command line, and prints its error if it fails.
 pub fn run() -> ExitCode {
     // Must precede the first TLS configuration. Fails only if a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();

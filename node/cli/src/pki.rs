@@ -9,7 +9,7 @@
 //!   (node ↔ node, mutual TLS)         (MQTT 8883, HTTPS 443)
 //! ```
 //!
-//! Devices with certificates have a CA of their own: whoever can sign for devices must not be
+//! Devices with certificates have a CA of their own: a key that signs for devices must not be
 //! able to sign for nodes.
 
 mod authority;

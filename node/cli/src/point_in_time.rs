@@ -38,8 +38,8 @@ pub(crate) struct PointArgs {
 }
 
 impl PointArgs {
-    /// Replays the archive that `input` names, and points `input` to the resulting backup. That is `out`, or else a file
-    /// in the returned folder. Does nothing for an ordinary backup.
+    /// Replays the archive that `input` names, and points `input` to the resulting backup. It is written to `out`, or
+    /// else to a file in the returned folder. Does nothing for an ordinary backup.
     pub(crate) async fn resolve(
         &self,
         input: &mut InputArgs,

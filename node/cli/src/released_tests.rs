@@ -1,4 +1,4 @@
-//! The components' configurations, written as a program of release 0.1 writes them.
+//! Checks that configuration literals written for release 0.1 still work.
 //!
 //! These literals must keep compiling: a new setting does not belong in them.
 

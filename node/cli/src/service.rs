@@ -1,4 +1,4 @@
-//! The service side of a hub over HTTPS, as the commands use it.
+//! The HTTPS client for a hub's service API.
 //!
 //! ```text
 //! --token │ connection string │ DATA/dev.json │ login.json

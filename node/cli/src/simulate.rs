@@ -46,11 +46,11 @@ pub(crate) struct Plan {
     pub(crate) prefix: String,
     /// Messages per second for each device, or `None` to send as fast as they are acknowledged.
     pub(crate) rate: Option<f64>,
-    /// Bytes of a message's body.
+    /// The size of each message body, in bytes.
     pub(crate) size: usize,
-    /// None: until Ctrl-C.
+    /// How long to run, or `None` to run until Ctrl-C.
     pub(crate) duration: Option<Duration>,
-    /// Messages of one device that may wait for their acknowledgement.
+    /// The maximum number of unacknowledged messages per device.
     pub(crate) window: usize,
     pub(crate) port: u16,
     /// Delete the devices at the end.
@@ -92,7 +92,7 @@ pub(crate) enum SimulationError {
 
 /// A listener for devices.
 #[derive(Debug)]
-struct Place {
+struct Listener {
     address: String,
     name: ServerName<'static>,
 }
@@ -103,11 +103,11 @@ struct Shared {
     plan: Plan,
     host: HubName,
     /// The listeners. Devices are spread over them, and move to the next one when a connection attempt fails.
-    places: Vec<Place>,
+    listeners: Vec<Listener>,
     tls: Arc<rustls::ClientConfig>,
     stats: Stats,
     connecting: Semaphore,
-    /// Ends sending; what is in flight is waited for.
+    /// Stops the devices from sending. They still wait for pending acknowledgements.
     stop: CancellationToken,
 }
 
@@ -115,7 +115,7 @@ impl Shared {
     fn new(target: &Target, plan: Plan) -> Result<Self, SimulationError> {
         let ca = target.ca().ok_or(SimulationError::NoAuthority)?;
         Ok(Self {
-            places: places(target, plan.port)?,
+            listeners: listeners(target, plan.port)?,
             tls: Arc::new(load_tls_config(ca)?),
             host: target.credential.hub().clone(),
             stats: Stats::default(),
@@ -189,12 +189,12 @@ pub(crate) async fn run(target: &Target, plan: Plan) -> Result<Summary, Simulati
         devices.spawn(device.run());
     }
     let outcome = run_until_drained(&shared, &mut devices).await;
-    let took = started.elapsed();
+    let elapsed = started.elapsed();
     if shared.plan.cleanup {
         registry::clean_up(&service, ids).await?;
     }
     outcome?;
-    Ok(shared.stats.summary(&shared.plan, took))
+    Ok(shared.stats.summary(&shared.plan, elapsed))
 }
 
 /// Lets the devices run for the planned time, or until Ctrl-C, then waits for the last
@@ -210,14 +210,14 @@ async fn run_until_drained(
         }
     };
     tokio::select! {
-        ended = all_ended(devices) => return ended,
+        result = join_devices(devices) => return result,
         () = time_is_up => {}
         _ = tokio::signal::ctrl_c() => {}
         () = progress::follow(&shared.stats, &shared.plan) => {}
     }
     shared.stop.cancel();
     tokio::select! {
-        ended = all_ended(devices) => return ended,
+        result = join_devices(devices) => return result,
         () = tokio::time::sleep(DRAIN_TIMEOUT) => {}
         // A second Ctrl-C.
         _ = tokio::signal::ctrl_c() => {}
@@ -227,23 +227,23 @@ async fn run_until_drained(
     Ok(())
 }
 
-async fn all_ended(
+async fn join_devices(
     devices: &mut JoinSet<Result<(), SimulationError>>,
 ) -> Result<(), SimulationError> {
-    while let Some(ended) = devices.join_next().await {
-        ended.map_err(|_| SimulationError::Panicked)??;
+    while let Some(result) = devices.join_next().await {
+        result.map_err(|_| SimulationError::Panicked)??;
     }
     Ok(())
 }
 
 /// Returns the MQTT listeners: the hub's hosts, with `port` instead of their HTTPS ports.
-fn places(target: &Target, port: u16) -> Result<Vec<Place>, SimulationError> {
-    let places = target.hosts.iter().map(|host| {
+fn listeners(target: &Target, port: u16) -> Result<Vec<Listener>, SimulationError> {
+    let listeners = target.hosts.iter().map(|host| {
         let host = host.split(':').next().unwrap_or(host);
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| SimulationError::Host(host.to_owned()))?;
         let address = format!("{host}:{port}");
-        Ok(Place { address, name })
+        Ok(Listener { address, name })
     });
-    places.collect()
+    listeners.collect()
 }

@@ -1,6 +1,6 @@
 //! Formats times, counts, sizes and documents for a terminal.
 //!
-//! Scripts parse piped output, so there every function keeps the value's stable form.
+//! Scripts parse piped output, so these functions keep a stable format when the output is not a terminal.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _};
@@ -14,7 +14,7 @@ use serde_json::Value;
 /// The prefix of the timestamp that IoT Hub uses for "never".
 pub(crate) const NEVER: &str = "0001-";
 
-/// Returns whether standard output is a terminal. Unit tests do not depend on how they are started.
+/// Returns whether standard output is a terminal. Always false in unit tests, to keep them deterministic.
 pub(crate) fn is_terminal() -> bool {
     !cfg!(test) && io::stdout().is_terminal()
 }

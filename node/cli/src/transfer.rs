@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  file, pipe ─► Source (a thread) ─► Feed ─► request: one document a line ─► hub
-//!                                      ▲ keeps what is not done               │
-//!                                      └────────── answer: progress, errors ◄─┘──► Journal, Causes
+//!                                      ▲ holds unconfirmed data               │
+//!                                      └──────── response: progress, errors ◄─┘──► Journal, Causes
 //! ```
 
 mod causes;

@@ -98,8 +98,8 @@ pub(super) struct AgentArgs {
     data: PathBuf,
 }
 
-/// Who the agent is, and how it reaches its hub.
-struct Access {
+/// The agent's identity and connection settings.
+struct ConnectionSettings {
     hub: HubName,
     addresses: Vec<String>,
     identity: Identity,
@@ -109,8 +109,8 @@ struct Access {
 
 impl AgentArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        for (at, target) in self.allow.iter().enumerate() {
-            if self.allow[..at]
+        for (index, target) in self.allow.iter().enumerate() {
+            if self.allow[..index]
                 .iter()
                 .any(|other| other.name == target.name)
             {
@@ -120,28 +120,31 @@ impl AgentArgs {
                 );
             }
         }
-        let mut access = match (&self.certificate, &self.key, &self.hostname, &self.device) {
-            (Some(certificate), Some(key), Some(hub), Some(device)) => Access {
+        let mut settings = match (&self.certificate, &self.key, &self.hostname, &self.device) {
+            (Some(certificate), Some(key), Some(hub), Some(device)) => ConnectionSettings {
                 hub: hub.clone(),
                 addresses: vec![hub.to_string()],
                 identity: Identity::device(device.clone()),
                 key: None,
                 tls: Some(self.tls_with_certificate(certificate, key)?),
             },
-            _ => self.access_by_key()?,
+            _ => self.settings_from_connection_string()?,
         };
-        access.identity.module.get_or_insert(AGENT_MODULE.parse()?);
+        settings
+            .identity
+            .module
+            .get_or_insert(AGENT_MODULE.parse()?);
         let addresses = if self.via.is_empty() {
-            access.addresses
+            settings.addresses
         } else {
             self.via
         };
         let agent = Agent {
-            hub: access.hub,
-            http: http_client(access.tls, &addresses)?,
+            hub: settings.hub,
+            http: http_client(settings.tls, &addresses)?,
             addresses,
-            identity: access.identity,
-            key: access.key,
+            identity: settings.identity,
+            key: settings.key,
             allowed: self.allow,
             clock: clock::after,
         };
@@ -156,7 +159,7 @@ impl AgentArgs {
         Ok(())
     }
 
-    fn access_by_key(&self) -> anyhow::Result<Access> {
+    fn settings_from_connection_string(&self) -> anyhow::Result<ConnectionSettings> {
         let target = TargetArgs {
             connection_string: self.connection_string.clone(),
             ca: self.ca.clone(),
@@ -173,7 +176,7 @@ impl AgentArgs {
                 "this connection string belongs to a policy; the device's is needed (…;DeviceId=…)"
             );
         };
-        Ok(Access {
+        Ok(ConnectionSettings {
             hub: connection_string.host,
             addresses: target.hosts,
             identity,
@@ -193,15 +196,19 @@ impl AgentArgs {
                     .with_no_client_auth()
             }
         };
-        let unusable = |file: &Path| format!("cannot use {}", file.display());
+        let error_context = |file: &Path| format!("cannot use {}", file.display());
         let chain = certificates_from(&files::read_bytes(certificate)?);
-        let chain = chain.with_context(|| unusable(certificate))?;
-        let private = private_key_from(&files::read_bytes(key)?).with_context(|| unusable(key))?;
-        // Not `CertifiedKey::from_der`, which refuses the certificates of X.509 version 1 that the hub accepts.
-        let signer = tls.crypto_provider().key_provider.load_private_key(private);
+        let chain = chain.with_context(|| error_context(certificate))?;
+        let private_key =
+            private_key_from(&files::read_bytes(key)?).with_context(|| error_context(key))?;
+        // `CertifiedKey::from_der` would reject the X.509 v1 certificates that the hub accepts.
+        let signer = tls
+            .crypto_provider()
+            .key_provider
+            .load_private_key(private_key);
         let certified = CertifiedKey::new(
             chain.into_iter().map(Into::into).collect(),
-            signer.with_context(|| unusable(key))?,
+            signer.with_context(|| error_context(key))?,
         );
         if let Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) =
             certified.keys_match()

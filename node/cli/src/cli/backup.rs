@@ -137,7 +137,7 @@ impl BackupArgs {
             return follow_backup::follow(&client, &archive, &options).await;
         }
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let file = file_for(to, client.host())?;
+        let file = output_path(to, client.host())?;
         let options = Options {
             events: !self.no_events,
             files: !self.no_files,
@@ -162,11 +162,11 @@ impl BackupArgs {
             Ok(Target::Stream) => eprint!("{} {summary}", Paint::stderr().good("saved")),
             _ => tell!("{} {summary}", Paint::stdout().good("saved")),
         }
-        let (_, lacking) = backup.count_files();
+        let (_, missing_files) = backup.count_files();
         ensure!(
-            self.no_files || lacking == 0,
+            self.no_files || missing_files == 0,
             "the backup can be restored, but lacks {} that no node could read: see `roost files status`",
-            style::count(lacking, "file", "files")
+            style::count(missing_files, "file", "files")
         );
         Ok(())
     }
@@ -174,25 +174,25 @@ impl BackupArgs {
 
 /// Keeps a mistyped command from writing all keys of the hub into a new file of its name.
 fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
-    let is_word = |word: &&str| word.chars().all(|one| one.is_ascii_alphabetic());
+    let is_word = |word: &&str| word.chars().all(|c| c.is_ascii_alphabetic());
     let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {
         return Ok(());
     };
     // Words such as `last` and `slow` are plausible file names, so `list` and `slot` are not matched.
-    let advice = match nearest(word, ["verify", "key"], Reach::Mistyped) {
-        Some(meant) => format!("did you mean `{meant}`?"),
+    let hint = match nearest(word, ["verify", "key"], Reach::Mistyped) {
+        Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None if OTHER_COMMANDS.contains(&word) => {
             "it has `list`, `verify`, `slot` and `key`.".to_owned()
         }
         None => return Ok(()),
     };
     Err(anyhow!(
-        "`roost backup` has no command `{word}`; {advice} To save a backup under that name, write ./{word}"
+        "`roost backup` has no command `{word}`; {hint} To save a backup under that name, write ./{word}"
     ))
 }
 
 /// Returns the output path. For a folder or a trailing `/`, that is a file in it whose name sorts by time.
-fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
+fn output_path(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
     if files::is_standard(&target) {
         ensure!(
             !std::io::stdout().is_terminal(),
@@ -207,20 +207,20 @@ fn file_for(target: PathBuf, hub: &HubName) -> anyhow::Result<PathBuf> {
 }
 
 fn verify(input: &InputArgs) -> anyhow::Result<()> {
-    let backup = input.read(|found| match found {
+    let backup = input.read(|item| match item {
         Found::Rows(id, rows) => rows
             .iter()
             .try_for_each(BackupRow::check)
             .with_context(|| format!("partition {id}")),
         Found::Hub(_) | Found::Discard(_) | Found::File(..) => Ok(()),
     })?;
-    let (_, lacking) = backup.count_files();
-    let verdict = if lacking == 0 {
+    let (_, missing_files) = backup.count_files();
+    let verdict = if missing_files == 0 {
         Paint::stdout().good("whole".to_owned())
     } else {
         Paint::stdout().bad(format!(
             "partial: it can be restored, but lacks {}",
-            style::count(lacking, "file", "files")
+            style::count(missing_files, "file", "files")
         ))
     };
     tell!(
@@ -233,7 +233,7 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
 fn make_key(file: &Path) -> anyhow::Result<()> {
     ensure!(
         !file.is_file(),
-        "{} is there already, and backups may need the key in it",
+        "{} already exists, and backups may need the key in it",
         file.display()
     );
     let (text, public) = backup::generate_key();
@@ -249,16 +249,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_that_looks_like_a_command_is_no_file_name() {
-        let refusal = |word: &str| {
+    fn a_mistyped_command_is_rejected_as_a_file_name() {
+        let error_for = |word: &str| {
             refuse_command_as_file(Path::new(word))
                 .err()
                 .map(|error| error.to_string())
         };
-        assert!(refusal("verfy").unwrap().contains("did you mean `verify`?"));
-        assert!(refusal("show").unwrap().ends_with("write ./show"));
+        assert!(
+            error_for("verfy")
+                .unwrap()
+                .contains("did you mean `verify`?")
+        );
+        assert!(error_for("show").unwrap().ends_with("write ./show"));
         for file in ["./list", "list.backup", "nightly", "-"] {
-            assert_eq!(refusal(file), None);
+            assert_eq!(error_for(file), None);
         }
     }
 }

@@ -133,8 +133,8 @@ impl CaArgs {
 impl ListArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let answer = client.get(&["admin", "certificates"], &[]).await?;
-        let authorities: Received<Vec<CertificateAuthority>> = answer.json().await?;
+        let response = client.get(&["admin", "certificates"], &[]).await?;
+        let authorities: Received<Vec<CertificateAuthority>> = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&authorities)?);
             return Ok(());

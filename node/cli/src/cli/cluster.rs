@@ -133,10 +133,10 @@ impl UpgradeArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let path = ["admin", "cluster", "upgrade"];
-        let answer = client.send_json(Method::POST, &path, &json!({})).await?;
-        let ClusterLevel { level } = answer.json().await?;
-        let done = Paint::stdout().good("the upgrade is finished");
-        say!("{done}: the cluster works at level {level}");
+        let response = client.send_json(Method::POST, &path, &json!({})).await?;
+        let ClusterLevel { level } = response.json().await?;
+        let outcome = Paint::stdout().good("the upgrade is finished");
+        say!("{outcome}: the cluster works at level {level}");
         Ok(())
     }
 }

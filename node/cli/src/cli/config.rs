@@ -53,8 +53,8 @@ pub(super) fn variables() -> Vec<String> {
     let mut commands: Vec<Command> = vec![super::Cli::command()];
     let mut variables = Vec::new();
     while let Some(command) = commands.pop() {
-        let read = command.get_arguments().filter_map(clap::Arg::get_env);
-        variables.extend(read.map(|name| name.to_string_lossy().into_owned()));
+        let names = command.get_arguments().filter_map(clap::Arg::get_env);
+        variables.extend(names.map(|name| name.to_string_lossy().into_owned()));
         commands.extend(command.get_subcommands().cloned());
     }
     variables

@@ -62,13 +62,13 @@ enum ConfigurationCommand {
         remove_metric: Vec<String>,
     },
     /// List configurations with their counts
-    List(Common),
+    List(CommonArgs),
     /// Show a configuration with its metrics; piped output is JSON
-    Show(Named),
+    Show(ConfigurationRef),
     /// Delete a configuration; the next one by priority takes over its paths, or else twins keep their values
     Delete {
         #[command(flatten)]
-        named: Named,
+        named: ConfigurationRef,
         /// Remove its paths from the twins
         #[arg(long)]
         remove_settings: bool,
@@ -82,14 +82,14 @@ enum ConfigurationCommand {
         #[arg(long, value_name = "JSON")]
         content: String,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Show which configuration set each path of a twin, and which ones it overrides
     Explain {
         #[command(flatten)]
         identity: IdentityArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
 }
 
@@ -108,19 +108,19 @@ struct Fields {
     #[arg(long, value_name = "NAME=QUERY", value_parser = pair)]
     metric: Vec<(String, String)>,
     #[command(flatten)]
-    named: Named,
+    named: ConfigurationRef,
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct ConfigurationRef {
     /// The configuration's id, in lower case
     id: String,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-struct Common {
+struct CommonArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -171,7 +171,7 @@ impl ConfigurationArgs {
     }
 }
 
-impl Common {
+impl CommonArgs {
     fn connect(&self) -> anyhow::Result<ServiceClient> {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }
@@ -181,11 +181,11 @@ impl Common {
     }
 }
 
-impl Named {
+impl ConfigurationRef {
     async fn show(&self) -> anyhow::Result<()> {
-        let found = self.common.get(&["configurations", &self.id]).await?;
+        let document = self.common.get(&["configurations", &self.id]).await?;
         if self.common.json || !style::is_terminal() {
-            say!("{}", pretty_json(&found)?);
+            say!("{}", pretty_json(&document)?);
             return Ok(());
         }
         let pairs = |object: &Value| {
@@ -195,19 +195,22 @@ impl Named {
             Vec::from_iter(pairs).join(", ")
         };
         print_fields([
-            ("id", value_text(&found["id"])),
-            ("where", value_text(&found["targetCondition"])),
-            ("priority", value_text(&found["priority"])),
-            ("labels", pairs(&found["labels"])),
-            ("created", style::time(value_text(&found["createdTimeUtc"]))),
+            ("id", value_text(&document["id"])),
+            ("where", value_text(&document["targetCondition"])),
+            ("priority", value_text(&document["priority"])),
+            ("labels", pairs(&document["labels"])),
+            (
+                "created",
+                style::time(value_text(&document["createdTimeUtc"])),
+            ),
             (
                 "updated",
-                style::time(value_text(&found["lastUpdatedTimeUtc"])),
+                style::time(value_text(&document["lastUpdatedTimeUtc"])),
             ),
-            ("devices", pairs(&found["systemMetrics"]["results"])),
-            ("metrics", pairs(&found["metrics"]["results"])),
-            ("queries", pairs(&found["metrics"]["queries"])),
-            ("content", value_text(&found["content"])),
+            ("devices", pairs(&document["systemMetrics"]["results"])),
+            ("metrics", pairs(&document["metrics"]["results"])),
+            ("queries", pairs(&document["metrics"]["queries"])),
+            ("content", value_text(&document["content"])),
         ]);
         Ok(())
     }
@@ -225,7 +228,7 @@ impl Named {
 
 impl Fields {
     async fn create(&self, content: &str, is_dry_run: bool) -> anyhow::Result<()> {
-        let Named { id, common } = &self.named;
+        let ConfigurationRef { id, common } = &self.named;
         let condition = self
             .condition
             .as_deref()
@@ -234,14 +237,14 @@ impl Fields {
             .to_ascii_lowercase();
         let is_for_modules = condition.starts_with("from") && condition.contains("devices.modules");
         let content = Content::read(content, is_for_modules)?;
-        let mut fields = self.applied_to(Value::Object(content.settings.clone()));
+        let mut fields = self.apply_to(Value::Object(content.settings.clone()));
         fields["id"] = id.as_str().into();
         for name in ["id", "targetCondition", "priority"] {
-            if let Some(given) = content.settings.get(name)
-                && *given != fields[name]
+            if let Some(value) = content.settings.get(name)
+                && *value != fields[name]
             {
                 input::warn(&format!(
-                    "{name} is {} from the command line, not {given} from --content",
+                    "{name} is {} from the command line, not {value} from --content",
                     fields[name]
                 ));
             }
@@ -256,7 +259,7 @@ impl Fields {
             .await?;
         if is_dry_run {
             if !common.json {
-                // `Content::read` has printed them.
+                // `Content::read` has already printed the warnings.
                 created["warnings"] = Value::Null;
             }
             print_preview(&created, common.json)
@@ -270,16 +273,16 @@ impl Fields {
         removed_labels: &[String],
         removed_metrics: &[String],
     ) -> anyhow::Result<()> {
-        let Named { id, common } = &self.named;
+        let ConfigurationRef { id, common } = &self.named;
         let path = ["configurations", id];
         let mut current = common.get(&path).await?;
-        remove_members(&mut current["labels"], removed_labels, "label")?;
-        remove_members(
+        remove_fields(&mut current["labels"], removed_labels, "label")?;
+        remove_fields(
             &mut current["metrics"]["queries"],
             removed_metrics,
             "metric",
         )?;
-        let mut body = self.applied_to(current);
+        let mut body = self.apply_to(current);
         body["content"] = Value::Null;
         let client = common.connect()?;
         let updated = client
@@ -288,7 +291,7 @@ impl Fields {
         self.named.report("updated", &updated.json().await?)
     }
 
-    fn applied_to(&self, mut document: Value) -> Value {
+    fn apply_to(&self, mut document: Value) -> Value {
         for (field, value) in [
             ("targetCondition", json!(self.condition)),
             ("priority", json!(self.priority)),
@@ -298,8 +301,8 @@ impl Fields {
             }
         }
         for (option, pairs) in [("--label", &self.label), ("--metric", &self.metric)] {
-            for (at, (name, _)) in pairs.iter().enumerate() {
-                if pairs[..at].iter().any(|(earlier, _)| earlier == name) {
+            for (index, (name, _)) in pairs.iter().enumerate() {
+                if pairs[..index].iter().any(|(earlier, _)| earlier == name) {
                     input::warn(&format!(
                         "{option} {name} is repeated; the last value is used"
                     ));
@@ -316,7 +319,7 @@ impl Fields {
     }
 }
 
-async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyhow::Result<()> {
+async fn set_modules(device: &DeviceId, content: &str, common: &CommonArgs) -> anyhow::Result<()> {
     let content = Content::read(content, false)?;
     ensure!(
         content.kinds.contains_key(MODULES_CONTENT),
@@ -329,19 +332,19 @@ async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyho
             "{name} of --content is ignored: set-modules reads only {MODULES_CONTENT}"
         ));
     }
-    let found = common
+    let document = common
         .get(&["twins", device.as_str(), "configurations"])
         .await?;
     client
         .send_json(Method::POST, &path, &content.kinds)
         .await?;
-    for one in found["configurations"].as_array().into_iter().flatten() {
-        if one["isDeployment"] == true
-            && (one["status"] != "Targeted" || one["isOverwritten"] == true)
+    for entry in document["configurations"].as_array().into_iter().flatten() {
+        if entry["isDeployment"] == true
+            && (entry["status"] != "Targeted" || entry["isOverwritten"] == true)
         {
             input::warn(&format!(
                 "the deployment {} targets {device}, and its values take precedence over --content",
-                value_text(&one["id"])
+                value_text(&entry["id"])
             ));
         }
     }
@@ -358,10 +361,10 @@ async fn set_modules(device: &DeviceId, content: &str, common: &Common) -> anyho
     Ok(())
 }
 
-async fn list(common: &Common) -> anyhow::Result<()> {
-    let all = common.get(&["configurations"]).await?;
+async fn list(common: &CommonArgs) -> anyhow::Result<()> {
+    let configurations = common.get(&["configurations"]).await?;
     if common.json {
-        say!("{}", pretty_json(&all)?);
+        say!("{}", pretty_json(&configurations)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -372,15 +375,15 @@ async fn list(common: &Common) -> anyhow::Result<()> {
         "refused",
         "where",
     ]);
-    for one in all.as_array().into_iter().flatten() {
-        let counts = &one["systemMetrics"]["results"];
+    for entry in configurations.as_array().into_iter().flatten() {
+        let counts = &entry["systemMetrics"]["results"];
         let cells = [
-            &one["id"],
-            &one["priority"],
+            &entry["id"],
+            &entry["priority"],
             &counts["targetedCount"],
             &counts["appliedCount"],
             &counts["refusedCount"],
-            &one["targetCondition"],
+            &entry["targetCondition"],
         ];
         table.row(cells.map(value_text));
     }
@@ -388,16 +391,17 @@ async fn list(common: &Common) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()> {
-    let found = common.get(&identity.twin_path(&["configurations"])).await?;
+async fn explain(identity: &IdentityArgs, common: &CommonArgs) -> anyhow::Result<()> {
+    let document = common.get(&identity.twin_path(&["configurations"])).await?;
     if common.json {
-        say!("{}", pretty_json(&found)?);
+        say!("{}", pretty_json(&document)?);
         return Ok(());
     }
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let mut table = Table::new(["path", "set by", "priority", "wins over", "note"]);
-    for path in items(&found["paths"]) {
-        let losers = Vec::from_iter(items(&path["overridden"]).iter().map(value_text)).join(", ");
+    for path in items(&document["paths"]) {
+        let overridden =
+            Vec::from_iter(items(&path["overridden"]).iter().map(value_text)).join(", ");
         let note = if path["isCurrent"] == true {
             ""
         } else {
@@ -407,17 +411,17 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
             value_text(&path["path"]),
             value_text(&path["configuration"]),
             value_text(&path["priority"]),
-            losers,
+            overridden,
             note.to_owned(),
         ]);
     }
     tell!("{table}");
-    for one in items(&found["configurations"]) {
-        let id = value_text(&one["id"]);
-        match (one["status"].as_str(), one["isDeployment"] == true) {
+    for entry in items(&document["configurations"]) {
+        let id = value_text(&entry["id"]);
+        match (entry["status"].as_str(), entry["isDeployment"] == true) {
             (Some("Refused"), _) => say!("the twin has no room for {id}"),
             (Some("Applied"), true) => say!("the deployment {id} is applied"),
-            (_, true) if one["isOverwritten"] == true => say!(
+            (_, true) if entry["isOverwritten"] == true => say!(
                 "the deployment {id} is not applied: one of its modules was deleted, or has other values"
             ),
             (_, true) => say!(
@@ -429,15 +433,15 @@ async fn explain(identity: &IdentityArgs, common: &Common) -> anyhow::Result<()>
     Ok(())
 }
 
-fn remove_members(object: &mut Value, names: &[String], noun: &str) -> anyhow::Result<()> {
+fn remove_fields(object: &mut Value, names: &[String], noun: &str) -> anyhow::Result<()> {
     for name in names {
         ensure!(
             object.get(name).is_some(),
             "the configuration has no {noun} {name:?}"
         );
     }
-    if let Some(members) = object.as_object_mut() {
-        members.retain(|name, _| !names.contains(name));
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|name, _| !names.contains(name));
     }
     Ok(())
 }

@@ -86,10 +86,10 @@ impl Groups {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let paint = Paint::stdout();
         for name in &self.names {
-            let answer = client
+            let response = client
                 .send_json(Method::PUT, &path(name), &json!({}))
                 .await?;
-            if answer.status() == StatusCode::CREATED {
+            if response.status() == StatusCode::CREATED {
                 say!("{} {}", paint.good("created"), paint.name(name));
             } else {
                 say!("{} already exists", paint.name(name));

@@ -61,14 +61,20 @@ impl DashboardArgs {
 
     /// Returns the cluster key, which unlocks the cluster pages, unless the user has given a credential.
     fn development_cluster_key(&self) -> Option<ConnectionString> {
-        let given = self.target.connection_string.as_deref();
-        if given.is_some_and(|text| !tidy(text).is_empty()) {
+        let argument = self.target.connection_string.as_deref();
+        if argument.is_some_and(|text| !tidy(text).is_empty()) {
             return None;
         }
-        let mut whole = self.target.clone();
-        whole.hub = None;
-        let key = whole.resolve_cluster().ok()?.credential.key().ok()?.clone();
-        let first_owner = whole.resolve().ok()?.credential.key().ok()?.clone();
+        let mut cluster_args = self.target.clone();
+        cluster_args.hub = None;
+        let key = cluster_args
+            .resolve_cluster()
+            .ok()?
+            .credential
+            .key()
+            .ok()?
+            .clone();
+        let first_owner = cluster_args.resolve().ok()?.credential.key().ok()?.clone();
         (key != first_owner).then_some(key)
     }
 
@@ -78,7 +84,9 @@ impl DashboardArgs {
         let manifest = manifest.filter(|_| target.is_development);
         let url_at = |host: &String| {
             let host = without_port(host);
-            let development = manifest.as_ref().and_then(|all| all.dashboard_url(host));
+            let development = manifest
+                .as_ref()
+                .and_then(|cluster| cluster.dashboard_url(host));
             development.unwrap_or_else(|| format!("https://{host}:{}", DashboardConfig::USUAL_PORT))
         };
         let urls: Vec<String> = target.hosts.iter().map(url_at).collect();
@@ -106,7 +114,7 @@ fn is_listening(url: &str) -> bool {
     addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok())
 }
 
-/// Scheme, host and port of an address as people copy it from a browser; `https` if it has no scheme.
+/// Returns the scheme, host and port of an address copied from a browser. The scheme defaults to `https`.
 fn origin(text: &str) -> anyhow::Result<String> {
     let text = tidy(text);
     let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
@@ -127,7 +135,7 @@ mod tests {
     use super::origin;
 
     #[test]
-    fn an_address_is_taken_as_a_browser_shows_it() {
+    fn an_address_copied_from_a_browser_is_accepted() {
         for text in ["h:1", "https://h:1/", " https://h:1/#/devices/a\n"] {
             assert_eq!(origin(text).unwrap(), "https://h:1");
         }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::ignored;
 use crate::service::{ServiceClient, TargetArgs, endpoint_named, remove_endpoint};
-use members::Members;
+use members::SettingArgs;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -20,7 +20,7 @@ Examples:
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
   roost endpoint create objects own --url hub://archive
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
-  roost endpoint list                           health, and how much waits
+  roost endpoint list                           health and backlog
   roost endpoint show db                        its last error and its latest dead letters
   roost endpoint update db --password @pw
   roost endpoint skip db --event 2-1041         dead-letter a message that blocks the others
@@ -51,40 +51,40 @@ enum EndpointCommand {
         #[arg(value_enum)]
         kind: Kind,
         #[command(flatten)]
-        endpoint: Named,
+        endpoint: EndpointRef,
         #[command(flatten)]
-        members: Box<Members>,
+        members: Box<SettingArgs>,
     },
     /// Change an endpoint; pending messages use the new settings
     #[command(mut_arg("access_token", rename_access_token))]
     Update {
         #[command(flatten)]
-        endpoint: Named,
+        endpoint: EndpointRef,
         /// Fields of its document to remove, such as token
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         remove: Vec<String>,
         #[command(flatten)]
-        members: Box<Members>,
+        members: Box<SettingArgs>,
     },
     /// Delete an endpoint; its pending messages are not sent
     Delete {
         #[command(flatten)]
-        endpoint: Named,
+        endpoint: EndpointRef,
         /// Also remove it from routes and enrichments
         #[arg(long)]
         force: bool,
     },
     /// Stop sending; messages wait for as long as retention keeps them
-    Pause(OneOrAll),
+    Pause(EndpointSelection),
     /// Resume sending where it was paused
-    Resume(OneOrAll),
+    Resume(EndpointSelection),
     Skip(dead_letters::SkipArgs),
     DeadLetters(dead_letters::ListArgs),
     Resend(dead_letters::ResendArgs),
     /// Rewind or skip ahead to a point in time
     Replay {
         #[command(flatten)]
-        endpoint: Named,
+        endpoint: EndpointRef,
         /// `earliest`, or a time such as 2026-05-01T10:00:00Z
         #[arg(long, value_name = "TIME")]
         from: String,
@@ -92,7 +92,7 @@ enum EndpointCommand {
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct EndpointRef {
     /// The endpoint: letters, digits, `-`, `.` and `_`
     name: String,
     #[command(flatten)]
@@ -100,7 +100,7 @@ struct Named {
 }
 
 #[derive(Debug, Args)]
-struct OneOrAll {
+struct EndpointSelection {
     /// The endpoint
     #[arg(required_unless_present = "all")]
     name: Option<String>,
@@ -163,14 +163,14 @@ impl Kind {
 
 impl EndpointArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let (done, endpoint) = match self.command {
+        let (verb, endpoint) = match self.command {
             EndpointCommand::List(args) => return args.execute().await,
             EndpointCommand::Show(args) => return args.execute().await,
             EndpointCommand::Skip(args) => return args.execute().await,
             EndpointCommand::DeadLetters(args) => return args.execute().await,
             EndpointCommand::Resend(args) => return args.execute().await,
-            EndpointCommand::Pause(chosen) => return chosen.set_paused(true).await,
-            EndpointCommand::Resume(chosen) => return chosen.set_paused(false).await,
+            EndpointCommand::Pause(selected) => return selected.set_paused(true).await,
+            EndpointCommand::Resume(selected) => return selected.set_paused(false).await,
             EndpointCommand::Create {
                 kind,
                 endpoint,
@@ -183,8 +183,8 @@ impl EndpointArgs {
                 ignored::endpoint_settings(&new);
                 let client = endpoint.client()?;
                 client
-                    .change_routing(|all| {
-                        let list = all.endpoints.entry(kind.list().to_owned());
+                    .change_routing(|routing| {
+                        let list = routing.endpoints.entry(kind.list().to_owned());
                         list.or_default().push(new.clone());
                         Ok(())
                     })
@@ -205,10 +205,10 @@ impl EndpointArgs {
                         "{field} is both set and named in --remove; give only one of them"
                     );
                 }
-                changes.extend(remove.into_iter().map(|member| (member, Value::Null)));
+                changes.extend(remove.into_iter().map(|key| (key, Value::Null)));
                 anyhow::ensure!(
                     !changes.is_empty(),
-                    "give something to change; --help lists it"
+                    "nothing to change; --help lists the options"
                 );
                 endpoint.set(&Value::Object(changes)).await?;
                 ("updated", endpoint)
@@ -216,7 +216,7 @@ impl EndpointArgs {
             EndpointCommand::Delete { endpoint, force } => {
                 endpoint
                     .client()?
-                    .change_routing(|all| remove_endpoint(all, &endpoint.name, force))
+                    .change_routing(|routing| remove_endpoint(routing, &endpoint.name, force))
                     .await?;
                 ("deleted", endpoint)
             }
@@ -227,7 +227,7 @@ impl EndpointArgs {
                 ("replaying", endpoint)
             }
         };
-        say!("{} {}", Paint::stdout().good(done), endpoint.name);
+        say!("{} {}", Paint::stdout().good(verb), endpoint.name);
         Ok(())
     }
 }
@@ -237,21 +237,24 @@ fn rename_access_token(argument: clap::Arg) -> clap::Arg {
     argument.long("hub-token")
 }
 
-fn read_settings(members: &Members) -> anyhow::Result<Map<String, Value>> {
-    let headers = members.header.iter().filter_map(|one| one.split_once(':'));
+fn read_settings(members: &SettingArgs) -> anyhow::Result<Map<String, Value>> {
+    let headers = members
+        .header
+        .iter()
+        .filter_map(|header| header.split_once(':'));
     ignored::repeated_names("--header", headers.map(|(name, _)| name.trim()));
     members.read()
 }
 
-impl OneOrAll {
+impl EndpointSelection {
     async fn set_paused(self, is_paused: bool) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let changed = client.change_routing(|all| {
-            let chosen = match &self.name {
-                Some(name) => vec![endpoint_named(all, name)?],
-                None => all.endpoints.values_mut().flatten().collect(),
+        let changed = client.change_routing(|routing| {
+            let selected = match &self.name {
+                Some(name) => vec![endpoint_named(routing, name)?],
+                None => routing.endpoints.values_mut().flatten().collect(),
             };
-            for endpoint in chosen {
+            for endpoint in selected {
                 endpoint
                     .settings
                     .insert("isPaused".to_owned(), json!(is_paused.then_some(true)));
@@ -259,17 +262,17 @@ impl OneOrAll {
             Ok(())
         });
         changed.await?;
-        let done = if is_paused { "paused" } else { "resumed" };
+        let verb = if is_paused { "paused" } else { "resumed" };
         say!(
             "{} {}",
-            Paint::stdout().good(done),
+            Paint::stdout().good(verb),
             self.name.as_deref().unwrap_or("all endpoints")
         );
         Ok(())
     }
 }
 
-impl Named {
+impl EndpointRef {
     fn client(&self) -> anyhow::Result<ServiceClient> {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }
@@ -277,10 +280,10 @@ impl Named {
     /// Replaces fields of the endpoint; null removes one.
     async fn set(&self, changes: &Value) -> anyhow::Result<()> {
         let client = self.client()?;
-        let changed = client.change_routing(|all| {
-            let endpoint = endpoint_named(all, &self.name)?;
-            for (member, value) in changes.as_object().into_iter().flatten() {
-                endpoint.settings.insert(member.clone(), value.clone());
+        let changed = client.change_routing(|routing| {
+            let endpoint = endpoint_named(routing, &self.name)?;
+            for (key, value) in changes.as_object().into_iter().flatten() {
+                endpoint.settings.insert(key.clone(), value.clone());
             }
             ignored::endpoint_settings(endpoint);
             Ok(())

@@ -54,20 +54,20 @@ struct Enrichment {
 
 impl EnrichmentArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let (done, key, target) = match &self.command {
+        let (verb, key, target) = match &self.command {
             EnrichmentCommand::List(target) => return list(target).await,
             EnrichmentCommand::Create(new) => ("created", &new.key, &new.target),
             EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target),
             EnrichmentCommand::Delete { key, target } => ("deleted", key, target),
         };
-        let change = |all: &mut Routing| {
+        let change = |routing: &mut Routing| {
             if !matches!(self.command, EnrichmentCommand::Create(_)) {
-                let keys = all.enrichments.iter().map(|one| &one.key);
+                let keys = routing.enrichments.iter().map(|entry| &entry.key);
                 let position = position_of("enrichment", keys, key)?;
-                all.enrichments.remove(position);
+                routing.enrichments.remove(position);
             }
             if let EnrichmentCommand::Create(new) | EnrichmentCommand::Update(new) = &self.command {
-                all.enrichments.push(roost_admin::Enrichment::new(
+                routing.enrichments.push(roost_admin::Enrichment::new(
                     key.clone(),
                     new.value.clone(),
                     new.endpoints.clone(),
@@ -78,7 +78,7 @@ impl EnrichmentArgs {
         ServiceClient::new(&target.resolve()?)?
             .change_routing(change)
             .await?;
-        say!("{} {key}", Paint::stdout().good(done));
+        say!("{} {key}", Paint::stdout().good(verb));
         Ok(())
     }
 }
@@ -86,8 +86,8 @@ impl EnrichmentArgs {
 async fn list(target: &TargetArgs) -> anyhow::Result<()> {
     let routing = ServiceClient::new(&target.resolve()?)?.routing().await?;
     let mut table = Table::new(["key", "value", "endpoints"]);
-    for one in routing.enrichments {
-        table.row([one.key, one.value, one.endpoint_names.join(", ")]);
+    for entry in routing.enrichments {
+        table.row([entry.key, entry.value, entry.endpoint_names.join(", ")]);
     }
     tell!("{table}");
     Ok(())

@@ -15,7 +15,7 @@ use roost_model::text::tidy;
 use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
 use serde_json::json;
 
-use super::provisioning::Common;
+use super::provisioning::CommonArgs;
 use crate::service::{ServiceClient, ServiceError, enrollments_path};
 use crate::style;
 use crate::transfer::{export_enrollments, import_enrollments};
@@ -49,29 +49,29 @@ enum EnrollmentCommand {
         #[arg(long)]
         group: bool,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Show an enrollment; piped output is JSON
     Show {
         #[command(flatten)]
-        named: Named,
+        named: EnrollmentRef,
         /// Include its keys or certificates
         #[arg(long)]
         keys: bool,
     },
     /// Let the devices of an enrollment register again
-    Enable(Named),
+    Enable(EnrollmentRef),
     /// Refuse the registrations of an enrollment; devices that are assigned still connect
-    Disable(Named),
+    Disable(EnrollmentRef),
     /// Delete an enrollment; its devices and their registrations stay
-    Delete(Named),
+    Delete(EnrollmentRef),
     /// Create or replace enrollments and groups from a file
     Import {
         /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Write all groups and enrollments with their keys, one JSON document per line
     Export {
@@ -79,7 +79,7 @@ enum EnrollmentCommand {
         #[arg(value_name = "FILE", default_value = "-")]
         file: PathBuf,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Print the key of a device in a group
     DeriveKey {
@@ -91,19 +91,19 @@ enum EnrollmentCommand {
         #[arg(long)]
         secondary: bool,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct EnrollmentRef {
     /// The registration id, or the group's id
     id: String,
     /// Select the group, even if an individual enrollment has the same id
     #[arg(long)]
     group: bool,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 impl EnrollmentArgs {
@@ -133,10 +133,10 @@ impl EnrollmentArgs {
             EnrollmentCommand::Export { file, common } => {
                 let count = export_enrollments(&common.connect()?, &file).await?;
                 // The enrollments may be on standard output.
-                let done = Paint::stderr().good("exported");
+                let verb = Paint::stderr().good("exported");
                 let file = files::shown(&file, "output");
                 eprintln!(
-                    "{done} {} to {file}",
+                    "{verb} {} to {file}",
                     style::count(count, "enrollment", "enrollments")
                 );
                 Ok(())
@@ -151,7 +151,7 @@ impl EnrollmentArgs {
     }
 }
 
-impl Named {
+impl EnrollmentRef {
     /// Returns the individual enrollment of this id, or else the group, with the first segment of its path.
     async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, Enrollment)> {
         let client = self.common.connect()?;
@@ -159,17 +159,17 @@ impl Named {
         for is_group in kinds {
             let path = enrollments_path(*is_group);
             match client.get(&[path, &self.id], &[]).await {
-                Ok(answer) => return Ok((client, path, answer.json().await?)),
+                Ok(response) => return Ok((client, path, response.json().await?)),
                 Err(error) if error.is(ErrorCode::EnrollmentNotFound) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        let what = if self.group {
+        let noun = if self.group {
             "enrollment group"
         } else {
             "enrollment or group"
         };
-        bail!("there is no {what} {:?}", self.id)
+        bail!("there is no {noun} {:?}", self.id)
     }
 
     async fn show(&self, with_keys: bool) -> anyhow::Result<()> {
@@ -182,13 +182,13 @@ impl Named {
     }
 
     async fn delete(&self) -> anyhow::Result<()> {
-        let found = self.find().await;
-        if !found.as_ref().is_err_and(is_throttled) {
-            let (client, path, enrollment) = found?;
+        let lookup = self.find().await;
+        if !lookup.as_ref().is_err_and(is_throttled) {
+            let (client, path, enrollment) = lookup?;
             client.delete(&[path, &self.id]).await?;
             return self.common.report("deleted", &self.id, &enrollment);
         }
-        // Deleting passes above the rate, but reading does not.
+        // Deleting is exempt from the rate limit, but reading is not.
         let client = self.common.connect()?;
         let path = enrollments_path(self.group);
         match client.delete(&[path, &self.id]).await {
@@ -205,16 +205,16 @@ impl Named {
         const MAX_RETRIES: u32 = 30;
         const MIN_BACKOFF: Duration = Duration::from_secs(1);
         const MAX_BACKOFF: Duration = Duration::from_secs(2);
-        // The update replaces the whole enrollment, so it cannot do without the read.
-        let mut found = self.find().await;
+        // The update replaces the whole enrollment, so it must be read first.
+        let mut lookup = self.find().await;
         for failures in 0..MAX_RETRIES {
-            if !found.as_ref().is_err_and(is_throttled) {
+            if !lookup.as_ref().is_err_and(is_throttled) {
                 break;
             }
             tokio::time::sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures)).await;
-            found = self.find().await;
+            lookup = self.find().await;
         }
-        let (client, path, mut enrollment) = found?;
+        let (client, path, mut enrollment) = lookup?;
         enrollment.provisioning_status = Some(status.to_owned());
         // The hub keeps the stored attestation if the request has none.
         enrollment.attestation = None;
@@ -237,21 +237,21 @@ fn is_throttled(error: &anyhow::Error) -> bool {
 }
 
 async fn attestation(client: &ServiceClient, path: &str, id: &str) -> anyhow::Result<Attestation> {
-    let answer = client
+    let response = client
         .send_bytes(
             Method::POST,
             &[path, id, "attestationmechanism"],
             Vec::new(),
         )
         .await?;
-    Ok(answer.json().await?)
+    Ok(response.json().await?)
 }
 
 async fn derive_key(
     group: &str,
     id: &str,
     is_secondary: bool,
-    common: &Common,
+    common: &CommonArgs,
 ) -> anyhow::Result<()> {
     roost_provisioning::check_registration_id(id)?;
     let keys = attestation(&common.connect()?, enrollments_path(true), group)
@@ -279,9 +279,9 @@ async fn derive_key(
     Ok(())
 }
 
-async fn list(only_groups: bool, common: &Common) -> anyhow::Result<()> {
+async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
     let client = common.connect()?;
-    let mut all = Vec::new();
+    let mut enrollments = Vec::new();
     for is_group in [true, false]
         .into_iter()
         .filter(|is_group| *is_group || !only_groups)
@@ -291,16 +291,16 @@ async fn list(only_groups: bool, common: &Common) -> anyhow::Result<()> {
             let (page, next) = client
                 .enrollment_page(is_group, false, continuation.as_deref())
                 .await?;
-            all.extend(page);
+            enrollments.extend(page);
             continuation = next;
             if continuation.is_none() {
                 break;
             }
         }
     }
-    all.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
+    enrollments.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
     if common.json {
-        say!("{}", pretty_json(&all)?);
+        say!("{}", pretty_json(&enrollments)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -311,23 +311,26 @@ async fn list(only_groups: bool, common: &Common) -> anyhow::Result<()> {
         "allocation",
         "registration",
     ]);
-    for one in all {
-        let kind = if one.enrollment_group_id.is_some() {
+    for entry in enrollments {
+        let kind = if entry.enrollment_group_id.is_some() {
             "group"
         } else {
             "individual"
         };
         table.row([
-            one.enrollment_group_id
-                .or(one.registration_id)
+            entry
+                .enrollment_group_id
+                .or(entry.registration_id)
                 .unwrap_or_default(),
             kind.to_owned(),
-            one.attestation
+            entry
+                .attestation
                 .and_then(|attestation| attestation.kind)
                 .unwrap_or_default(),
-            one.provisioning_status.unwrap_or_default(),
-            one.allocation_policy.unwrap_or_default(),
-            one.registration_state
+            entry.provisioning_status.unwrap_or_default(),
+            entry.allocation_policy.unwrap_or_default(),
+            entry
+                .registration_state
                 .map(|state| state.status)
                 .unwrap_or_default(),
         ]);

@@ -88,7 +88,7 @@ impl EventsArgs {
             return self.print_pages(&client).await;
         }
         tokio::select! {
-            followed = self.print_stream(client) => followed,
+            result = self.print_stream(client) => result,
             _ = tokio::signal::ctrl_c() => Ok(()),
         }
     }
@@ -110,7 +110,7 @@ impl EventsArgs {
     async fn print_pages(&self, client: &ServiceClient) -> anyhow::Result<()> {
         let query = self.query();
         let mut last = StreamPosition::default();
-        let mut left = self.since.map_or(usize::from(self.last), |_| usize::MAX);
+        let mut remaining = self.since.map_or(usize::from(self.last), |_| usize::MAX);
         loop {
             let mut pairs: Vec<_> = query
                 .iter()
@@ -122,15 +122,15 @@ impl EventsArgs {
             let page: Page = client
                 .get(PATH, &pairs)
                 .await
-                .map_err(explained)?
+                .map_err(with_upgrade_hint)?
                 .json()
                 .await?;
-            for operation in page.operations.iter().take(left) {
+            for operation in page.operations.iter().take(remaining) {
                 self.print(operation)?;
             }
-            left = left.saturating_sub(page.operations.len());
+            remaining = remaining.saturating_sub(page.operations.len());
             print_gaps(&last, &page.position);
-            if !page.position.more || left == 0 {
+            if !page.position.more || remaining == 0 {
                 return Ok(());
             }
             last = page.position;
@@ -139,7 +139,7 @@ impl EventsArgs {
 
     async fn print_stream(&self, client: ServiceClient) -> anyhow::Result<()> {
         let mut follower = Follower::new(client, PATH, self.query(), None);
-        follower.open().await.map_err(explained)?;
+        follower.open().await.map_err(with_upgrade_hint)?;
         let mut last = StreamPosition::default();
         loop {
             let event = follower.next().await?;
@@ -169,7 +169,7 @@ fn since(text: &str) -> Result<Timestamp, String> {
     Timestamp::parse_iso(text).or_else(|_| time::time(if text == "0" { "0s" } else { text }))
 }
 
-fn explained(error: ServiceError) -> anyhow::Error {
+fn with_upgrade_hint(error: ServiceError) -> anyhow::Error {
     if error.is_not_found() {
         anyhow::anyhow!("this node runs a release without the feed: upgrade it, or read its log")
     } else {
@@ -177,18 +177,18 @@ fn explained(error: ServiceError) -> anyhow::Error {
     }
 }
 
-/// Reports on standard error what is missing from the output.
-fn print_gaps(before: &StreamPosition, now: &StreamPosition) {
-    if now.skipped > 0 {
+/// Reports dropped records and unavailable sources on standard error.
+fn print_gaps(previous: &StreamPosition, current: &StreamPosition) {
+    if current.skipped > 0 {
         eprintln!(
             "up to {} records were dropped before they could be read",
-            now.skipped
+            current.skipped
         );
     }
-    for source in now
+    for source in current
         .unavailable
         .iter()
-        .filter(|one| !before.unavailable.contains(one))
+        .filter(|name| !previous.unavailable.contains(name))
     {
         eprintln!(
             "{} does not answer: its records are missing",
@@ -197,7 +197,7 @@ fn print_gaps(before: &StreamPosition, now: &StreamPosition) {
     }
 }
 
-/// `2026-05-01 10:00:00.123  Error  node 2  Connections  deviceConnect  lamp-7  401003 …  peer=10.0.3.7:50122`
+/// Formats an operation as one line: time, level, node, category, name, identity, error and details.
 fn line(operation: &Operation, paint: Paint) -> String {
     let time = operation
         .time
@@ -227,15 +227,15 @@ fn line(operation: &Operation, paint: Paint) -> String {
         let _ = write!(text, "  {}", paint.name(one_line(&identity)));
     }
     let code = operation.code.map(|code| code.to_string());
-    let why: Vec<&str> = code
+    let reason_parts: Vec<&str> = code
         .iter()
         .chain(&operation.reason)
         .map(String::as_str)
         .collect();
-    if !why.is_empty() {
-        let _ = write!(text, "  {}", one_line(&why.join(" ")));
+    if !reason_parts.is_empty() {
+        let _ = write!(text, "  {}", one_line(&reason_parts.join(" ")));
     }
-    for (name, value) in facts(operation) {
+    for (name, value) in detail_fields(operation) {
         let _ = write!(
             text,
             "  {}{}",
@@ -246,7 +246,7 @@ fn line(operation: &Operation, paint: Paint) -> String {
     text
 }
 
-fn facts(operation: &Operation) -> impl Iterator<Item = (&str, String)> {
+fn detail_fields(operation: &Operation) -> impl Iterator<Item = (&str, String)> {
     let fields = [
         ("protocol", operation.protocol.clone()),
         ("peer", operation.peer.clone()),

@@ -47,9 +47,9 @@ impl ExportArgs {
             Ok(Target::Stream) => eprintln!("{} {summary}", Paint::stderr().good("exported")),
             _ => say!("{} {summary}", Paint::stdout().good("exported")),
         }
-        if let Some(what) = exported.left_out {
-            let what = one_line(&what);
-            eprintln!("without {what}: the connection string's policy lacks ServiceConnect");
+        if let Some(omitted) = exported.left_out {
+            let omitted = one_line(&omitted);
+            eprintln!("without {omitted}: the connection string's policy lacks ServiceConnect");
         }
         Ok(())
     }

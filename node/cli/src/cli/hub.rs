@@ -111,8 +111,8 @@ impl ShowArgs {
             let default = default.filter(|default| **default != value);
             table.row([
                 name,
-                notation(&value),
-                default.map(notation).unwrap_or_default(),
+                format_value(&value),
+                default.map(format_value).unwrap_or_default(),
             ]);
         }
         tell!("{table}");
@@ -125,10 +125,10 @@ async fn read_settings(client: &ServiceClient) -> anyhow::Result<Value> {
 }
 
 /// Formats a value in the syntax that `set` accepts.
-fn notation(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => style::setting(text),
-        Value::Array(items) => items.iter().map(notation).collect::<Vec<_>>().join(","),
+        Value::Array(items) => items.iter().map(format_value).collect::<Vec<_>>().join(","),
         value => value.to_string(),
     }
 }

@@ -25,13 +25,13 @@ impl IdentityArgs {
         }
     }
 
-    /// Returns the API path of the identity's twin, followed by `below`.
-    pub(super) fn twin_path<'a>(&'a self, below: &[&'a str]) -> Vec<&'a str> {
+    /// Returns the API path of the identity's twin, followed by `suffix`.
+    pub(super) fn twin_path<'a>(&'a self, suffix: &[&'a str]) -> Vec<&'a str> {
         let mut path = vec!["twins", self.device.as_str()];
         if let Some(module) = &self.module {
             path.extend(["modules", module.as_str()]);
         }
-        path.extend(below);
+        path.extend(suffix);
         path
     }
 }

@@ -25,20 +25,20 @@ const SYSTEM_PROPERTIES: [&str; 10] = [
     "contentEncoding",
 ];
 
-/// Warns of each name that occurs more than once, ignoring case. `what` is their kind, such as `the setting`.
-pub(super) fn repeated_names<'a>(what: &str, names: impl Iterator<Item = &'a str>) {
+/// Warns of each name that occurs more than once, ignoring case. `label` is their kind, such as `the setting`.
+pub(super) fn repeated_names<'a>(label: &str, names: impl Iterator<Item = &'a str>) {
     let mut seen = BTreeSet::new();
     for name in names.filter(|name| !seen.insert(name.to_ascii_lowercase())) {
         warn(&format!(
-            "{what} {name} is repeated; only one value is used"
+            "{label} {name} is repeated; only one value is used"
         ));
     }
 }
 
 /// Warns if an object has a key twice, at any depth.
-pub(super) fn repeated_keys(what: &str, json: &RawValue) {
+pub(super) fn repeated_keys(label: &str, json: &RawValue) {
     if let Some(cause) = repeated_key(json.get()) {
-        warn(&format!("in {what}, {cause}"));
+        warn(&format!("in {label}, {cause}"));
     }
 }
 
@@ -48,17 +48,17 @@ fn repeated_key(json: &str) -> Option<String> {
 }
 
 /// Warns of each key that is a misspelling of a system property.
-pub(super) fn system_properties(what: &str, json: &RawValue) {
+pub(super) fn system_properties(label: &str, json: &RawValue) {
     for name in fields(json).unwrap_or_default().keys() {
-        if let Some(meant) = intended_property(name) {
-            warn(&format!("{what} has {name}, did you mean {meant}?"));
+        if let Some(suggestion) = intended_property(name) {
+            warn(&format!("{label} has {name}, did you mean {suggestion}?"));
         }
     }
 }
 
 fn intended_property(name: &str) -> Option<&'static str> {
     nearest(name, SYSTEM_PROPERTIES, Reach::Mistyped)
-        .filter(|meant| !meant.eq_ignore_ascii_case(name))
+        .filter(|suggestion| !suggestion.eq_ignore_ascii_case(name))
 }
 
 /// Warns of the settings that an endpoint's kind allows, but its URL leaves unused.
@@ -92,20 +92,20 @@ fn unused_settings(endpoint: &Endpoint) -> Vec<String> {
     };
     let mut unused = Vec::new();
     for &name in candidates {
-        let (is_given, place) = match name {
+        let (is_given, prefix) = match name {
             "path" => (url.path().len() > 1, "the URL's "),
             "query" => (url.query().is_some(), "the URL's "),
             _ => (text(name).is_some(), ""),
         };
         if is_given {
-            unused.push(format!("{place}{name} has no effect with {scheme}://"));
+            unused.push(format!("{prefix}{name} has no effect with {scheme}://"));
         }
     }
     for (name, in_url) in [
         ("username", url.username()),
         ("password", url.password().unwrap_or_default()),
     ] {
-        if !in_url.is_empty() && text(name).is_some_and(|given| given != in_url) {
+        if !in_url.is_empty() && text(name).is_some_and(|value| value != in_url) {
             unused.push(format!("{name} is replaced by the one in the URL"));
         }
     }
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_a_url_leaves_unused_are_named() {
+    fn settings_unused_by_the_url_scheme_are_reported() {
         for (url, field, expected) in [
             ("s3://bucket/a", "region", ""),
             ("https://server/a?b=c", "token", ""),

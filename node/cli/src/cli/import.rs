@@ -13,7 +13,7 @@ use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::{Import, Imported};
 
 /// The error file to use when the input is not a regular file.
-const ERRORS: &str = "roost-import.errors";
+const DEFAULT_ERROR_FILE: &str = "roost-import.errors";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -90,11 +90,11 @@ impl ImportArgs {
             files::shown(&file, "input")
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let errors = self.errors.unwrap_or_else(|| errors_beside(&file));
+        let errors = self.errors.unwrap_or_else(|| error_file_for(&file));
         let import = Import::new(client, &file, &errors, self.first_line)?;
         let imported = import.run().await?;
-        if !imported.passed_over.is_empty() {
-            let parts = imported.passed_over.join(" and ");
+        if !imported.skipped_parts.is_empty() {
+            let parts = imported.skipped_parts.join(" and ");
             let parts = one_line(&parts);
             eprintln!("the file's {parts} do not describe devices, and were not imported");
         }
@@ -109,40 +109,40 @@ impl ImportArgs {
             1 => Some(
                 "1 device had no key in the file and got a new one, which it does not know".into(),
             ),
-            more => Some(format!(
-                "{more} devices had no keys in the file and got new ones, which they do not know"
+            devices => Some(format!(
+                "{devices} devices had no keys in the file and got new ones, which they do not know"
             )),
         };
-        let all = amount(imported.all, &imported);
+        let total = format_count(imported.total, &imported);
         let failed = imported.failed + imported.unlisted;
         if failed > 0 {
             keys.iter().for_each(|keys| eprintln!("{keys}"));
             let errors_file = files::shown(&errors, "output");
             let causes = &imported.causes;
-            bail!("{failed} of {all} failed; {errors_file} says which and why{causes}");
+            bail!("{failed} of {total} failed; {errors_file} says which and why{causes}");
         }
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
-        say!("{} {all}{keys}", Paint::stdout().good("imported"));
+        say!("{} {total}{keys}", Paint::stdout().good("imported"));
         Ok(())
     }
 }
 
 /// Returns the path of the error file: next to the input, unless that is a pipe or a device.
-fn errors_beside(file: &Path) -> PathBuf {
+fn error_file_for(file: &Path) -> PathBuf {
     if files::is_standard(file) || file.starts_with("/dev") || file.starts_with("/proc") {
-        ERRORS.into()
+        DEFAULT_ERROR_FILE.into()
     } else {
         files::beside(file, ".errors")
     }
 }
 
 /// Formats a count in lines if the input has one document per line, and otherwise in devices.
-fn amount(all: u64, imported: &Imported) -> String {
-    match (all, imported.one_a_line) {
+fn format_count(total: u64, imported: &Imported) -> String {
+    match (total, imported.is_line_delimited) {
         (1, true) => "1 line".to_owned(),
-        (all, true) => format!("{all} lines"),
+        (total, true) => format!("{total} lines"),
         (1, false) => "1 device".to_owned(),
-        (all, false) => format!("{all} devices and modules"),
+        (total, false) => format!("{total} devices and modules"),
     }
 }
 
@@ -154,26 +154,26 @@ mod tests {
     fn the_error_file_is_beside_the_input_unless_that_is_a_pipe() {
         for (file, errors) in [
             ("devices.txt", "devices.txt.errors"),
-            ("-", ERRORS),
-            ("/dev/fd/63", ERRORS),
+            ("-", DEFAULT_ERROR_FILE),
+            ("/dev/fd/63", DEFAULT_ERROR_FILE),
         ] {
-            assert_eq!(errors_beside(Path::new(file)), Path::new(errors));
+            assert_eq!(error_file_for(Path::new(file)), Path::new(errors));
         }
     }
 
     #[test]
     fn counts_are_singular_or_plural() {
-        let of = |all, one_a_line| {
+        let text = |total, is_line_delimited| {
             let imported = Imported {
-                all,
-                one_a_line,
+                total,
+                is_line_delimited,
                 ..Imported::default()
             };
-            amount(all, &imported)
+            format_count(total, &imported)
         };
-        assert_eq!([of(1, true), of(0, true)], ["1 line", "0 lines"]);
+        assert_eq!([text(1, true), text(0, true)], ["1 line", "0 lines"]);
         assert_eq!(
-            [of(1, false), of(2, false)],
+            [text(1, false), text(2, false)],
             ["1 device", "2 devices and modules"]
         );
     }

@@ -1,4 +1,4 @@
-//! JSON and ids as they come from command lines, files and pipes.
+//! Reads JSON, secrets and ids from command lines, files and pipes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,22 +29,22 @@ pub(super) struct TwinSections {
 /// numbers lose no digits.
 ///
 /// # Errors
-/// The value is neither JSON nor a file with JSON. The message starts with `what`.
-pub(super) fn json(what: &str, given: &str) -> anyhow::Result<Box<RawValue>> {
-    let refused = match document(given) {
+/// The value is neither JSON nor a file with JSON. The message starts with `label`.
+pub(super) fn json(label: &str, input: &str) -> anyhow::Result<Box<RawValue>> {
+    let error = match document(input) {
         Ok(json) => return Ok(json),
-        Err(refused) => refused.cause,
+        Err(error) => error.cause,
     };
-    let file = Path::new(given.strip_prefix('@').unwrap_or(given));
+    let file = Path::new(input.strip_prefix('@').unwrap_or(input));
     if !files::is_standard(file) && !file.exists() {
-        if given.starts_with(char::is_alphanumeric) {
-            bail!("{what} is not JSON, and there is no file {given}");
+        if input.starts_with(char::is_alphanumeric) {
+            bail!("{label} is not JSON, and there is no file {input}");
         }
-        bail!("{what} is not JSON: {refused}");
+        bail!("{label} is not JSON: {error}");
     }
     let text = files::read(file)?;
     document(&text)
-        .with_context(|| format!("{what} is not JSON, in {}", files::shown(file, "input")))
+        .with_context(|| format!("{label} is not JSON, in {}", files::shown(file, "input")))
 }
 
 /// Returns the fields of a JSON object, or `None` for another value.
@@ -55,9 +55,9 @@ pub(super) fn fields(json: &RawValue) -> Option<RawObject> {
 /// Reads a password or a similar secret.
 ///
 /// Any text can be a password, so only `@FILE` and `-` name a file. Its last line break is not part of the secret.
-pub(super) fn read_secret(given: &str) -> anyhow::Result<String> {
-    let Some(file) = given.strip_prefix('@').or((given == "-").then_some(given)) else {
-        return Ok(given.to_owned());
+pub(super) fn read_secret(input: &str) -> anyhow::Result<String> {
+    let Some(file) = input.strip_prefix('@').or((input == "-").then_some(input)) else {
+        return Ok(input.to_owned());
     };
     let text = files::read(file.as_ref()).ok();
     let text = text.context(
@@ -66,7 +66,7 @@ pub(super) fn read_secret(given: &str) -> anyhow::Result<String> {
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// Prints a warning about input that is accepted, but may not do what was meant.
+/// Prints a warning about input that is accepted, but is probably a mistake.
 pub(super) fn warn(text: &str) {
     eprintln!("{}: {}", Paint::stderr().bad("warning"), one_line(text));
 }
@@ -84,8 +84,8 @@ pub(super) fn twin_sections(
         !is_shared || tags != Some("-"),
         "only one of --tags and --desired can be read from standard input"
     );
-    let read = |option: &str, path: &str, given: &str| -> anyhow::Result<Box<RawValue>> {
-        let value = twin_section(option, path, &json(option, given)?, is_shared)?;
+    let read = |option: &str, path: &str, input: &str| -> anyhow::Result<Box<RawValue>> {
+        let value = twin_section(option, path, &json(option, input)?, is_shared)?;
         ensure!(
             is_object(&value) || value.get() == "null",
             "{option} must be a JSON object, or null to remove all of it"
@@ -93,25 +93,25 @@ pub(super) fn twin_sections(
         Ok(value)
     };
     Ok(TwinSections {
-        tags: tags.map(|given| read("--tags", TAGS, given)).transpose()?,
+        tags: tags.map(|input| read("--tags", TAGS, input)).transpose()?,
         desired: desired
-            .map(|given| read("--desired", DESIRED, given))
+            .map(|input| read("--desired", DESIRED, input))
             .transpose()?,
     })
 }
 
-/// Returns the section at `path` if `given` is a twin, that is, has an object at `properties.desired`. Returns any other
-/// value as it is. `is_shared` means that another option reads the twin's other section.
+/// Returns the section at `path` if `input` is a twin, that is, has an object at `properties.desired`. Returns any
+/// other value as it is. `is_shared` means that another option reads the twin's other section.
 ///
 /// # Errors
-/// The twin lacks the section, or has something else that would be lost.
+/// The twin lacks the section, or has other data that would be lost.
 pub(super) fn twin_section(
     option: &str,
     path: &str,
-    given: &RawValue,
+    input: &RawValue,
     is_shared: bool,
 ) -> anyhow::Result<Box<RawValue>> {
-    let mut twin = fields(given).unwrap_or_default();
+    let mut twin = fields(input).unwrap_or_default();
     let properties = twin
         .get("properties")
         .and_then(|json| fields(json))
@@ -131,10 +131,10 @@ pub(super) fn twin_section(
                 ));
             }
         }
-        return Ok(given.to_owned());
+        return Ok(input.to_owned());
     }
     // Unlike `fields`, this refuses duplicate keys.
-    serde_json::from_str::<Object>(given.get()).with_context(|| format!("invalid {option}"))?;
+    serde_json::from_str::<Object>(input.get()).with_context(|| format!("invalid {option}"))?;
     twin.remove("properties");
     for (name, json) in properties {
         let earlier = twin.insert(format!("properties.{name}"), json);
@@ -148,7 +148,8 @@ pub(super) fn twin_section(
     for (name, json) in &twin {
         let name = name.as_str();
         if [TAGS, DESIRED].contains(&name) {
-            let is_empty = fields(json).is_some_and(|all| all.keys().all(|key| is_hub_key(key)));
+            let is_empty =
+                fields(json).is_some_and(|object| object.keys().all(|key| is_hub_key(key)));
             ensure!(
                 is_shared || is_empty,
                 "{option} sets only {path}, but its twin also has {name}: remove that, or use a command with \
@@ -184,16 +185,16 @@ fn is_object(json: &RawValue) -> bool {
 ///
 /// # Errors
 /// The value is neither a key nor a file with one. The message names the option but never quotes the value.
-pub(super) fn key(option: &str, given: &str) -> anyhow::Result<SymmetricKey> {
-    let text = files::secret(given).with_context(|| option.to_owned())?;
-    let wanted = || format!("{option} takes a key, a file with one, or `-` for standard input");
-    SymmetricKey::from_base64(&text).with_context(wanted)
+pub(super) fn key(option: &str, input: &str) -> anyhow::Result<SymmetricKey> {
+    let text = files::secret(input).with_context(|| option.to_owned())?;
+    let usage = || format!("{option} takes a key, a file with one, or `-` for standard input");
+    SymmetricKey::from_base64(&text).with_context(usage)
 }
 
 /// Warns of an irreversible step, and asks the user to type `name`. `option` is the flag that skips the prompt.
 ///
 /// # Errors
-/// Something else is typed, or standard input has ended.
+/// The input does not match `name`, or standard input has ended.
 pub(super) fn confirm_name(name: &str, warning: &str, option: &str) -> anyhow::Result<()> {
     eprint!("{warning}\nType {name} to continue: ");
     let mut typed = String::new();
@@ -223,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_given_or_in_a_file() {
+    fn json_is_read_inline_or_from_a_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("desired.json");
         std::fs::write(
@@ -233,19 +234,19 @@ mod tests {
         .unwrap();
         let path = file.to_str().unwrap();
         let expected = "{\n\"iccid\": 12345678901234567890\n}";
-        for given in [path, &format!("@{path}")] {
-            assert_eq!(json("--desired", given).unwrap().get(), expected);
+        for input in [path, &format!("@{path}")] {
+            assert_eq!(json("--desired", input).unwrap().get(), expected);
         }
         assert_eq!(json("--desired", r#"{"a":1}"#).unwrap().get(), r#"{"a":1}"#);
         std::fs::write(&file, "{\n'a':1}").unwrap();
-        for (given, told) in [
+        for (input, message) in [
             (path, "line 2, column 1: JSON has double quotes"),
             ("{interval:10}", "--desired is not JSON: names and strings"),
             ("no-such-file.json", "there is no file no-such-file.json"),
             (folder.path().to_str().unwrap(), "a folder, not a file"),
         ] {
-            let refused = format!("{:#}", json("--desired", given).unwrap_err());
-            assert!(refused.contains(told), "{refused}");
+            let error = format!("{:#}", json("--desired", input).unwrap_err());
+            assert!(error.contains(message), "{error}");
         }
     }
 
@@ -258,8 +259,8 @@ mod tests {
             );
         }
         for text in ["1", "[]", "\"x\"", "{", ""] {
-            let refused = twin_sections(Some(text), None).unwrap_err().to_string();
-            assert!(refused.starts_with("--tags"), "{refused}");
+            let error = twin_sections(Some(text), None).unwrap_err().to_string();
+            assert!(error.starts_with("--tags"), "{error}");
         }
     }
 
@@ -280,31 +281,28 @@ mod tests {
                 "the field y",
             ),
         ] {
-            let refused = twin_sections(tags, desired).unwrap_err().to_string();
-            assert!(refused.contains(cause), "{refused}");
+            let error = twin_sections(tags, desired).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
         }
     }
 
     #[test]
-    fn a_wrong_key_is_refused_and_not_repeated() {
+    fn an_invalid_key_is_rejected_without_being_quoted() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("key");
         std::fs::write(&file, "c2VjcmV0\n").unwrap();
         let file = file.to_str().unwrap();
-        for given in ["c2VjcmV0", "c2VjcmV0LXRoYXQtaXMtY3V0LW9", "c2VjcmV0!", file] {
-            let refused = format!("{:#}", key("--primary-key", given).unwrap_err());
-            assert!(
-                refused.starts_with("--primary-key takes a key"),
-                "{refused}"
-            );
-            assert!(!refused.contains("c2VjcmV0"), "{refused}");
+        for input in ["c2VjcmV0", "c2VjcmV0LXRoYXQtaXMtY3V0LW9", "c2VjcmV0!", file] {
+            let error = format!("{:#}", key("--primary-key", input).unwrap_err());
+            assert!(error.starts_with("--primary-key takes a key"), "{error}");
+            assert!(!error.contains("c2VjcmV0"), "{error}");
         }
         let key = key("--primary-key", "MDEyMzQ1Njc4OWFiY2RlZg==").unwrap();
         assert_eq!(key.bytes(), b"0123456789abcdef");
     }
 
     #[test]
-    fn an_id_is_read_without_what_was_copied_with_it() {
+    fn invisible_characters_around_an_id_are_trimmed() {
         assert_eq!(device_id("\u{200e}lamp \r\n").unwrap().as_str(), "lamp");
         assert!(device_id("la mp").is_err() && module_id(" ").is_err());
     }

@@ -41,22 +41,22 @@ enum JobCommand {
         #[arg(long, value_parser = ["scheduled", "queued", "running", "completed", "failed", "cancelled"])]
         status: Option<String>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Show a job with its counts
-    Show(Named),
+    Show(JobRef),
     /// Follow a job until it ends or pauses; status 1 unless every device has succeeded
-    Watch(Named),
+    Watch(JobRef),
     /// Pause a job; devices that have already started continue
-    Pause(Named),
+    Pause(JobRef),
     /// Resume a paused job; a rollout's failure count is reset
-    Resume(Named),
+    Resume(JobRef),
     /// Cancel a job; changes already made to devices are not undone
-    Cancel(Named),
+    Cancel(JobRef),
     /// List a job's devices with their outcomes
     Devices {
         #[command(flatten)]
-        job: Named,
+        job: JobRef,
         /// Only those with this status
         #[arg(long, value_parser = ["pending", "running", "completed", "failed", "canceled"])]
         status: Option<String>,
@@ -64,22 +64,22 @@ enum JobCommand {
     /// Create a job that retries the failed devices of another
     Retry {
         #[command(flatten)]
-        job: Named,
+        job: JobRef,
         /// The id of the new job
         new_id: JobId,
     },
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct JobRef {
     /// The job's id
     id: JobId,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Args)]
-struct Common {
+struct CommonArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -108,13 +108,13 @@ impl JobArgs {
     }
 }
 
-impl Common {
+impl CommonArgs {
     fn connect(&self) -> anyhow::Result<ServiceClient> {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }
 }
 
-impl Named {
+impl JobRef {
     async fn control(&self, verb: &str) -> anyhow::Result<()> {
         let client = self.common.connect()?;
         let path = ["jobs", "v2", self.id.as_str(), verb];
@@ -213,7 +213,7 @@ async fn read(client: &ServiceClient, id: &JobId) -> anyhow::Result<Value> {
         .await?)
 }
 
-async fn list(common: &Common, status: Option<&str>) -> anyhow::Result<()> {
+async fn list(common: &CommonArgs, status: Option<&str>) -> anyhow::Result<()> {
     let jobs = common
         .connect()?
         .list_jobs(status.unwrap_or_default())

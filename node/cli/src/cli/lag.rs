@@ -43,7 +43,7 @@ impl LagArgs {
                 Err(error) if error.is_not_found() && self.group.is_none() => {
                     bail!("this node runs a release that does not measure lag: upgrade it")
                 }
-                answer => answer?.json().await?,
+                response => response?.json().await?,
             };
         match (self.json, &self.group, lag.consumer_groups.first()) {
             (true, ..) => say!("{}", pretty_json(&lag)?),

@@ -67,7 +67,7 @@ pub(super) struct LogoutArgs {}
 
 impl LoginArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        // Fail before the user has gone to the provider.
+        // Check that the tokens have a storage path before the user signs in.
         Login::path()?;
         let mut args = TargetArgs {
             connection_string: None,
@@ -91,7 +91,7 @@ impl LoginArgs {
         };
         let caller = whoami::fetch(&ServiceClient::new(&target)?).await;
         let caller =
-            caller.context("the provider signed you in, but its token does not open the hub")?;
+            caller.context("the provider signed you in, but the hub did not accept its token")?;
         let login = Login {
             hub: hub.to_string(),
             address: target.hosts.first().unwrap_or(&self.host).clone(),
@@ -141,15 +141,15 @@ impl LogoutArgs {
     }
 }
 
-/// Returns the issuer named `wanted`, or the only one.
-fn choose(mut issuers: Vec<SignInIssuer>, wanted: Option<&str>) -> anyhow::Result<SignInIssuer> {
+/// Returns the issuer named `requested`, or the only one.
+fn choose(mut issuers: Vec<SignInIssuer>, requested: Option<&str>) -> anyhow::Result<SignInIssuer> {
     if issuers.is_empty() {
         bail!(
             "this hub has no issuer with a client id; its owner adds one with `roost issuer set`"
         );
     }
     let names = Vec::from_iter(issuers.iter().map(|issuer| issuer.name.as_str())).join(", ");
-    issuers.retain(|issuer| wanted.is_none_or(|name| issuer.name == name));
+    issuers.retain(|issuer| requested.is_none_or(|name| issuer.name == name));
     match issuers.pop() {
         Some(issuer) if issuers.is_empty() => Ok(issuer),
         _ => bail!("give --issuer with one of this hub's issuers: {names}"),
@@ -177,13 +177,14 @@ mod tests {
 
     #[test]
     fn one_of_several_issuers_must_be_named() {
-        let chosen = |names: &[&str], wanted: Option<&str>| {
+        let chosen = |names: &[&str], requested: Option<&str>| {
             let issuers = names.iter().map(|name| {
                 let mut issuer = SignInIssuer::default();
                 issuer.name = (*name).to_owned();
                 issuer
             });
-            choose(issuers.collect(), wanted).map_or_else(|error| error.to_string(), |one| one.name)
+            choose(issuers.collect(), requested)
+                .map_or_else(|error| error.to_string(), |selected| selected.name)
         };
         assert_eq!(chosen(&["a"], None), "a");
         assert_eq!(chosen(&["a", "b"], Some("a")), "a");

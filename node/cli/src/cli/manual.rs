@@ -20,9 +20,10 @@ pub(super) struct ManualArgs {
 
 impl ManualArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
-        let place = || format!("cannot write into {}", self.folder.display());
-        std::fs::create_dir_all(&self.folder).with_context(place)?;
-        clap_mangen::generate_to(super::Cli::command(), &self.folder).with_context(place)?;
+        let error_context = || format!("cannot write into {}", self.folder.display());
+        std::fs::create_dir_all(&self.folder).with_context(error_context)?;
+        clap_mangen::generate_to(super::Cli::command(), &self.folder)
+            .with_context(error_context)?;
         say!("manual pages are in {}", self.folder.display());
         Ok(())
     }

@@ -36,20 +36,20 @@ enum ModuleCommand {
     #[command(mut_arg("secondary_thumbprint", |arg| arg.requires("thumbprint")))]
     Create {
         #[command(flatten)]
-        name: Name,
+        name: ModuleRef,
         #[command(flatten)]
         credentials: CredentialArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Change a module's credentials
     Update {
         #[command(flatten)]
-        name: Name,
+        name: ModuleRef,
         #[command(flatten)]
         credentials: CredentialChangeArgs,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// List a device's modules
     List {
@@ -57,12 +57,12 @@ enum ModuleCommand {
         #[arg(value_parser = device_id)]
         device: DeviceId,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Show a module, with its recent errors and its last connections
     Show {
         #[command(flatten)]
-        name: Name,
+        name: ModuleRef,
         #[command(flatten)]
         options: ShowOptions,
     },
@@ -80,7 +80,7 @@ enum ModuleCommand {
 }
 
 #[derive(Debug, Args)]
-struct Name {
+struct ModuleRef {
     /// The device
     #[arg(value_parser = device_id)]
     device: DeviceId,
@@ -90,7 +90,7 @@ struct Name {
 }
 
 #[derive(Debug, Args)]
-struct Common {
+struct CommonArgs {
     /// Print each identity as one line of JSON
     #[arg(long)]
     json: bool,
@@ -122,13 +122,17 @@ impl ModuleArgs {
     }
 }
 
-impl Name {
+impl ModuleRef {
     fn identity(&self) -> Identity {
         Identity::module(self.device.clone(), self.module.clone())
     }
 }
 
-async fn create(name: &Name, credentials: &CredentialArgs, common: &Common) -> anyhow::Result<()> {
+async fn create(
+    name: &ModuleRef,
+    credentials: &CredentialArgs,
+    common: &CommonArgs,
+) -> anyhow::Result<()> {
     let body = json!({"authentication": credentials.authentication()?});
     let client = ServiceClient::new(&common.target.resolve()?)?;
     let path = [
@@ -148,8 +152,10 @@ async fn create(name: &Name, credentials: &CredentialArgs, common: &Common) -> a
     }
     let identity = name.identity();
     report("created", &identity);
-    if let Some(own) = module.connection_string(client.host(), &identity, KeyKind::Primary)? {
-        say!("  {own}");
+    if let Some(connection_string) =
+        module.connection_string(client.host(), &identity, KeyKind::Primary)?
+    {
+        say!("  {connection_string}");
     }
     Ok(())
 }
@@ -157,7 +163,7 @@ async fn create(name: &Name, credentials: &CredentialArgs, common: &Common) -> a
 async fn update(
     identity: &Identity,
     credentials: &CredentialChangeArgs,
-    common: &Common,
+    common: &CommonArgs,
 ) -> anyhow::Result<()> {
     let change = credentials.read()?;
     ensure!(
@@ -178,7 +184,7 @@ async fn update(
     Ok(())
 }
 
-async fn list(device: &DeviceId, common: &Common) -> anyhow::Result<()> {
+async fn list(device: &DeviceId, common: &CommonArgs) -> anyhow::Result<()> {
     let client = ServiceClient::new(&common.target.resolve()?)?;
     let path = ["devices", device.as_str(), "modules"];
     let modules: Vec<Device> = client.get(&path, &[]).await?.json().await?;

@@ -1,7 +1,7 @@
 //! `roost monitor-events`
 //!
 //! The node merges and filters the partitions. Where it cannot, each partition has a reader and a stream of its own.
-//! Events pass one bounded queue in front of the printer, so a slow terminal slows the readers down.
+//! Events reach the printer through one bounded queue, so a slow terminal slows the readers down.
 
 mod merged;
 mod partition;
@@ -24,8 +24,8 @@ use crate::cli::input::device_id;
 use crate::cli::time::time;
 use crate::service::{Follower, ServiceClient, TargetArgs};
 
-/// Events that may wait for the printer.
-const QUEUE: usize = 256;
+/// The maximum number of events queued for printing.
+const QUEUE_CAPACITY: usize = 256;
 /// A node's limits on the device and text filters.
 const MAX_SERVER_DEVICES: usize = 100;
 const MAX_SERVER_TEXT_BYTES: usize = 256;
@@ -50,7 +50,7 @@ pub(super) struct MonitorEventsArgs {
     /// Where to begin: earliest, latest, a time (2026-05-01T10:00:00Z) or a duration before now (10m). By default latest,
     /// or earliest with --until
     #[arg(long, value_parser = start, allow_negative_numbers = true)]
-    from: Option<From>,
+    from: Option<StartAt>,
 
     /// Print the events since this time or within this duration, and exit
     #[arg(long, value_name = "TIME", value_parser = time, allow_negative_numbers = true, conflicts_with = "from")]
@@ -102,7 +102,7 @@ pub(super) struct MonitorEventsArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum From {
+enum StartAt {
     Earliest,
     Latest,
     Time(Timestamp),
@@ -145,7 +145,7 @@ impl MonitorEventsArgs {
         if !self.json {
             eprintln!("{}", Paint::stderr().faint(self.notice(starts.len())));
         }
-        let (sender, receiver) = mpsc::channel(QUEUE);
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         tokio::select! {
             printed = self.print(receiver) => printed,
             failed = self.read(&client, starts, &sender) => failed,
@@ -153,28 +153,31 @@ impl MonitorEventsArgs {
         }
     }
 
-    fn beginning(&self) -> From {
+    fn start_at(&self) -> StartAt {
         let default = if self.until.is_some() {
-            From::Earliest
+            StartAt::Earliest
         } else {
-            From::Latest
+            StartAt::Latest
         };
-        self.since.map(From::Time).or(self.from).unwrap_or(default)
+        self.since
+            .map(StartAt::Time)
+            .or(self.from)
+            .unwrap_or(default)
     }
 
     fn is_range(&self) -> bool {
-        matches!(self.beginning(), From::Time(_)) || self.until.is_some() || self.last.is_some()
+        matches!(self.start_at(), StartAt::Time(_)) || self.until.is_some() || self.last.is_some()
     }
 
     async fn print_range(&self, client: &ServiceClient) -> anyhow::Result<()> {
-        let start = match (self.last, self.beginning()) {
+        let start = match (self.last, self.start_at()) {
             (Some(count), _) => ("last", count.to_string()),
-            (None, From::Earliest) => ("from", "earliest".to_owned()),
-            (None, From::Latest) => ("from", "latest".to_owned()),
-            (None, From::Time(time)) if self.until.is_some_and(|until| until < time) => {
+            (None, StartAt::Earliest) => ("from", "earliest".to_owned()),
+            (None, StartAt::Latest) => ("from", "latest".to_owned()),
+            (None, StartAt::Time(time)) if self.until.is_some_and(|until| until < time) => {
                 bail!("--until must not be before the start of the range, {time}")
             }
-            (None, From::Time(time)) => ("from", range::from_parameter(time)),
+            (None, StartAt::Time(time)) => ("from", range::from_parameter(time)),
         };
         let end = match self.until {
             Some(time) => End::Before(time),
@@ -182,7 +185,7 @@ impl MonitorEventsArgs {
             None => End::Stored,
         };
         let query = self.query(start);
-        let (sender, receiver) = mpsc::channel(QUEUE);
+        let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
         // The printer ends once the sender is dropped and the queue is empty.
         let reading = async move { range::read(client, &query, end, &sender).await };
         tokio::select! {
@@ -192,21 +195,23 @@ impl MonitorEventsArgs {
         }
     }
 
-    /// The partitions to read. "Latest" is fixed now: what arrives while a stream is being opened is not missed.
+    /// Returns each selected partition's start position. `latest` is resolved here, so that events that arrive while a
+    /// stream is being opened are not missed.
     fn starts(&self, stream: &EventStream) -> Vec<(u16, Start)> {
-        let is_read =
-            |one: &&Partition| self.partition.is_empty() || self.partition.contains(&one.partition);
-        let start = |one: &Partition| match (
-            self.beginning(),
-            u64::try_from(one.last_enqueued_sequence_number),
+        let is_selected = |entry: &&Partition| {
+            self.partition.is_empty() || self.partition.contains(&entry.partition)
+        };
+        let start = |entry: &Partition| match (
+            self.start_at(),
+            u64::try_from(entry.last_enqueued_sequence_number),
         ) {
-            (From::Latest, Ok(last)) => (one.partition, Start::After(last)),
-            _ => (one.partition, Start::Earliest),
+            (StartAt::Latest, Ok(last)) => (entry.partition, Start::After(last)),
+            _ => (entry.partition, Start::Earliest),
         };
         stream
             .partitions
             .iter()
-            .filter(is_read)
+            .filter(is_selected)
             .map(start)
             .collect()
     }
@@ -218,7 +223,7 @@ impl MonitorEventsArgs {
         mut starts: Vec<(u16, Start)>,
         events: &mpsc::Sender<Value>,
     ) -> anyhow::Result<()> {
-        let cursor = (self.beginning() == From::Latest).then(|| merged::cursor(&starts));
+        let cursor = (self.start_at() == StartAt::Latest).then(|| merged::cursor(&starts));
         let follower = Follower::new(
             client.clone(),
             merged::PATH,
@@ -235,7 +240,8 @@ impl MonitorEventsArgs {
         first_failure(&mut readers).await
     }
 
-    /// Returns the filters for the node. [`Self::wants`] applies them again, for the events that it has not filtered.
+    /// Returns the filters for the node. [`Self::matches_filters`] applies them again, for the events that it has not
+    /// filtered.
     fn query(&self, start: (&'static str, String)) -> Vec<(&'static str, String)> {
         let mut query = vec![start];
         query.extend(
@@ -260,7 +266,7 @@ impl MonitorEventsArgs {
     }
 
     fn notice(&self, partitions: usize) -> String {
-        let from = if self.beginning() == From::Latest {
+        let from = if self.start_at() == StartAt::Latest {
             "now on"
         } else {
             "the oldest event on"
@@ -275,7 +281,7 @@ impl MonitorEventsArgs {
         let limit = self.count.into_iter().chain(last).min();
         let mut printed = 0;
         while let Some(event) = events.recv().await {
-            if !self.wants(&event) {
+            if !self.matches_filters(&event) {
                 continue;
             }
             let text = if self.json {
@@ -292,12 +298,12 @@ impl MonitorEventsArgs {
         Ok(())
     }
 
-    fn wants(&self, event: &Value) -> bool {
+    fn matches_filters(&self, event: &Value) -> bool {
         let device = render::device_of(event);
         let source = render::source_of(event);
         let contains = |text: &String| render::searchable(event).contains(&text.to_lowercase());
-        (self.device.is_empty() || self.device.iter().any(|wanted| wanted.as_str() == device))
-            && (self.source.is_empty() || self.source.iter().any(|wanted| wanted.name() == source))
+        (self.device.is_empty() || self.device.iter().any(|filter| filter.as_str() == device))
+            && (self.source.is_empty() || self.source.iter().any(|filter| filter.name() == source))
             && self.text.as_ref().is_none_or(contains)
     }
 }
@@ -312,17 +318,17 @@ fn source(text: &str) -> Result<EventKind, String> {
         })
 }
 
-fn start(text: &str) -> Result<From, String> {
+fn start(text: &str) -> Result<StartAt, String> {
     match text {
-        "earliest" => Ok(From::Earliest),
-        "latest" => Ok(From::Latest),
+        "earliest" => Ok(StartAt::Earliest),
+        "latest" => Ok(StartAt::Latest),
         _ => time(text)
-            .map(From::Time)
+            .map(StartAt::Time)
             .map_err(|error| format!("{error}; earliest and latest are also accepted")),
     }
 }
 
-/// Resolves when a reader gives up; readers don't end otherwise.
+/// Resolves when a reader fails permanently; readers don't end otherwise.
 async fn first_failure(readers: &mut tokio::task::JoinSet<anyhow::Error>) -> anyhow::Result<()> {
     match readers.join_next().await {
         Some(Ok(error)) => Err(error),

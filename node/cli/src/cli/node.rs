@@ -48,13 +48,13 @@ impl NodeArgs {
             Ok(()) => drop(log),
             Err(error) => log.finish_with(error),
         }
-        exit_at_once(outcome.is_err().into())
+        exit_immediately(outcome.is_err().into())
     }
 }
 
 /// Exits without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still run, and
-/// would crash on what these handlers free. Everything that must last is synced by now.
-fn exit_at_once(status: i32) -> ! {
+/// would crash on memory that these handlers free. All durable state is already synced.
+fn exit_immediately(status: i32) -> ! {
     #[expect(
         unsafe_code,
         reason = "the standard library has no exit without handlers"

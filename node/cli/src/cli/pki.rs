@@ -108,7 +108,7 @@ enum IssueCommand {
 }
 
 #[derive(Debug, Args)]
-struct Where {
+struct IssueOptions {
     /// Folder of the CA
     #[arg(long, value_name = "DIR", default_value = "pki")]
     pki: PathBuf,
@@ -130,7 +130,7 @@ struct NodeArgs {
     id: u64,
 
     #[command(flatten)]
-    place: Where,
+    place: IssueOptions,
 }
 
 impl PkiArgs {
@@ -189,7 +189,7 @@ impl InitArgs {
     }
 }
 
-impl Where {
+impl IssueOptions {
     fn lifetime(&self) -> Duration {
         DAY * self.days
     }

@@ -150,7 +150,8 @@ fn print(client: &ServiceClient, policy: &PolicyDocument) {
         let Some(key) = key else { continue };
         let host = client.host();
         let name = &policy.key_name;
-        let own = format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
-        say!("  {label:<11}{}", one_line(&own));
+        let connection_string =
+            format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
+        say!("  {label:<11}{}", one_line(&connection_string));
     }
 }

@@ -46,22 +46,22 @@ enum ProfileCommand {
         target: TargetArgs,
     },
     /// Print a profile as JSON
-    Show(Named),
+    Show(ProfileRef),
     /// Create or replace a profile
     Set {
         #[command(flatten)]
-        profile: Named,
+        profile: ProfileRef,
 
         /// The profile as JSON; `-` is standard input
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
     },
     /// Delete a profile that no device has
-    Delete(Named),
+    Delete(ProfileRef),
     /// Check whether a profile lets a device publish and subscribe to a topic
     Test {
         #[command(flatten)]
-        profile: Named,
+        profile: ProfileRef,
 
         /// The device; it need not exist
         #[arg(long, value_name = "DEVICE", value_parser = device_id)]
@@ -78,7 +78,7 @@ enum ProfileCommand {
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct ProfileRef {
     /// The profile
     name: String,
 
@@ -98,8 +98,8 @@ impl ProfileArgs {
                 pretty_json(&fields(&named.client()?, &named.name).await?)?
             ),
             ProfileCommand::Set { profile, file } => {
-                let shown = || format!("{} is not JSON", files::shown(&file, "input"));
-                let json = document(&files::read(&file)?).with_context(shown)?;
+                let not_json = || format!("{} is not JSON", files::shown(&file, "input"));
+                let json = document(&files::read(&file)?).with_context(not_json)?;
                 let path = ["admin", "profiles", profile.name.as_str()];
                 profile
                     .client()?
@@ -132,7 +132,7 @@ impl ProfileArgs {
     }
 }
 
-impl Named {
+impl ProfileRef {
     fn client(&self) -> anyhow::Result<ServiceClient> {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }

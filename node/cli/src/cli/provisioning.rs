@@ -31,7 +31,7 @@ pub(super) struct ProvisioningArgs {
 #[derive(Debug, Subcommand)]
 enum ProvisioningCommand {
     /// Show the id scope, the linked hubs and the counts
-    Show(Common),
+    Show(CommonArgs),
     /// Change the id scope, or how registrations write identities
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Set {
@@ -51,7 +51,7 @@ enum ProvisioningCommand {
         )]
         group_authentication: Option<AuthenticationType>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Let devices be assigned to another hub of the cluster; enrollments without --hubs then spread over all hubs
     Link {
@@ -62,7 +62,7 @@ enum ProvisioningCommand {
         #[arg(long, value_name = "STRING")]
         target_connection_string: String,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Remove the link to a hub; its devices stay, and are reassigned when they next register
     Unlink {
@@ -70,7 +70,7 @@ enum ProvisioningCommand {
         #[arg(value_name = "HUB")]
         name: String,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
 }
 
@@ -84,9 +84,9 @@ enum AuthenticationType {
     SelfSigned,
 }
 
-/// The options of all commands of provisioning.
+/// The options shared by all provisioning commands.
 #[derive(Debug, Args)]
-pub(super) struct Common {
+pub(super) struct CommonArgs {
     /// Print JSON
     #[arg(long)]
     pub(super) json: bool,
@@ -94,12 +94,12 @@ pub(super) struct Common {
     pub(super) target: TargetArgs,
 }
 
-impl Common {
+impl CommonArgs {
     pub(super) fn connect(&self) -> anyhow::Result<ServiceClient> {
         Ok(ServiceClient::new(&self.target.resolve()?)?)
     }
 
-    /// Prints `document` as JSON, or what was done to `name`.
+    /// Prints `document` as JSON, or else `verb` and `name` as text.
     pub(super) fn report(
         &self,
         verb: &str,
@@ -133,17 +133,17 @@ impl ProvisioningArgs {
                     id_scope,
                     overwrite,
                 });
-                change.group_authentication = group_authentication.map(|given| match given {
+                change.group_authentication = group_authentication.map(|kind| match kind {
                     AuthenticationType::CertificateAuthority => {
                         GroupAuthentication::CertificateAuthority
                     }
                     AuthenticationType::SelfSigned => GroupAuthentication::SelfSigned,
                 });
                 let client = common.connect()?;
-                let answer = client
+                let response = client
                     .send_json(Method::PATCH, &["admin", "provisioning"], &change)
                     .await?;
-                show(&answer.json().await?, common.json)
+                show(&response.json().await?, common.json)
             }
             ProvisioningCommand::Link {
                 name,

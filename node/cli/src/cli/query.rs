@@ -14,7 +14,7 @@ use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
 /// Rows requested per page; the hub may return fewer.
-const PAGE: usize = 1000;
+const PAGE_ROWS: usize = 1000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -62,11 +62,13 @@ impl QueryArgs {
         };
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let limit = self.max as usize;
-        let mut found = Vec::new();
+        let mut results = Vec::new();
         let mut continuation = None;
         loop {
-            let wanted = (limit - found.len()).min(PAGE);
-            let page = client.query(&text, wanted, continuation.as_deref()).await?;
+            let page_size = (limit - results.len()).min(PAGE_ROWS);
+            let page = client
+                .query(&text, page_size, continuation.as_deref())
+                .await?;
             if self.explain
                 && let Some(plan) = page.plan
             {
@@ -77,20 +79,20 @@ impl QueryArgs {
                     say!("{}", json(row)?);
                 }
             }
-            found.extend(page.rows);
+            results.extend(page.rows);
             continuation = page.continuation;
-            if continuation.is_none() || found.len() >= limit {
+            if continuation.is_none() || results.len() >= limit {
                 break;
             }
         }
         if !self.json {
-            tell!("{}", rows::table(&query, &found));
+            tell!("{}", rows::table(&query, &results));
             let more = if continuation.is_some() {
                 "; there are more, see --max"
             } else {
                 ""
             };
-            say!("({}{more})", style::count(found.len(), "row", "rows"));
+            say!("({}{more})", style::count(results.len(), "row", "rows"));
         }
         Ok(())
     }

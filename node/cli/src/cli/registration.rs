@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use roost::output::{Table, pretty_json, say, tell};
 use roost_admin::provisioning::{RegistrationPage, RegistrationState};
 
-use super::provisioning::Common;
+use super::provisioning::CommonArgs;
 use crate::style;
 
 const EXAMPLES: &str = "\
@@ -29,35 +29,35 @@ enum RegistrationCommand {
         #[arg(long, value_name = "GROUP")]
         group: Option<String>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Show a registration; piped output is JSON
-    Show(Named),
+    Show(RegistrationRef),
     /// Delete a registration; the device and its enrollment stay
-    Delete(Named),
+    Delete(RegistrationRef),
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct RegistrationRef {
     /// The registration id
     id: String,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 impl RegistrationArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
             RegistrationCommand::List { group, common } => list(group.as_deref(), &common).await,
-            RegistrationCommand::Show(Named { id, common }) => {
-                let answer = common.connect()?.get(&["registrations", &id], &[]).await?;
+            RegistrationCommand::Show(RegistrationRef { id, common }) => {
+                let response = common.connect()?.get(&["registrations", &id], &[]).await?;
                 say!(
                     "{}",
-                    style::document(&answer.json::<RegistrationState>().await?, common.json)?
+                    style::document(&response.json::<RegistrationState>().await?, common.json)?
                 );
                 Ok(())
             }
-            RegistrationCommand::Delete(Named { id, common }) => {
+            RegistrationCommand::Delete(RegistrationRef { id, common }) => {
                 common.connect()?.delete(&["registrations", &id]).await?;
                 common.report("deleted", &id, &serde_json::json!({"registrationId": id}))
             }
@@ -65,27 +65,27 @@ impl RegistrationArgs {
     }
 }
 
-async fn list(group: Option<&str>, common: &Common) -> anyhow::Result<()> {
+async fn list(group: Option<&str>, common: &CommonArgs) -> anyhow::Result<()> {
     let client = common.connect()?;
-    let mut all = Vec::new();
+    let mut registrations = Vec::new();
     let mut after = None::<String>;
     loop {
         let mut query = vec![("max", "1000")];
         query.extend(group.map(|group| ("group", group)));
         query.extend(after.as_deref().map(|after| ("after", after)));
-        let answer = client
+        let response = client
             .get(&["admin", "provisioning", "registrations"], &query)
             .await?;
-        let page: RegistrationPage = answer.json().await?;
-        all.extend(page.registrations);
+        let page: RegistrationPage = response.json().await?;
+        registrations.extend(page.registrations);
         after = page.next;
         if after.is_none() {
             break;
         }
     }
-    all.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
+    registrations.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
     if common.json {
-        say!("{}", pretty_json(&all)?);
+        say!("{}", pretty_json(&registrations)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -97,15 +97,15 @@ async fn list(group: Option<&str>, common: &Common) -> anyhow::Result<()> {
         "updated",
         "error",
     ]);
-    for one in all {
+    for entry in registrations {
         table.row([
-            one.registration_id,
-            one.enrollment_group_id.unwrap_or_default(),
-            one.status,
-            one.assigned_hub.unwrap_or_default(),
-            one.device_id.unwrap_or_default(),
-            style::time(one.last_updated_date_time_utc.unwrap_or_default()),
-            one.error_message.unwrap_or_default(),
+            entry.registration_id,
+            entry.enrollment_group_id.unwrap_or_default(),
+            entry.status,
+            entry.assigned_hub.unwrap_or_default(),
+            entry.device_id.unwrap_or_default(),
+            style::time(entry.last_updated_date_time_utc.unwrap_or_default()),
+            entry.error_message.unwrap_or_default(),
         ]);
     }
     tell!("{table}");

@@ -105,7 +105,7 @@ impl RescueArgs {
             return Ok(());
         }
         self.check_losses(&rescue)?;
-        refuse_living(&rescue, &config).await?;
+        ensure_lost_nodes_are_down(&rescue, &config).await?;
         self.confirm_by_name(&rescue, &lost)?;
         let _files_instance = run::claim_files(&config).await?;
         files::gather(&config.file_storage().dir, &self.with).context("nothing was rescued")?;
@@ -113,27 +113,27 @@ impl RescueArgs {
             .file_storage()
             .release()
             .context("nothing was rescued")?;
-        let before = rescue
+        let old_data = rescue
             .commit(clock::after(Duration::ZERO))
             .await
             .context("nothing was rescued")?;
-        let me = config.cluster.node_id;
-        let before = before.display();
+        let node_id = config.cluster.node_id;
+        let old_data = old_data.display();
         say!(
-            "{}: node {me} is a cluster of its own, and has the only replica",
+            "{}: node {node_id} is a cluster of its own, and has the only replica",
             Paint::stdout().good("rescued")
         );
         say!("  1. start it, and take a backup of each hub");
         say!("  2. let nodes join under new ids, with empty folders");
-        say!("  3. delete {before}, which has its data from before");
+        say!("  3. delete {old_data}, which holds its previous data");
         Ok(())
     }
 
     /// Checks that the operator has named exactly the lost nodes, and every incomplete partition.
     fn check_losses(&self, rescue: &Rescue) -> anyhow::Result<()> {
-        let named: BTreeSet<NodeId> = self.lost.iter().copied().map(NodeId).collect();
+        let declared_lost: BTreeSet<NodeId> = self.lost.iter().copied().map(NodeId).collect();
         ensure!(
-            named == rescue.lost(),
+            declared_lost == rescue.lost(),
             "--lost must name exactly the nodes whose data is not here: {}. If one of them has survived, bring its \
              folder with --with",
             list(rescue.lost())
@@ -184,21 +184,21 @@ impl RescueArgs {
 }
 
 /// Refuses a folder that is named twice, whose second lock would look like a running node's.
-fn refuse_repeated_folders(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
-    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+fn refuse_repeated_folders(local_dir: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
+    let canonical = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     let mut seen = BTreeSet::new();
     for other in others {
         let name = other.display();
         ensure!(
-            real(other) != real(own),
+            canonical(other) != canonical(local_dir),
             "--with {name} is this node's own data folder, which is always used: name only those of other survivors"
         );
-        ensure!(seen.insert(real(other)), "--with names {name} twice");
+        ensure!(seen.insert(canonical(other)), "--with names {name} twice");
     }
     Ok(())
 }
 
-async fn refuse_living(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<()> {
+async fn ensure_lost_nodes_are_down(rescue: &Rescue, config: &NodeConfig) -> anyhow::Result<()> {
     // The transport only makes outgoing connections, so any port will do.
     let transport = TcpTransport::bind(
         (Ipv4Addr::LOCALHOST, 0).into(),
@@ -226,7 +226,7 @@ fn inventory(rescue: &Rescue) -> Table {
                 .row([&group, "-", "-", "-", "everything: there is no replica"].map(str::to_owned));
         }
         for (index, replica) in replicas.into_iter().enumerate() {
-            let lacks = match replica.completeness {
+            let possible_loss = match replica.completeness {
                 _ if index > 0 => "(not taken)",
                 Completeness::Led => "nothing, unless another leader followed it",
                 Completeness::Followed => "what the others acknowledged later",
@@ -240,14 +240,14 @@ fn inventory(rescue: &Rescue) -> Table {
                 replica.node.to_string(),
                 replica.last.to_string(),
                 written,
-                lacks.to_owned(),
+                possible_loss.to_owned(),
             ]);
         }
     }
     table
 }
 
-/// A partition as `--accept-loss` takes it: with its hub's name if there are several hubs.
+/// Formats a partition for `--accept-loss`, with its hub's name if there are several hubs.
 fn partition_name(rescue: &Rescue, hub: &HubName, id: PartitionId) -> String {
     match rescue.hubs().count() {
         1 => id.to_string(),
@@ -268,16 +268,17 @@ mod tests {
     #[test]
     fn a_folder_is_recognized_under_another_path() {
         let folder = tempfile::tempdir().unwrap();
-        let [own, link, other] = ["own", "link", "other"].map(|name| folder.path().join(name));
-        std::fs::create_dir(&own).unwrap();
-        std::os::unix::fs::symlink(&own, &link).unwrap();
-        let refusal = |others: &[PathBuf]| {
-            refuse_repeated_folders(&own, others)
+        let [local_dir, link, other] =
+            ["own", "link", "other"].map(|name| folder.path().join(name));
+        std::fs::create_dir(&local_dir).unwrap();
+        std::os::unix::fs::symlink(&local_dir, &link).unwrap();
+        let error_for = |others: &[PathBuf]| {
+            refuse_repeated_folders(&local_dir, others)
                 .unwrap_err()
                 .to_string()
         };
-        assert!(refusal(&[link]).contains("this node's own data folder"));
-        assert!(refusal(&[other.clone(), other.clone()]).contains("twice"));
-        assert!(refuse_repeated_folders(&own, &[other]).is_ok());
+        assert!(error_for(&[link]).contains("this node's own data folder"));
+        assert!(error_for(&[other.clone(), other.clone()]).contains("twice"));
+        assert!(refuse_repeated_folders(&local_dir, &[other]).is_ok());
     }
 }

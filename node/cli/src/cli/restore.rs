@@ -169,9 +169,9 @@ impl RestoreArgs {
             "converted the backup from {} to {count} partitions",
             original.partitions.len()
         );
-        let (_, lacking) = original.count_files();
-        if lacking > 0 {
-            say!("{lacking} files are left out, because the backup lacks their bytes");
+        let (_, missing_files) = original.count_files();
+        if missing_files > 0 {
+            say!("{missing_files} files are left out, because the backup lacks their bytes");
         }
         Ok(())
     }
@@ -201,14 +201,14 @@ impl RestoreArgs {
 
     async fn write_hubs(&self, config: &NodeConfig, files: &mut FileRestore) -> anyhow::Result<()> {
         let dir = &config.storage.dir;
-        let failed = || format!("nothing was restored into {}", dir.display());
+        let error_context = || format!("nothing was restored into {}", dir.display());
         let restore = Restore::begin(dir)?;
         let mut hubs = Vec::new();
         let mut summaries = Vec::new();
         let inputs = [&self.input.file].into_iter().chain(&self.further);
         for (file, hub) in inputs.zip((0..).map(UnitId)) {
-            let backup = self.input.with_file(file).read(|found| {
-                Ok(match found {
+            let backup = self.input.with_file(file).read(|item| {
+                Ok(match item {
                     Found::Hub(record) if hub == UnitId(0) => {
                         return check_file_owners(config, record.cluster);
                     }
@@ -218,20 +218,23 @@ impl RestoreArgs {
                     Found::File(id, piece) => return files.write(hub, id, piece),
                 }?)
             });
-            let mut backup = backup.with_context(failed)?;
+            let mut backup = backup.with_context(error_context)?;
             adjust(&mut backup.hub, &self.options());
-            check_nodes(&backup, config, !self.further.is_empty()).with_context(failed)?;
+            check_nodes(&backup, config, !self.further.is_empty()).with_context(error_context)?;
             let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
             let warnings = expiry_warnings(&backup, grace.until).join("\n");
             summaries.push(format!("{backup}{warnings}"));
             hubs.push((backup.hub, backup.partitions));
         }
-        config.file_storage().release().with_context(failed)?;
+        config
+            .file_storage()
+            .release()
+            .with_context(error_context)?;
         let now = clock::after(Duration::ZERO);
         restore
             .commit(hubs, &config.cluster, now)
             .await
-            .with_context(failed)?;
+            .with_context(error_context)?;
         let restored = Paint::stdout().good("restored");
         say!(
             "{restored} into {}\n{}",
@@ -240,7 +243,7 @@ impl RestoreArgs {
         );
         say!(
             "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
-             when all have their replicas. Keys are those of the backup: replace again what was replaced since."
+             when all have their replicas. Keys are those of the backup: repeat any key rotation made since."
         );
         if !self.further.is_empty() {
             say!(
@@ -260,7 +263,7 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> an
     };
     if let Some(node) = backup.hub.home.iter().find(|node| !is_listed(node)) {
         bail!(
-            "{name} is to live on node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
+            "{name} is assigned to node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
         );
     }
     let mut addresses = cluster
@@ -277,7 +280,7 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> an
     Ok(())
 }
 
-/// Refuses a folder that holds files of another cluster than the one that was backed up.
+/// Refuses a folder that holds files of a cluster other than the one that was backed up.
 fn check_file_owners(config: &NodeConfig, cluster: u128) -> anyhow::Result<()> {
     let storage = config.file_storage();
     for hub in storage.hubs()? {

@@ -9,7 +9,7 @@ use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
 const PATH: [&str; 2] = ["messages", "retained"];
-/// Characters of a payload in the table.
+/// The maximum number of payload characters in a table cell.
 const PREVIEW_CHARS: usize = 60;
 
 const EXAMPLES: &str = "\

@@ -45,18 +45,18 @@ enum RouteCommand {
         target: TargetArgs,
     },
     /// Print a route; piped output is JSON
-    Show(Named),
+    Show(RouteRef),
     /// Create a route; its endpoint gets the messages that come from now on
     #[command(mut_arg("endpoint_name", |arg| arg.required(true)))]
     Create(Change),
     /// Change a route
     Update(Change),
     /// Delete a route
-    Delete(Named),
+    Delete(RouteRef),
     /// Set the route for the telemetry that no other one matches
     Fallback {
         #[command(flatten)]
-        members: Members,
+        members: RouteFields,
         #[command(flatten)]
         target: TargetArgs,
     },
@@ -73,7 +73,7 @@ enum RouteCommand {
 }
 
 #[derive(Debug, Args)]
-struct Named {
+struct RouteRef {
     /// The route
     name: String,
     #[command(flatten)]
@@ -83,13 +83,13 @@ struct Named {
 #[derive(Debug, Args)]
 struct Change {
     #[command(flatten)]
-    route: Named,
+    route: RouteRef,
     #[command(flatten)]
-    members: Members,
+    members: RouteFields,
 }
 
 #[derive(Debug, Args)]
-struct Members {
+struct RouteFields {
     /// Where its messages go
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
@@ -109,10 +109,10 @@ struct Members {
 impl RouteArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let connect = |target: &TargetArgs| anyhow::Ok(ServiceClient::new(&target.resolve()?)?);
-        let (done, name) = match self.command {
+        let (verb, name) = match self.command {
             RouteCommand::List { json, target } => return list(&connect(&target)?, json).await,
             RouteCommand::Test(args) => return args.execute().await,
-            RouteCommand::Show(Named { name, target }) => {
+            RouteCommand::Show(RouteRef { name, target }) => {
                 let routing = connect(&target)?.routing().await?;
                 say!(
                     "{}",
@@ -129,8 +129,8 @@ impl RouteArgs {
                 members.apply(&mut new)?;
                 let client = connect(&route.target)?;
                 client
-                    .change_routing(|all| {
-                        all.routes.push(new.clone());
+                    .change_routing(|config| {
+                        config.routes.push(new.clone());
                         Ok(())
                     })
                     .await?;
@@ -139,9 +139,9 @@ impl RouteArgs {
             RouteCommand::Update(Change { route, members }) => {
                 let client = connect(&route.target)?;
                 client
-                    .change_routing(|all| {
-                        let position = route_position(all, &route.name)?;
-                        members.apply(&mut all.routes[position])
+                    .change_routing(|config| {
+                        let position = route_position(config, &route.name)?;
+                        members.apply(&mut config.routes[position])
                     })
                     .await?;
                 if members.enabled == Some(false) {
@@ -151,11 +151,11 @@ impl RouteArgs {
                 }
                 ("updated", route.name)
             }
-            RouteCommand::Delete(Named { name, target }) => {
+            RouteCommand::Delete(RouteRef { name, target }) => {
                 let client = connect(&target)?;
-                let deleted = client.change_routing(|all| {
-                    let position = route_position(all, &name)?;
-                    all.routes.remove(position);
+                let deleted = client.change_routing(|config| {
+                    let position = route_position(config, &name)?;
+                    config.routes.remove(position);
                     Ok(())
                 });
                 deleted.await?;
@@ -163,9 +163,9 @@ impl RouteArgs {
             }
             RouteCommand::Fallback { members, target } => {
                 connect(&target)?
-                    .change_routing(|all| {
+                    .change_routing(|config| {
                         let new = || Route::new(FALLBACK_NAME);
-                        members.apply(all.fallback_route.get_or_insert_with(new))
+                        members.apply(config.fallback_route.get_or_insert_with(new))
                     })
                     .await?;
                 ("updated", FALLBACK_NAME.to_owned())
@@ -174,12 +174,12 @@ impl RouteArgs {
                 return import(&connect(&target)?, &file).await;
             }
         };
-        say!("{} {name}", Paint::stdout().good(done));
+        say!("{} {name}", Paint::stdout().good(verb));
         Ok(())
     }
 }
 
-impl Members {
+impl RouteFields {
     fn apply(&self, route: &mut Route) -> anyhow::Result<()> {
         self.condition.as_deref().map(check_condition).transpose()?;
         if self.endpoint_name.is_none()
@@ -211,27 +211,27 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
         .nth(error.start.line - 1)
         .unwrap_or_default()
         .replace('\t', " ");
-    let marks = "^".repeat(error.end.column.saturating_sub(error.start.column).max(1));
+    let carets = "^".repeat(error.end.column.saturating_sub(error.start.column).max(1));
     let indent = " ".repeat(error.start.column - 1);
     // A leading dot suggests that the shell expanded `$body` in "$body.t".
     let hint = if text.trim_start().starts_with('.') || text.contains(" .") {
-        "\nin single quotes the shell leaves $body and $twin alone"
+        "\nuse single quotes, so that the shell does not expand $body and $twin"
     } else {
         ""
     };
     bail!(
-        "invalid condition in {error}\n  {}\n  {indent}{marks}{hint}",
+        "invalid condition in {error}\n  {}\n  {indent}{carets}{hint}",
         one_line(&line)
     )
 }
 
-/// Replaces the routing, and prints what that removed.
+/// Replaces the routing, and prints the entries that were removed.
 async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
     ignored::repeated_keys("the routing", &document);
-    let whole: Value = serde_json::from_str(document.get())?;
-    if let Some(inner) = routing_within(&whole)? {
-        refuse_parts_outside(&whole)?;
+    let root: Value = serde_json::from_str(document.get())?;
+    if let Some(inner) = routing_within(&root)? {
+        refuse_parts_outside(&root)?;
         document = serde_json::value::to_raw_value(inner)?;
     }
     let before = names(&client.routing().await?);
@@ -258,15 +258,15 @@ fn names(routing: &Routing) -> Vec<String> {
         .endpoints
         .values()
         .flatten()
-        .map(|one| format!("endpoint {}", one.name));
+        .map(|entry| format!("endpoint {}", entry.name));
     let routes = routing
         .routes
         .iter()
-        .map(|one| format!("route {}", one.name));
+        .map(|entry| format!("route {}", entry.name));
     let enrichments = routing
         .enrichments
         .iter()
-        .map(|one| format!("enrichment {}", one.key));
+        .map(|entry| format!("enrichment {}", entry.key));
     let fallback = routing
         .fallback_route
         .as_ref()
@@ -278,7 +278,7 @@ fn names(routing: &Routing) -> Vec<String> {
         .collect()
 }
 
-/// Returns the routing in what `az iot hub show` prints, in its `properties`, or in a template with one hub.
+/// Returns the routing in the output of `az iot hub show`, in its `properties`, or in a template with one hub.
 fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
     let Some(resources) = document["resources"].as_array() else {
         return Ok(document
@@ -344,8 +344,8 @@ mod tests {
     fn routes_beside_the_routing_are_refused() {
         let hub = json!({"properties": {"routing": {}, "routes": []}});
         for document in [&hub["properties"], &hub, &json!({"resources": [hub]})] {
-            let refused = refuse_parts_outside(document).unwrap_err().to_string();
-            assert!(refused.starts_with("`routes` is outside"), "{refused}");
+            let error = refuse_parts_outside(document).unwrap_err().to_string();
+            assert!(error.starts_with("`routes` is outside"), "{error}");
         }
         refuse_parts_outside(&json!({"routing": {"routes": []}})).unwrap();
     }

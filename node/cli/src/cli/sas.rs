@@ -54,18 +54,18 @@ impl SasArgs {
                 self.device.as_ref(),
                 self.module.as_ref(),
             ),
-            ConnectionSubject::Identity(own) => {
+            ConnectionSubject::Identity(identity) => {
                 if self
                     .device
                     .as_ref()
-                    .is_some_and(|device| *device != own.device)
+                    .is_some_and(|device| *device != identity.device)
                 {
                     bail!(
                         "the key of device {} cannot sign for another device",
-                        own.device
+                        identity.device
                     );
                 }
-                (None, Some(&own.device), own.module.as_ref())
+                (None, Some(&identity.device), identity.module.as_ref())
             }
         };
         let mut resource = Vec::new();
@@ -90,27 +90,30 @@ mod tests {
     const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         sas: SasArgs,
     }
 
     fn token(arguments: &[&str]) -> anyhow::Result<SasToken> {
-        let line = Line::parse_from(["sas"].iter().chain(arguments));
+        let line = TestCli::parse_from(["sas"].iter().chain(arguments));
         Ok(SasToken::parse(&line.sas.token()?).unwrap())
     }
 
     #[test]
-    fn a_token_covers_what_was_asked_for_and_is_signed_with_the_key() {
+    fn a_token_covers_the_requested_resource_and_is_signed_with_the_key() {
         let hub = HubName::parse("h.example").unwrap();
         let key = SymmetricKey::from_base64(KEY).unwrap();
         let policy =
             format!("HostName=h.example;SharedAccessKeyName=service;SharedAccessKey={KEY}");
-        let whole = token(&["--connection-string", &policy]).unwrap();
-        assert!(whole.verify(&key) && whole.covers(&hub, &["devices", "d"]));
-        assert_eq!(whole.policy(), Some("service"));
-        let one = token(&["--connection-string", &policy, "--device", "a:b"]).unwrap();
-        assert!(one.covers(&hub, &["devices", "a:b"]) && !one.covers(&hub, &["devices", "c"]));
+        let hub_token = token(&["--connection-string", &policy]).unwrap();
+        assert!(hub_token.verify(&key) && hub_token.covers(&hub, &["devices", "d"]));
+        assert_eq!(hub_token.policy(), Some("service"));
+        let device_token = token(&["--connection-string", &policy, "--device", "a:b"]).unwrap();
+        assert!(
+            device_token.covers(&hub, &["devices", "a:b"])
+                && !device_token.covers(&hub, &["devices", "c"])
+        );
         let module = token(&[
             "--connection-string",
             &policy,
@@ -126,9 +129,9 @@ mod tests {
 
     #[test]
     fn a_device_key_signs_for_its_own_device_only() {
-        let own = format!("HostName=h.example;DeviceId=d;SharedAccessKey={KEY}");
-        let signed = token(&["--connection-string", &own]).unwrap();
+        let device_key = format!("HostName=h.example;DeviceId=d;SharedAccessKey={KEY}");
+        let signed = token(&["--connection-string", &device_key]).unwrap();
         assert_eq!(signed.policy(), None);
-        assert!(token(&["--connection-string", &own, "--device", "e"]).is_err());
+        assert!(token(&["--connection-string", &device_key, "--device", "e"]).is_err());
     }
 }

@@ -21,7 +21,7 @@ use crate::style;
 
 const DEFAULT_LAST: usize = 20;
 const PAGE_EVENTS: usize = 1000;
-/// A long export can exceed the hub's rate of queries.
+/// Throttled requests are retried, because a long export can exceed the hub's query rate limit.
 const MAX_THROTTLED_RETRIES: usize = 10;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -99,7 +99,7 @@ impl TelemetryArgs {
     async fn get<T: DeserializeOwned>(
         &self,
         client: &ServiceClient,
-        below: &[&str],
+        suffix: &[&str],
         query: &[(&str, &str)],
     ) -> anyhow::Result<T> {
         let mut path = vec!["devices", self.identity.device.as_str()];
@@ -107,7 +107,7 @@ impl TelemetryArgs {
             path.extend(["modules", module.as_str()]);
         }
         path.push("telemetry");
-        path.extend(below);
+        path.extend(suffix);
         let from = self.from.map(time_parameter);
         let to = self.to.map(time_parameter);
         let mut query = query.to_vec();

@@ -1,9 +1,9 @@
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 
-use super::{Cli, duration, without_secrets};
+use super::{Cli, duration, redact_secrets};
 
-fn refusal(line: &[&str]) -> ErrorKind {
+fn error_kind(line: &[&str]) -> ErrorKind {
     Cli::try_parse_from(line).unwrap_err().kind()
 }
 
@@ -13,7 +13,7 @@ fn the_command_line_is_consistent() {
 }
 
 #[test]
-fn every_command_says_what_it_is_for_and_most_show_examples() {
+fn every_command_has_a_description_and_examples() {
     let command = Cli::command();
     for sub in command.get_subcommands() {
         assert!(sub.get_about().is_some(), "{}", sub.get_name());
@@ -22,7 +22,7 @@ fn every_command_says_what_it_is_for_and_most_show_examples() {
 }
 
 #[test]
-fn the_examples_in_the_help_can_be_typed_and_take_secrets_from_files() {
+fn help_examples_parse_and_read_secrets_from_files() {
     let examples = |text: String| {
         text.lines()
             .map(str::trim)
@@ -64,7 +64,7 @@ fn invalid_arguments_are_refused_while_parsing() {
         &["roost", "sas", "--ttl", "soon"],
         &["roost", "pki", "init", "--hub", "not a host"],
     ] {
-        assert_eq!(refusal(line), ErrorKind::ValueValidation, "{line:?}");
+        assert_eq!(error_kind(line), ErrorKind::ValueValidation, "{line:?}");
     }
     for line in [
         &["roost", "device", "create"][..],
@@ -80,7 +80,7 @@ fn invalid_arguments_are_refused_while_parsing() {
         ],
     ] {
         assert_eq!(
-            refusal(line),
+            error_kind(line),
             ErrorKind::MissingRequiredArgument,
             "{line:?}"
         );
@@ -88,24 +88,24 @@ fn invalid_arguments_are_refused_while_parsing() {
 }
 
 #[test]
-fn an_argument_that_is_not_understood_is_repeated_without_its_key() {
-    let own = "HostName=h;DeviceId=d;SharedAccessKey=MDEyMzQ1Njc4OWFiY2RlZg==";
+fn usage_errors_redact_keys() {
+    let secret = "HostName=h;DeviceId=d;SharedAccessKey=MDEyMzQ1Njc4OWFiY2RlZg==";
     for line in [
-        &["roost", own][..],
-        &["roost", "sas", own],
-        &["roost", "c2d", "send", "d", "x", own],
-        &["roost", "device", "list", "--top", own],
+        &["roost", secret][..],
+        &["roost", "sas", secret],
+        &["roost", "c2d", "send", "d", "x", secret],
+        &["roost", "device", "list", "--top", secret],
     ] {
-        let error = without_secrets(Cli::try_parse_from(line).unwrap_err());
-        let told = error.render().to_string();
-        assert!(!told.contains("MDEy"), "{line:?}: {told}");
+        let error = redact_secrets(Cli::try_parse_from(line).unwrap_err());
+        let output = error.render().to_string();
+        assert!(!output.contains("MDEy"), "{line:?}: {output}");
     }
 }
 
 #[test]
 fn a_capital_m_is_refused_with_suggestions() {
-    let refused = duration("1h 30M").unwrap_err().to_string();
-    assert!(refused.contains("`1h 30min`"), "{refused}");
+    let error = duration("1h 30M").unwrap_err().to_string();
+    assert!(error.contains("`1h 30min`"), "{error}");
     assert_eq!(duration("30m").unwrap().as_secs(), 1800);
     for line in [
         &["roost", "sas", "--ttl", "30M"][..],
@@ -113,7 +113,7 @@ fn a_capital_m_is_refused_with_suggestions() {
         &["roost", "c2d", "send", "d", "x", "--expires-in", "30M"],
         &["roost", "cluster", "status", "--wait", "30M"],
     ] {
-        assert_eq!(refusal(line), ErrorKind::ValueValidation, "{line:?}");
+        assert_eq!(error_kind(line), ErrorKind::ValueValidation, "{line:?}");
     }
 }
 
@@ -123,12 +123,12 @@ fn words(line: &str) -> Vec<String> {
     let mut word = None;
     let mut quote = None;
     let mut spaces = 0;
-    for letter in line.chars() {
-        match (quote, letter) {
-            (Some(open), letter) if letter == open => quote = None,
-            (Some(_), letter) => word.get_or_insert_with(String::new).push(letter),
+    for c in line.chars() {
+        match (quote, c) {
+            (Some(open), c) if c == open => quote = None,
+            (Some(_), c) => word.get_or_insert_with(String::new).push(c),
             (None, '"' | '\'') => {
-                quote = Some(letter);
+                quote = Some(c);
                 word.get_or_insert_with(String::new);
             }
             (None, '|' | '>' | '<' | '&') => break,
@@ -138,7 +138,7 @@ fn words(line: &str) -> Vec<String> {
                 spaces = 1;
                 continue;
             }
-            (None, letter) => word.get_or_insert_with(String::new).push(letter),
+            (None, c) => word.get_or_insert_with(String::new).push(c),
         }
         spaces = 0;
     }

@@ -39,12 +39,16 @@ pub(super) fn free_port(nodes: &[DevNode]) -> Option<u16> {
     })
 }
 
-/// Plain HTTP while only this machine can connect, which spares the browser's warning about the development CA.
+/// Returns a node's dashboard settings. Loopback-only listeners use plain HTTP, which avoids the browser's warning
+/// about the development CA.
 pub(super) fn config(node: &DevNode) -> DashboardConfig {
     let mut config = DashboardConfig::default();
     if let Some(port) = node.dashboard_port {
         config.listen = node.client_sockets(port);
-        config.tls = config.listen.iter().any(|one| !one.ip().is_loopback());
+        config.tls = config
+            .listen
+            .iter()
+            .any(|socket| !socket.ip().is_loopback());
     }
     config
 }

@@ -18,21 +18,21 @@ pub(crate) enum DevError {
         "{} holds files that `roost dev` did not make, and no cluster for --fresh to delete; leave --fresh out, or give --data another folder",
         .0.display()
     )]
-    NotOurs(PathBuf),
+    ForeignFolder(PathBuf),
     #[error(
         "`roost dev` did not make {} and would overwrite it; move it away, or give --data another folder",
         .0.display()
     )]
     WouldOverwrite(PathBuf),
     #[error(
-        "{} holds a cluster with {option} {kept}, which cannot be changed to {asked}; leave {option} out to start it as it is, or add --fresh to delete it and start over",
+        "{} holds a cluster with {option} {stored}, which cannot be changed to {new_value}; leave {option} out to start it as it is, or add --fresh to delete it and start over",
         path.display()
     )]
     Changed {
         path: PathBuf,
         option: &'static str,
-        kept: String,
-        asked: String,
+        stored: String,
+        new_value: String,
     },
     #[error("{}: {problem}", path.display())]
     Settings { path: PathBuf, problem: String },
@@ -60,7 +60,7 @@ pub(crate) enum DevError {
         "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start over",
         .0.display()
     )]
-    OtherKey(PathBuf),
+    KeyMismatch(PathBuf),
     #[error("--devices: {0}")]
     Devices(String),
     #[error("--plaintext: {0}")]
@@ -79,10 +79,10 @@ pub(crate) enum DevError {
     Config(#[from] ConfigError),
     #[error("cannot start node {id}: {source}")]
     Spawn { id: u8, source: io::Error },
-    #[error("node {id} exited before it was ready ({how}); the end of {}:\n{tail}", log.display())]
-    Ended {
+    #[error("node {id} exited before it was ready ({cause}); the end of {}:\n{tail}", log.display())]
+    Exited {
         id: u8,
-        how: String,
+        cause: String,
         log: PathBuf,
         tail: String,
     },

@@ -1,4 +1,4 @@
-//! Everything that the nodes need on disk before they start.
+//! Writes the files that the nodes need before they start.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use super::{CERTIFICATE_LIFETIME, DevError, dashboard, policies};
 use crate::pki::{Authority, ServerName};
 
 /// The block cache size, kept small because the nodes share one machine.
-const CACHE: ByteSize = ByteSize::mebibytes(128);
+const CACHE_SIZE: ByteSize = ByteSize::mebibytes(128);
 
 /// Names for the machine itself that the certificate covers besides the hub's.
 const LOCAL_NAMES: [&str; 2] = ["localhost", "roost.local"];
@@ -70,7 +70,7 @@ pub(super) fn prepare(
             node: Default::default(),
             storage: StorageConfig {
                 dir: node.storage.clone(),
-                cache_bytes: CACHE.bytes() as usize,
+                cache_bytes: CACHE_SIZE.bytes() as usize,
             },
             hub: hub.clone(),
             tls: TlsSettings {
@@ -171,7 +171,7 @@ fn peers(nodes: &[DevNode]) -> Vec<PeerConfig> {
     nodes.iter().map(peer).collect()
 }
 
-/// Every name and address under which a client may dial the hub.
+/// Returns every name and address at which a client may reach the hub.
 fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
     let parse = |name: &str| match name.parse() {
         Ok(address) => ServerName::Address(address),
@@ -196,7 +196,7 @@ fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
     names
 }
 
-/// A list of denied networks other than the default lets every hub reach a server on this machine.
+/// Returns the routing settings. A non-default list of denied networks lets every hub reach a server on this machine.
 fn routing(folder: &Path) -> RoutingConfig {
     let mut config = RoutingConfig::default();
     config

@@ -1,4 +1,4 @@
-//! `dev.json`: what tools and tests need to know to use a running development cluster.
+//! `dev.json`: the connection details of a running development cluster, for tools and tests.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use super::{DevError, dashboard};
 
 const FILE: &str = "dev.json";
 
-/// How long a node may take to return a key before the next one is asked: it may be paused.
+/// How long a node may take to return a key before the next one is tried. A node's process may be suspended.
 const KEY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The content of `dev.json`. Its form is relied on by test suites.
+/// The content of `dev.json`. Test suites depend on its format.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     /// `HostName=` of the connection strings: `--hostname`, or the address of the first node. Every node
@@ -112,7 +112,7 @@ impl Manifest {
         node?.dashboard.clone()
     }
 
-    /// Asks the nodes in `directory` for a key that `dev.json` does not hold; `None` if no node answers.
+    /// Requests a key that is not in `dev.json` from the nodes in `directory`. Returns `None` if none responds.
     pub(crate) fn request_key(
         &self,
         directory: &Path,

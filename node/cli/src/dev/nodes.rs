@@ -19,13 +19,13 @@ pub(super) const METRICS_PORT: u16 = 9600;
 pub(super) struct DevNode {
     pub(super) id: u8,
     pub(super) address: Ipv4Addr,
-    /// Where clients connect: the node's own address, and what `--listen` adds.
+    /// The client-facing addresses: the node's own, and the one given with `--listen`.
     client_addresses: Vec<Ipv4Addr>,
     /// The port of the dashboard, once a free one is found.
     pub(super) dashboard_port: Option<u16>,
     /// Whether it also accepts MQTT without TLS.
-    pub(super) takes_plaintext: bool,
-    /// `node-{id}.toml`
+    pub(super) accepts_plaintext: bool,
+    /// The path of `node-{id}.toml`.
     pub(super) config: PathBuf,
     /// Standard output and standard error of the process that `roost dev` starts.
     pub(super) log: PathBuf,
@@ -46,14 +46,14 @@ impl DevNode {
 
     /// Returns the sockets of its listener for MQTT without TLS, if it has one.
     pub(super) fn plaintext_sockets(&self) -> Vec<SocketAddr> {
-        if self.takes_plaintext {
+        if self.accepts_plaintext {
             self.client_sockets(PLAINTEXT_PORT)
         } else {
             Vec::new()
         }
     }
 
-    /// `http://…/readyz` of the node.
+    /// Returns the URL of the node's readiness probe.
     pub(super) fn readiness_url(&self) -> String {
         format!("http://{}/readyz", self.socket(METRICS_PORT))
     }
@@ -69,7 +69,7 @@ pub(super) fn config_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}.toml"))
 }
 
-/// Returns the nodes that the settings ask for. The first also accepts clients at `listen`.
+/// Returns the nodes that the settings describe. The first also accepts clients at `listen`.
 ///
 /// # Errors
 /// The loopback network has no room for them, or `listen` takes the ports of another node.
@@ -101,11 +101,11 @@ pub(super) fn plan(
         address: address(id),
         client_addresses: match listen.filter(|&listen| id == 1 && listen != first) {
             Some(all) if all.is_unspecified() => vec![all],
-            Some(further) => vec![first, further],
+            Some(extra) => vec![first, extra],
             None => vec![address(id)],
         },
         dashboard_port: None,
-        takes_plaintext: false,
+        accepts_plaintext: false,
         config: config_of(directory, id),
         log: directory.join(format!("node-{id}.log")),
         storage: storage_of(directory, id),

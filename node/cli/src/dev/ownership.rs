@@ -1,4 +1,5 @@
-//! Which entries of a folder `roost dev` may replace or delete. `scripts/clean-data.sh` follows the same rules.
+//! Determines which entries of a folder `roost dev` may replace or delete. `scripts/clean-data.sh` follows the same
+//! rules.
 
 use std::path::Path;
 use std::{fs, io};
@@ -8,7 +9,7 @@ use super::DevError;
 /// Lists the entries that existed before the first start, and that the cluster uses without owning them.
 const KEEP_FILE: &str = "dev.keep";
 
-/// What a start does with an existing entry.
+/// How `roost dev` treats an existing entry at startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Usage {
     Reused,
@@ -41,11 +42,11 @@ fn usage(name: &str) -> Option<Usage> {
 /// # Errors
 /// The start would overwrite a file, or the folder cannot be used.
 pub(super) fn claim(directory: &Path) -> Result<(), DevError> {
-    let failed = |source| DevError::Folder {
+    let folder_error = |source| DevError::Folder {
         path: directory.to_owned(),
         source,
     };
-    let names = used_names(directory).map_err(failed)?;
+    let names = used_names(directory).map_err(folder_error)?;
     if let Some(name) = names
         .iter()
         .find(|name| usage(name) == Some(Usage::Replaced))
@@ -55,7 +56,7 @@ pub(super) fn claim(directory: &Path) -> Result<(), DevError> {
     if names.is_empty() {
         return Ok(());
     }
-    fs::write(directory.join(KEEP_FILE), names.join("\n") + "\n").map_err(failed)
+    fs::write(directory.join(KEEP_FILE), names.join("\n") + "\n").map_err(folder_error)
 }
 
 /// Deletes the entries that `roost dev` created. `marker` goes last, so that an interrupted deletion can be repeated.
@@ -96,15 +97,15 @@ fn used_names(directory: &Path) -> io::Result<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::super::rollback::Rollback;
-    use super::super::settings::{self, Settings, Wanted};
+    use super::super::settings::{self, Requested, Settings};
     use super::*;
 
     fn first_start(directory: &Path) -> Result<(), DevError> {
-        Settings::new(Wanted::default())?.save(directory)
+        Settings::new(Requested::default())?.save(directory)
     }
 
     #[test]
-    fn a_fresh_start_and_a_rollback_keep_what_others_wrote() {
+    fn a_fresh_start_and_a_rollback_keep_foreign_files() {
         for is_rollback in [false, true] {
             let folder = tempfile::tempdir().unwrap();
             let directory = folder.path();
@@ -139,7 +140,7 @@ mod tests {
         fs::write(directory.join("dev.toml"), "port = 80").unwrap();
         assert!(matches!(
             settings::wipe(directory),
-            Err(DevError::NotOurs(_))
+            Err(DevError::ForeignFolder(_))
         ));
         assert_eq!(fs::read_dir(directory).unwrap().count(), 2);
     }

@@ -26,6 +26,6 @@ pub(super) fn load_or_create(
     if stored.all(|policy| policy.primary == *key) {
         Ok(policies)
     } else {
-        Err(DevError::OtherKey(path.to_owned()))
+        Err(DevError::KeyMismatch(path.to_owned()))
     }
 }

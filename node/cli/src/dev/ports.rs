@@ -1,4 +1,4 @@
-//! Checks before anything is started that every port can be bound, and says what to do when not.
+//! Checks before anything is started that every port can be bound, and suggests a remedy for each failure.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
@@ -20,19 +20,18 @@ struct PortProblem {
     kind: ErrorKind,
 }
 
-/// # Errors
-/// The ports that cannot be bound, all of them.
+/// Checks that every port can be bound. The error lists all that cannot.
 pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
     let problems: Vec<PortProblem> = nodes
         .iter()
         .flat_map(|node| {
             let clients = [MQTT_PORT, AMQP_PORT, HTTPS_PORT].map(|port| node.client_sockets(port));
-            let own = [CLUSTER_PORT, METRICS_PORT].map(|port| node.socket(port));
+            let internal = [CLUSTER_PORT, METRICS_PORT].map(|port| node.socket(port));
             clients
                 .into_iter()
                 .flatten()
                 .chain(node.plaintext_sockets())
-                .chain(own)
+                .chain(internal)
         })
         .filter_map(|address| match TcpListener::bind(address) {
             Ok(_) => None,
@@ -49,8 +48,7 @@ pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
     }
 }
 
-/// # Errors
-/// A node of this folder is running already.
+/// Returns an error if a node of this folder is already running.
 pub(super) fn check_no_node_runs(directory: &Path) -> Result<(), DevError> {
     for id in 1..=MAX_NODES {
         let storage = nodes::storage_of(directory, id);
@@ -62,7 +60,7 @@ pub(super) fn check_no_node_runs(directory: &Path) -> Result<(), DevError> {
 }
 
 impl PortProblem {
-    /// Names cause and remedy, for each kind of problem once.
+    /// Formats the problems grouped by kind, each with its cause and remedy.
     fn explain(problems: &[Self]) -> String {
         let of_kind = |kind: ErrorKind| {
             let addresses: Vec<String> = problems
@@ -73,9 +71,9 @@ impl PortProblem {
             (!addresses.is_empty()).then(|| addresses.join(", "))
         };
         let mut text = "not every port that the nodes need can be bound".to_owned();
-        let mut explain = |kind, why: &str| {
+        let mut explain = |kind, remedy: &str| {
             if let Some(addresses) = of_kind(kind) {
-                let _ = write!(text, "\n  {addresses}: {why}");
+                let _ = write!(text, "\n  {addresses}: {remedy}");
             }
         };
         explain(
@@ -144,7 +142,7 @@ mod tests {
             .enable_all()
             .build()
             .unwrap();
-        let _held = runtime
+        let _lock = runtime
             .block_on(instance::Instance::claim(&nodes::storage_of(
                 folder.path(),
                 2,

@@ -10,19 +10,19 @@ use tokio::process::{Child, Command};
 
 use super::nodes::DevNode;
 
-/// Lines of a log that an error shows.
+/// The number of log lines that an error includes.
 const TAIL_LINES: usize = 20;
 
-/// Bytes from the end of a log in which those lines are looked for.
+/// The number of bytes to read from the end of the log.
 const TAIL_BYTES: u64 = 16 * 1024;
 
 /// Starts `roost node` for `node`, with its output in a new log file. The process has a group of its
 /// own, so that Ctrl-C reaches only `roost dev`, which then stops the nodes in order.
 ///
 /// # Errors
-/// The log cannot be made; the process cannot be started.
+/// The log cannot be created, or the process cannot be started.
 pub(super) fn spawn(node: &DevNode) -> io::Result<Child> {
-    // Removed first: a process of an earlier run may still have it open.
+    // Remove the old log first, because a process of an earlier run may still have it open.
     match std::fs::remove_file(&node.log) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -72,7 +72,7 @@ pub(super) fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// Returns the last lines of a log, indented; what cannot be read is left out.
+/// Returns the last lines of a log, indented, or an empty string if it cannot be read.
 pub(super) fn tail(log: &Path) -> String {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(log)?;

@@ -10,7 +10,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks nodes whether they are ready.
+/// A client for the nodes' readiness probes.
 #[derive(Debug, Clone)]
 pub(super) struct Readiness {
     client: reqwest::Client,
@@ -36,10 +36,10 @@ impl Readiness {
         loop {
             tick.tick().await;
             match self.client.get(node.readiness_url()).send().await {
-                Ok(answer) if answer.status().is_success() => return,
-                Ok(answer) => {
-                    let status = answer.status();
-                    let body = answer.text().await.unwrap_or_default();
+                Ok(response) if response.status().is_success() => return,
+                Ok(response) => {
+                    let status = response.status();
+                    let body = response.text().await.unwrap_or_default();
                     *last = format!("{status}: {}", body.trim());
                 }
                 Err(error) => {

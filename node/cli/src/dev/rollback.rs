@@ -1,4 +1,4 @@
-//! Removes what a failed first start has written, so that the next start finds no half-made cluster.
+//! Cleans up after a failed first start, so that no partly created cluster remains.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@ use crate::pki::{Authority, KeyKind, PkiError, ServerName};
 const NAME: &str = "server-rsa";
 const BITS: usize = 2048;
 
-/// Where the certificate is, or will be.
+/// The location and names of the RSA certificate, which may not exist yet.
 #[derive(Debug, Clone)]
 pub(super) struct RsaCertificate {
     pub(super) directory: PathBuf,
@@ -39,7 +39,7 @@ impl RsaCertificate {
     /// Reissues the certificate for the existing key.
     ///
     /// # Errors
-    /// The key is damaged; the folder cannot be written.
+    /// The key is damaged, or the folder cannot be written.
     pub(super) fn issue(&self, authority: &Authority) -> Result<(), PkiError> {
         let issued = authority.issue_server_for(&self.key(), &self.names, CERTIFICATE_LIFETIME)?;
         issued.write(&self.directory, NAME)?;
@@ -47,22 +47,24 @@ impl RsaCertificate {
     }
 
     /// Generates the key and the certificate on a detached thread, unless they exist.
-    pub(super) fn complete(&self) {
+    pub(super) fn generate_in_background(&self) {
         if self.key().is_file() {
             return;
         }
         let rsa = self.clone();
-        let make = move || {
-            let made = Authority::load(&rsa.directory).and_then(|authority| {
+        let generate = move || {
+            let result = Authority::load(&rsa.directory).and_then(|authority| {
                 let authority = authority.with_keys(KeyKind::Rsa(BITS));
                 let issued = authority.issue_server(&rsa.names, CERTIFICATE_LIFETIME)?;
                 Ok(issued.write(&rsa.directory, NAME)?)
             });
-            if let Err(error) = made {
+            if let Err(error) = result {
                 note!("no certificate for devices that read RSA only: {error}\n");
             }
         };
         // A failure affects only the devices that need RSA.
-        let _ = thread::Builder::new().name("rsa".to_owned()).spawn(make);
+        let _ = thread::Builder::new()
+            .name("rsa".to_owned())
+            .spawn(generate);
     }
 }

@@ -1,4 +1,4 @@
-//! The shape of a development cluster: fixed at its first start, remembered in `dev.toml`.
+//! The settings of a development cluster, which are fixed at its first start and stored in `dev.toml`.
 
 use std::fs;
 use std::io;
@@ -33,7 +33,7 @@ pub(super) struct Settings {
 
 /// The settings that the command line gives.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct Requested {
     pub(super) nodes: Option<u8>,
     pub(super) hub: Option<String>,
     pub(super) partitions: Option<u16>,
@@ -44,42 +44,45 @@ pub(super) struct Wanted {
 }
 
 impl Settings {
-    /// Loads the folder's settings, or creates them from `wanted` and the defaults.
+    /// Loads the folder's settings, or creates them from `requested` and the defaults.
     ///
     /// # Errors
-    /// The folder cannot be used, or holds a cluster that differs from what is wanted.
-    pub(super) fn load_or_default(directory: &Path, wanted: Wanted) -> Result<Self, DevError> {
+    /// The folder cannot be used, or holds a cluster that differs from `requested`.
+    pub(super) fn load_or_default(
+        directory: &Path,
+        requested: Requested,
+    ) -> Result<Self, DevError> {
         let path = directory.join(FILE);
         if path.is_file() {
-            let kept: Self =
+            let stored: Self =
                 toml::from_str(&files::read(&path)?).map_err(|error| DevError::Settings {
                     path: path.clone(),
                     problem: error.message().to_owned(),
                 })?;
-            kept.refuse_changes(directory, &wanted)?;
-            return Ok(kept);
+            stored.refuse_changes(directory, &requested)?;
+            return Ok(stored);
         }
-        Self::new(wanted)
+        Self::new(requested)
     }
 
     /// Returns the settings of a new cluster.
     ///
     /// # Errors
     /// The hub's name is invalid.
-    pub(super) fn new(wanted: Wanted) -> Result<Self, DevError> {
-        let default_nodes = if wanted.listens_on_all { 1 } else { 3 };
+    pub(super) fn new(requested: Requested) -> Result<Self, DevError> {
+        let default_nodes = if requested.listens_on_all { 1 } else { 3 };
         let settings = Self {
-            nodes: wanted.nodes.unwrap_or(default_nodes),
-            hub: wanted.hub.unwrap_or_else(|| "roost.local".to_owned()),
-            partitions: wanted.partitions.unwrap_or(DEFAULT_PARTITIONS),
-            first_address: wanted.first_address.unwrap_or(Ipv4Addr::LOCALHOST),
-            hostname: wanted.hostname,
+            nodes: requested.nodes.unwrap_or(default_nodes),
+            hub: requested.hub.unwrap_or_else(|| "roost.local".to_owned()),
+            partitions: requested.partitions.unwrap_or(DEFAULT_PARTITIONS),
+            first_address: requested.first_address.unwrap_or(Ipv4Addr::LOCALHOST),
+            hostname: requested.hostname,
         };
         HubName::parse(&settings.hub)?;
         Ok(settings)
     }
 
-    /// `HostName=` of the connection strings.
+    /// Returns the `HostName=` value of the connection strings.
     pub(super) fn host(&self) -> String {
         match &self.hostname {
             Some(name) => name.to_string(),
@@ -108,33 +111,33 @@ impl Settings {
         )?)
     }
 
-    fn refuse_changes(&self, directory: &Path, wanted: &Wanted) -> Result<(), DevError> {
-        let compare = |option, kept: String, asked: Option<String>| match asked {
-            Some(asked) if asked != kept => Err(DevError::Changed {
+    fn refuse_changes(&self, directory: &Path, requested: &Requested) -> Result<(), DevError> {
+        let compare = |option, stored: String, new_value: Option<String>| match new_value {
+            Some(new_value) if new_value != stored => Err(DevError::Changed {
                 path: directory.to_owned(),
                 option,
-                kept,
-                asked,
+                stored,
+                new_value,
             }),
             _ => Ok(()),
         };
         compare(
             "--nodes",
             self.nodes.to_string(),
-            wanted.nodes.map(|n| n.to_string()),
+            requested.nodes.map(|n| n.to_string()),
         )?;
-        compare("--hub", self.hub.clone(), wanted.hub.clone())?;
-        let hostname = wanted.hostname.as_ref().map(HubName::to_string);
+        compare("--hub", self.hub.clone(), requested.hub.clone())?;
+        let hostname = requested.hostname.as_ref().map(HubName::to_string);
         compare("--hostname", self.host(), hostname)?;
         compare(
             "--partitions",
             self.partitions.to_string(),
-            wanted.partitions.map(|n| n.to_string()),
+            requested.partitions.map(|n| n.to_string()),
         )?;
         compare(
             "--first-address",
             self.first_address.to_string(),
-            wanted.first_address.map(|address| address.to_string()),
+            requested.first_address.map(|address| address.to_string()),
         )
     }
 }
@@ -146,27 +149,27 @@ pub(super) fn exist_in(directory: &Path) -> bool {
         .is_ok_and(|text| text.starts_with(HEADER) || toml::from_str::<Settings>(&text).is_ok())
 }
 
-/// Deletes what earlier runs created in `directory`, and nothing else.
+/// Deletes the files that earlier runs created in `directory`, and nothing else.
 ///
 /// # Errors
 /// The folder holds something else, or cannot be emptied.
 pub(super) fn wipe(directory: &Path) -> Result<(), DevError> {
-    let failed = |source| DevError::Folder {
+    let folder_error = |source| DevError::Folder {
         path: directory.to_owned(),
         source,
     };
     let mut entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(folder_error(error)),
     };
     if entries.next().is_none() {
         return Ok(());
     }
     if !exist_in(directory) {
-        return Err(DevError::NotOurs(directory.to_owned()));
+        return Err(DevError::ForeignFolder(directory.to_owned()));
     }
-    ownership::remove_owned(directory, FILE).map_err(failed)
+    ownership::remove_owned(directory, FILE).map_err(folder_error)
 }
 
 #[cfg(test)]
@@ -174,14 +177,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_start_fixes_the_settings_and_later_ones_take_them_up() {
+    fn later_starts_reuse_the_settings_of_the_first() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
         let first = Settings::load_or_default(
             &directory,
-            Wanted {
+            Requested {
                 nodes: Some(5),
-                ..Wanted::default()
+                ..Requested::default()
             },
         )
         .unwrap();
@@ -192,18 +195,18 @@ mod tests {
         );
         first.save(&directory).unwrap();
         assert_eq!(
-            Settings::load_or_default(&directory, Wanted::default()).unwrap(),
+            Settings::load_or_default(&directory, Requested::default()).unwrap(),
             first
         );
-        let same = Wanted {
+        let same = Requested {
             nodes: Some(5),
             partitions: Some(4),
-            ..Wanted::default()
+            ..Requested::default()
         };
         assert_eq!(Settings::load_or_default(&directory, same).unwrap(), first);
-        let other = Wanted {
+        let other = Requested {
             nodes: Some(3),
-            ..Wanted::default()
+            ..Requested::default()
         };
         let error = Settings::load_or_default(&directory, other)
             .unwrap_err()
@@ -219,7 +222,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
         wipe(&directory).unwrap();
-        let settings = Settings::load_or_default(&directory, Wanted::default()).unwrap();
+        let settings = Settings::load_or_default(&directory, Requested::default()).unwrap();
         settings.save(&directory).unwrap();
         fs::create_dir_all(directory.join("node-1/log")).unwrap();
         fs::write(directory.join("ca.pem"), "x").unwrap();
@@ -228,7 +231,7 @@ mod tests {
         wipe(&directory).unwrap();
 
         fs::write(directory.join("thesis.tex"), "x").unwrap();
-        assert!(matches!(wipe(&directory), Err(DevError::NotOurs(_))));
+        assert!(matches!(wipe(&directory), Err(DevError::ForeignFolder(_))));
         assert!(directory.join("thesis.tex").is_file());
     }
 }

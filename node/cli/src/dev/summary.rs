@@ -12,7 +12,7 @@ use super::settings::Settings;
 use super::{LINK_LIFETIME, Manifest, sign_in_link};
 use crate::style;
 
-/// The summary for people; `dev.json` holds the same for programs.
+/// The human-readable counterpart of `dev.json`.
 #[derive(Debug)]
 pub(super) struct Summary<'a> {
     pub(super) manifest: &'a Manifest,
@@ -20,7 +20,7 @@ pub(super) struct Summary<'a> {
     pub(super) directory: &'a Path,
     pub(super) listen: Option<Ipv4Addr>,
     pub(super) plaintext: bool,
-    pub(super) took: Duration,
+    pub(super) elapsed: Duration,
 }
 
 /// Returns the name by which this program was invoked.
@@ -35,14 +35,14 @@ pub(super) fn restart_command(config: &Path) -> String {
     format!(
         "{} node --config {}",
         program(),
-        from_here(config).display()
+        relative_to_cwd(config).display()
     )
 }
 
 /// Returns `path` relative to the current folder, if it is inside it.
-fn from_here(path: &Path) -> &Path {
+fn relative_to_cwd(path: &Path) -> &Path {
     match std::env::current_dir() {
-        Ok(here) => path.strip_prefix(here).unwrap_or(path),
+        Ok(cwd) => path.strip_prefix(cwd).unwrap_or(path),
         Err(_) => path,
     }
 }
@@ -56,7 +56,7 @@ impl fmt::Display for Summary<'_> {
             directory,
             listen,
             plaintext,
-            took,
+            elapsed,
         } = self;
         writeln!(
             f,
@@ -64,7 +64,7 @@ impl fmt::Display for Summary<'_> {
             paint.good("Roost serves"),
             paint.strong(&settings.hub),
             style::count(manifest.nodes.len(), "node", "nodes"),
-            took.as_secs_f64()
+            elapsed.as_secs_f64()
         )?;
         let program = program();
         writeln!(f, "{}", node_table(manifest, directory))?;
@@ -79,26 +79,26 @@ impl fmt::Display for Summary<'_> {
             )?;
         }
         let strings = &manifest.connection_strings;
-        for (whose, string) in [
+        for (label, string) in [
             ("owner  ", &strings.iothubowner),
             ("service", &strings.service),
             ("device ", &strings.device),
             ("events ", &manifest.event_hub),
         ] {
-            writeln!(f, "  {}  {string}", paint.name(whose))?;
+            writeln!(f, "  {}  {string}", paint.name(label))?;
         }
         writeln!(
             f,
             "  {}  {}",
             paint.name("CA     "),
-            from_here(&manifest.ca).display()
+            relative_to_cwd(&manifest.ca).display()
         )?;
-        let all = directory.join("dev.json");
+        let manifest_path = directory.join("dev.json");
         writeln!(
             f,
             "  {}  {}\n",
             paint.name("all    "),
-            from_here(&all).display()
+            relative_to_cwd(&manifest_path).display()
         )?;
         write_dashboard(f, manifest)?;
         writeln!(f, "Next, in another terminal{}:", data_hint(directory))?;
@@ -110,7 +110,7 @@ impl fmt::Display for Summary<'_> {
             f,
             "Clients trust the CA with SSL_CERT_FILE={0} (Python) or NODE_EXTRA_CA_CERTS={0} (Node.js); in the C SDK set \
              OPTION_TRUSTED_CERT to its text.",
-            from_here(&manifest.ca).display()
+            relative_to_cwd(&manifest.ca).display()
         )?;
         writeln!(f, "Ctrl-C stops all nodes; the data stays.")
     }

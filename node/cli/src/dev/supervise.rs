@@ -18,10 +18,10 @@ use super::{DevError, Manifest, process};
 use crate::style;
 
 /// How long the nodes may take to become ready together.
-const READY_DEADLINE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node's longest shutdown, plus a margin for its process to exit.
-const STOP_DEADLINE: Duration = LONGEST_STOP.saturating_add(Duration::from_secs(2));
+const STOP_TIMEOUT: Duration = LONGEST_STOP.saturating_add(Duration::from_secs(2));
 
 /// The polling interval for a process that is not a child of this one.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(super) struct Supervisor {
     nodes: BTreeMap<u8, DevNode>,
-    /// The process that runs each node now, whoever started it.
+    /// The current process of each node, including manually started ones.
     pids: BTreeMap<u8, u32>,
     events: JoinSet<Event>,
     readiness: Readiness,
@@ -39,15 +39,15 @@ pub(super) struct Supervisor {
 /// A change of a node's process.
 #[derive(Debug)]
 enum Event {
-    Ended { id: u8, how: String },
-    Returned { id: u8, pid: u32 },
+    Exited { id: u8, cause: String },
+    Restarted { id: u8, pid: u32 },
 }
 
 impl Supervisor {
     /// Starts a process for each node.
     ///
     /// # Errors
-    /// One cannot be started; those before it are stopped.
+    /// A process cannot be spawned. Those that were already spawned are killed.
     pub(super) fn start(nodes: Vec<DevNode>) -> Result<Self, DevError> {
         let mut supervisor = Self {
             nodes: nodes.into_iter().map(|node| (node.id, node)).collect(),
@@ -64,7 +64,7 @@ impl Supervisor {
             match spawned {
                 Ok((child, pid)) => {
                     supervisor.pids.insert(id, pid);
-                    supervisor.events.spawn(child_end(id, child));
+                    supervisor.events.spawn(wait_for_child(id, child));
                 }
                 Err(source) => {
                     supervisor.pids.values().copied().for_each(process::kill);
@@ -86,8 +86,8 @@ impl Supervisor {
     ///
     /// # Errors
     /// A node exited, or was not ready in time.
-    pub(super) async fn until_ready(&mut self) -> Result<(), DevError> {
-        let deadline = tokio::time::Instant::now() + READY_DEADLINE;
+    pub(super) async fn wait_until_ready(&mut self) -> Result<(), DevError> {
+        let deadline = tokio::time::Instant::now() + READY_TIMEOUT;
         for node in self.nodes.values() {
             let mut last = String::new();
             let ready = async {
@@ -97,18 +97,18 @@ impl Supervisor {
                 ready = ready => if ready.is_err() {
                     return Err(DevError::NotReady {
                         id: node.id,
-                        seconds: READY_DEADLINE.as_secs(),
+                        seconds: READY_TIMEOUT.as_secs(),
                         last,
                         log: node.log.clone(),
                         tail: process::tail(&node.log),
                     });
                 },
-                ended = ended(&mut self.events) => {
-                    let (id, how) = ended;
+                exit = next_exit(&mut self.events) => {
+                    let (id, cause) = exit;
                     self.pids.remove(&id);
                     let log = self.nodes.get(&id).map(|node| node.log.clone()).unwrap_or_default();
                     let tail = process::tail(&log);
-                    return Err(DevError::Ended { id, how, log, tail });
+                    return Err(DevError::Exited { id, cause, log, tail });
                 }
             }
         }
@@ -120,20 +120,20 @@ impl Supervisor {
         let paint = Paint::stdout();
         while let Some(event) = self.events.join_next().await {
             match event {
-                Ok(Event::Ended { id, how }) => {
+                Ok(Event::Exited { id, cause }) => {
                     self.pids.remove(&id);
                     let Some(node) = self.nodes.get(&id) else {
                         continue;
                     };
                     note!(
-                        "{} ({how}); start it again: {}\n",
+                        "{} ({cause}); start it again: {}\n",
                         paint.bad(format!("node {id} exited")),
                         restart_command(&node.config)
                     );
                     self.events
-                        .spawn(returned(self.readiness.clone(), node.clone()));
+                        .spawn(wait_for_restart(self.readiness.clone(), node.clone()));
                 }
-                Ok(Event::Returned { id, pid }) => {
+                Ok(Event::Restarted { id, pid }) => {
                     self.pids.insert(id, pid);
                     manifest.set_pid(id, pid);
                     if let Err(error) = manifest.write(directory) {
@@ -146,21 +146,21 @@ impl Supervisor {
                     let Some(node) = self.nodes.get(&id) else {
                         continue;
                     };
-                    self.events.spawn(adopted_process_end(node.clone(), pid));
+                    self.events.spawn(wait_for_adopted_exit(node.clone(), pid));
                 }
                 Err(error) => note!("watching a node failed: {error}\n"),
             }
         }
     }
 
-    /// Asks every node to stop, waits, and kills what is left; a second signal kills at once.
+    /// Sends SIGTERM to every node, then SIGKILL after a timeout or a second signal.
     pub(super) async fn stop_all(&mut self, signals: &mut Signals) {
         // Also stop nodes that were restarted manually and are not ready yet.
         for (&id, node) in &self.nodes {
             if let Some(pid) = instance::running(&node.storage)
                 && self.pids.insert(id, pid) != Some(pid)
             {
-                self.events.spawn(adopted_process_end(node.clone(), pid));
+                self.events.spawn(wait_for_adopted_exit(node.clone(), pid));
             }
         }
         if self.pids.is_empty() {
@@ -172,7 +172,7 @@ impl Supervisor {
         );
         self.pids.values().copied().for_each(process::terminate);
         let stopped = tokio::select! {
-            stopped = tokio::time::timeout(STOP_DEADLINE, self.all_ended()) => stopped.is_ok(),
+            stopped = tokio::time::timeout(STOP_TIMEOUT, self.wait_for_all_exits()) => stopped.is_ok(),
             () = signals.stop() => false,
         };
         if !stopped {
@@ -180,39 +180,39 @@ impl Supervisor {
                 note!("node {id} (process {pid}) did not stop; killing it\n");
                 process::kill(*pid);
             }
-            self.all_ended().await;
+            self.wait_for_all_exits().await;
         }
     }
 
-    async fn all_ended(&mut self) {
+    async fn wait_for_all_exits(&mut self) {
         while !self.pids.is_empty() {
-            let (id, _) = ended(&mut self.events).await;
+            let (id, _) = next_exit(&mut self.events).await;
             self.pids.remove(&id);
         }
     }
 }
 
 /// Waits for the next node to exit.
-async fn ended(events: &mut JoinSet<Event>) -> (u8, String) {
+async fn next_exit(events: &mut JoinSet<Event>) -> (u8, String) {
     loop {
         match events.join_next().await {
-            Some(Ok(Event::Ended { id, how })) => return (id, how),
-            Some(Ok(Event::Returned { .. }) | Err(_)) => {}
+            Some(Ok(Event::Exited { id, cause })) => return (id, cause),
+            Some(Ok(Event::Restarted { .. }) | Err(_)) => {}
             None => std::future::pending().await,
         }
     }
 }
 
-async fn child_end(id: u8, mut child: Child) -> Event {
-    let how = match child.wait().await {
+async fn wait_for_child(id: u8, mut child: Child) -> Event {
+    let cause = match child.wait().await {
         Ok(status) => process::describe(status),
         Err(error) => error.to_string(),
     };
-    Event::Ended { id, how }
+    Event::Exited { id, cause }
 }
 
-/// Resolves when someone has started the node again and it is ready.
-async fn returned(readiness: Readiness, node: DevNode) -> Event {
+/// Resolves when the node has been restarted manually and is ready.
+async fn wait_for_restart(readiness: Readiness, node: DevNode) -> Event {
     let mut tick = tokio::time::interval(POLL_INTERVAL);
     loop {
         tick.tick().await;
@@ -221,20 +221,20 @@ async fn returned(readiness: Readiness, node: DevNode) -> Event {
         }
         readiness.wait(&node, &mut String::new()).await;
         if let Some(pid) = instance::running(&node.storage) {
-            return Event::Returned { id: node.id, pid };
+            return Event::Restarted { id: node.id, pid };
         }
     }
 }
 
 /// Resolves when a process that is not our child no longer runs the node.
-async fn adopted_process_end(node: DevNode, pid: u32) -> Event {
+async fn wait_for_adopted_exit(node: DevNode, pid: u32) -> Event {
     let mut tick = tokio::time::interval(POLL_INTERVAL);
     loop {
         tick.tick().await;
         if instance::running(&node.storage) != Some(pid) {
-            return Event::Ended {
+            return Event::Exited {
                 id: node.id,
-                how: format!("process {pid} is gone"),
+                cause: format!("process {pid} is gone"),
             };
         }
     }

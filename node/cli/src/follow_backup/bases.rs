@@ -1,4 +1,4 @@
-//! Takes a base when one is due, and prunes the archive.
+//! Takes a base (a full backup) when one is due, and prunes the archive.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::style;
 
 /// The archive is listed at least this often, to prune it and to notice missing objects.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// Long, because each attempt may read the whole hub.
+/// The maximum backoff. It is long because each attempt may read the whole hub.
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
@@ -32,16 +32,16 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
         let stored = session.stored();
         segment = stored.segment;
         match maintain(session, &stored).await {
-            Ok(pause) => {
+            Ok(delay) => {
                 backoff = Backoff::default();
-                sleep(pause).await;
+                sleep(delay).await;
             }
             Err(error) => backoff.wait_up_to(MAX_BACKOFF, &error).await,
         }
     }
 }
 
-/// Returns the time until the next call.
+/// Prunes the archive, and takes a base if one is due. Returns the delay until the next call.
 async fn maintain(session: &Session<'_>, stored: &Progress) -> anyhow::Result<Duration> {
     let options = session.options;
     let base = session.writer.newest_base().await?;
@@ -92,9 +92,9 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
         "stored base {number}: {} before compression",
         HumanBytes(bytes)
     ));
-    let (_, lacking) = backup.count_files();
-    if lacking > 0 {
-        let files = style::quantity(lacking, "file", "files");
+    let (_, missing_files) = backup.count_files();
+    if missing_files > 0 {
+        let files = style::quantity(missing_files, "file", "files");
         log(format!(
             "base {number} lacks {files} that no node could read: see `roost files status`"
         ));

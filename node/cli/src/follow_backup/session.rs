@@ -39,7 +39,7 @@ pub(super) struct Session<'a> {
     pub(super) progress: watch::Sender<Progress>,
 }
 
-/// What is durable in the archive.
+/// The position up to which the archive is durable.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Progress {
     /// The last segment's number; 0 until this session has stored one.
@@ -92,16 +92,16 @@ impl Session<'_> {
         let time = stored.restorable_time();
         let request =
             SlotRequest::advance(self.holder, &self.writer.timeline, stored.positions, time);
-        let failed = || format!("cannot advance the slot {}", self.options.slot);
+        let error_context = || format!("cannot advance the slot {}", self.options.slot);
         let response = timeout(
             RENEWAL_INTERVAL,
             self.client.put_slot(&self.options.slot, &request),
         )
         .await;
         response
-            .with_context(failed)?
+            .with_context(error_context)?
             .map(drop)
-            .with_context(failed)
+            .with_context(error_context)
     }
 }
 

@@ -28,10 +28,11 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 const CONCURRENT_PAGES: usize = 8;
 /// How often a file is requested before it is recorded as unreadable.
 const FILE_ATTEMPTS: u32 = 3;
-/// It is requested again after this delay, which doubles up to the maximum. A refused commit never becomes readable.
+/// An unreadable file is requested again after this delay, which doubles up to the maximum. A refused commit never
+/// becomes readable.
 const MIN_FILE_DELAY: Duration = Duration::from_secs(4);
 const MAX_FILE_DELAY: Duration = Duration::from_secs(2048);
-/// Further unreadable files wait for the next base.
+/// The maximum number of batches awaiting a retry. Any other unreadable files wait for the next base.
 const MAX_FILE_RETRIES: usize = 4096;
 
 struct Shipper<'a> {
@@ -129,8 +130,10 @@ impl Shipper<'_> {
                 ),
                 Ok(_) => false,
             };
-            let has_news = self.has_changes || self.writer.time() > session.stored().time;
-            if has_news && (is_stopping || is_slot_gone || self.is_due(started - flushed_at)) {
+            let has_unstored_data = self.has_changes || self.writer.time() > session.stored().time;
+            if has_unstored_data
+                && (is_stopping || is_slot_gone || self.is_due(started - flushed_at))
+            {
                 self.flush().await?;
                 flushed_at = started;
             }

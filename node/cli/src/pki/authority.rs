@@ -17,7 +17,7 @@ use super::issued::{Issued, ServerName};
 use super::key::{self, KeyKind};
 use super::{PkiError, node_name};
 
-/// Long enough for a cluster's lifetime, because a new CA must be installed on every device.
+/// The CA must outlive the cluster, because a new CA must be installed on every device.
 const AUTHORITY_LIFETIME: Duration = Duration::from_secs(20 * 365 * 24 * 60 * 60);
 
 /// Certificates are valid from a day before they are made, for devices whose clock is behind.
@@ -39,7 +39,7 @@ impl Authority {
     /// Creates a CA called `name` in `folder`, with a key of this kind.
     ///
     /// # Errors
-    /// There is one already; the folder cannot be written.
+    /// A CA already exists, or the folder cannot be written.
     pub(crate) fn create(folder: &Path, name: &str, kind: KeyKind) -> Result<Self, PkiError> {
         Self::create_with(folder, name, kind, BasicConstraints::Constrained(0))
     }
@@ -70,7 +70,7 @@ impl Authority {
             }
         }
         let key = kind.generate()?;
-        let mut params = named(name, AUTHORITY_LIFETIME)?;
+        let mut params = base_params(name, AUTHORITY_LIFETIME)?;
         params.is_ca = IsCa::Ca(constraints);
         params.key_usages = vec![
             KeyUsagePurpose::KeyCertSign,
@@ -92,7 +92,7 @@ impl Authority {
     /// Reads the CA in `folder`.
     ///
     /// # Errors
-    /// There is none, or its files are damaged.
+    /// The folder has no CA, or its files are damaged.
     pub(crate) fn load(folder: &Path) -> Result<Self, PkiError> {
         let certificate = folder.join(CERTIFICATE_FILE);
         if !certificate.is_file() {
@@ -110,17 +110,17 @@ impl Authority {
             path: certificate.to_owned(),
             reason,
         };
-        let found = certificates_from(&files::read_bytes(certificate)?);
-        let found = found.map_err(|error| unusable(error.to_string()))?;
+        let chain = certificates_from(&files::read_bytes(certificate)?);
+        let chain = chain.map_err(|error| unusable(error.to_string()))?;
         let pair = key::read(key)?;
-        let is_own = |der: &&Vec<u8>| {
+        let matches_key = |der: &&Vec<u8>| {
             SubjectKey::read(der).is_ok_and(|subject| subject.bits == pair.public_key_raw())
         };
-        let Some(own) = found.iter().find(is_own) else {
+        let Some(matching) = chain.iter().find(matches_key) else {
             let key = key.display();
             return Err(unusable(format!("the key {key} does not belong to it")));
         };
-        let issuer = Issuer::from_ca_cert_der(&own.as_slice().into(), pair);
+        let issuer = Issuer::from_ca_cert_der(&matching.as_slice().into(), pair);
         Ok(Self {
             certificate: certificate.to_owned(),
             issuer: issuer.map_err(|error| unusable(error.to_string()))?,
@@ -146,13 +146,13 @@ impl Authority {
         let mut names =
             (1..=u16::MAX).map(|number| files::beside(&orphan, &format!(".old-{number}")));
         if orphan.is_file()
-            && let Some(kept) = names.find(|name| !name.exists())
+            && let Some(backup_path) = names.find(|name| !name.exists())
         {
-            std::fs::rename(&orphan, &kept)
+            std::fs::rename(&orphan, &backup_path)
                 .map_err(|error| files::FileError::new("rename", &orphan, error))?;
             eprintln!(
                 "{CERTIFICATE_FILE} is missing: creating a new CA, and keeping the old key as {}",
-                kept.display()
+                backup_path.display()
             );
         }
         Self::create(folder, name, KeyKind::default())
@@ -169,7 +169,7 @@ impl Authority {
     /// Signing fails.
     pub(crate) fn issue_node(&self, id: u64, lifetime: Duration) -> Result<Issued, PkiError> {
         let name = node_name(id);
-        let mut params = named(&name, lifetime)?;
+        let mut params = base_params(&name, lifetime)?;
         params.subject_alt_names = vec![SanType::DnsName(dns_name(&name)?)];
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
@@ -181,13 +181,13 @@ impl Authority {
     /// Issues a server certificate for `names`, which must not be empty. The first is the common name.
     ///
     /// # Errors
-    /// A name that no certificate can hold; signing fails.
+    /// A name is not valid in a certificate, or signing fails.
     pub(crate) fn issue_server(
         &self,
         names: &[ServerName],
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
-        self.sign(server(names, lifetime)?, &self.keys.generate()?)
+        self.sign(server_params(names, lifetime)?, &self.keys.generate()?)
     }
 
     /// Like [`Authority::issue_server`], for an existing key.
@@ -200,7 +200,7 @@ impl Authority {
         names: &[ServerName],
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
-        let mut params = server(names, lifetime)?;
+        let mut params = server_params(names, lifetime)?;
         // The default serial number is derived from the key, but a CA must not reuse one (RFC 5280, 4.1.2.2).
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
         self.sign(params, &key::read(key)?)
@@ -215,7 +215,7 @@ impl Authority {
         common_name: &str,
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
-        let mut params = named(common_name, lifetime)?;
+        let mut params = base_params(common_name, lifetime)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(params)
     }
@@ -267,14 +267,14 @@ impl Authority {
 /// Creates a self-signed client certificate with a new key.
 ///
 /// # Errors
-/// The key cannot be made.
+/// The key cannot be generated.
 pub(crate) fn self_signed(
     common_name: &str,
     lifetime: Duration,
     kind: KeyKind,
 ) -> Result<Issued, PkiError> {
     let key = kind.generate()?;
-    let mut params = named(common_name, lifetime)?;
+    let mut params = base_params(common_name, lifetime)?;
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     params.key_usages = usages(&key);
     let certificate = params.self_signed(&key)?;
@@ -293,11 +293,11 @@ fn usages(key: &KeyPair) -> Vec<KeyUsagePurpose> {
     usages
 }
 
-fn server(names: &[ServerName], lifetime: Duration) -> Result<CertificateParams, PkiError> {
+fn server_params(names: &[ServerName], lifetime: Duration) -> Result<CertificateParams, PkiError> {
     let Some(first) = names.first() else {
         return Err(PkiError::Name(String::new()));
     };
-    let mut params = named(&first.to_string(), lifetime)?;
+    let mut params = base_params(&first.to_string(), lifetime)?;
     params.subject_alt_names = names
         .iter()
         .map(|name| match name {
@@ -309,7 +309,7 @@ fn server(names: &[ServerName], lifetime: Duration) -> Result<CertificateParams,
     Ok(params)
 }
 
-fn named(name: &str, lifetime: Duration) -> Result<CertificateParams, PkiError> {
+fn base_params(name: &str, lifetime: Duration) -> Result<CertificateParams, PkiError> {
     let now = OffsetDateTime::now_utc();
     let mut params = CertificateParams::new(Vec::new())?;
     params.distinguished_name = rcgen::DistinguishedName::new();

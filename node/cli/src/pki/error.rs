@@ -1,16 +1,16 @@
-//! The errors of making and reading certificates.
+//! The errors of creating and reading certificates.
 
 use std::path::PathBuf;
 
 use roost::files::FileError;
 
-/// Why certificates could not be made or read.
+/// Why certificates could not be created or read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PkiError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error("cannot make the certificate: {0}")]
-    Unmakeable(#[from] rcgen::Error),
+    Generation(#[from] rcgen::Error),
     #[error("cannot make an RSA key: {0}")]
     Rsa(String),
     #[error("cannot use the key {}: {reason}", path.display())]

@@ -1,4 +1,4 @@
-//! A certificate and its key, fresh from the CA, and the names that it may carry.
+//! Newly issued certificates with their keys, and subject alternative names.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -22,15 +22,15 @@ pub(crate) struct IssuedFiles {
 }
 
 impl Issued {
-    /// Returns the certificate, PEM.
+    /// Returns the certificate in PEM format.
     pub(crate) fn certificate_pem(&self) -> &str {
         &self.certificate
     }
 
-    /// SHA-1 and SHA-256 of the certificate, as an identity's record has them.
+    /// Returns the certificate's SHA-1 and SHA-256 thumbprints, in the registry's format.
     ///
     /// # Errors
-    /// Never for what a CA has issued.
+    /// The PEM is invalid, which cannot happen for a certificate issued by this module.
     pub(crate) fn thumbprints(&self) -> Result<[String; 2], InvalidPem> {
         let der = certificates_from(self.certificate.as_bytes())?;
         Ok(thumbprints(der.first().map_or(&[], Vec::as_slice)))

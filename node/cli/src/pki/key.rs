@@ -1,4 +1,4 @@
-//! The keys of certificates: made here, or read from files of other tools.
+//! Generates private keys, and reads those created by other tools.
 
 use std::path::Path;
 
@@ -28,11 +28,11 @@ impl KeyKind {
         let Self::Rsa(bits) = self else {
             return Ok(KeyPair::generate()?);
         };
-        let unmakeable = |error: String| PkiError::Rsa(error);
+        let rsa_error = |error: String| PkiError::Rsa(error);
         let key = RsaPrivateKey::new(&mut OsRng, bits);
-        let key = key.map_err(|error| unmakeable(error.to_string()))?;
+        let key = key.map_err(|error| rsa_error(error.to_string()))?;
         let der = key.to_pkcs8_der();
-        let der = der.map_err(|error| unmakeable(error.to_string()))?;
+        let der = der.map_err(|error| rsa_error(error.to_string()))?;
         Ok(KeyPair::try_from(der.as_bytes())?)
     }
 }
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_rsa_key_is_as_long_as_asked_for() {
+    fn an_rsa_key_has_the_requested_length() {
         let key = KeyKind::Rsa(2048).generate().unwrap();
         assert_eq!(key.algorithm(), &rcgen::PKCS_RSA_SHA256);
         // The modulus with a zero in front, the exponent, and their DER headers (RFC 8017, A.1.1).
@@ -103,21 +103,21 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key.pem");
         // `openssl ecparam -name prime256v1 -genkey -noout`
-        let older = "-----BEGIN EC PRIVATE KEY-----\n\
+        let sec1_pem = "-----BEGIN EC PRIVATE KEY-----\n\
             MHcCAQEEIFhAvFmidKKqzpfWIvuVuGG0yB4hYtDGcHjXqaXln8MPoAoGCCqGSM49\n\
             AwEHoUQDQgAEO6eN7s1IDtMxjlOpkZFlUYtPcETm0lgfKYM54n4ievtkx/LDnZCO\n\
             xarA1bG9a+WGcdkWuhYKBU2T6PjXo08ywg==\n\
             -----END EC PRIVATE KEY-----\n";
-        std::fs::write(&path, older).unwrap();
+        std::fs::write(&path, sec1_pem).unwrap();
         assert_eq!(
             read(&path).unwrap().algorithm(),
             &rcgen::PKCS_ECDSA_P256_SHA256
         );
         std::fs::write(&path, "-----BEGIN ENCRYPTED PRIVATE KEY-----\nMII\n").unwrap();
-        let refused = read(&path).unwrap_err().to_string();
+        let error = read(&path).unwrap_err().to_string();
         assert!(
-            refused.contains("passphrase") && refused.contains("key.pem"),
-            "{refused}"
+            error.contains("passphrase") && error.contains("key.pem"),
+            "{error}"
         );
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct Revoked {
     /// The number of the latest list.
     #[serde(default)]
     number: u64,
-    /// Hexadecimal.
+    /// The revoked serial numbers, in hexadecimal.
     #[serde(default)]
     serials: Vec<String>,
 }
@@ -39,16 +39,16 @@ impl Revoked {
     /// Revokes the certificate in a PEM or DER file. Returns false if it was already revoked.
     ///
     /// # Errors
-    /// The file holds no certificate, or one of another CA, whose list has to name it.
+    /// The file holds no certificate, or one that another CA issued.
     pub(crate) fn add(&mut self, file: &Path, authority: &Authority) -> anyhow::Result<bool> {
         let revoked = facts(file)?;
-        let own = facts(authority.certificate_file())?;
+        let ca = facts(authority.certificate_file())?;
         anyhow::ensure!(
-            revoked.issuer == own.subject,
+            revoked.issuer == ca.subject,
             "{} was issued by \"{}\", and this CA is \"{}\"; --pki names the folder of another one",
             file.display(),
             revoked.issuer,
-            own.subject
+            ca.subject
         );
         let serial = revoked.serial;
         let new = !self.serials.contains(&serial);

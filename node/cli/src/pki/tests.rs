@@ -15,7 +15,7 @@ use super::*;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-fn trust(authority: &Authority) -> Arc<RootCertStore> {
+fn root_store(authority: &Authority) -> Arc<RootCertStore> {
     let mut roots = RootCertStore::empty();
     roots
         .add(CertificateDer::from_pem_file(authority.certificate_file()).unwrap())
@@ -26,15 +26,15 @@ fn trust(authority: &Authority) -> Arc<RootCertStore> {
 fn check_server(
     authority: &Authority,
     issued: &Issued,
-    dialled: &str,
+    host: &str,
     at: UnixTime,
 ) -> Result<(), rustls::Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiServerVerifier::builder_with_provider(trust(authority), provider)
+    let verifier = WebPkiServerVerifier::builder_with_provider(root_store(authority), provider)
         .build()
         .unwrap();
     let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-    let name = rustls_pki_types::ServerName::try_from(dialled.to_owned()).unwrap();
+    let name = rustls_pki_types::ServerName::try_from(host.to_owned()).unwrap();
     verifier
         .verify_server_cert(&certificate, &[], &name, &[], at)
         .map(drop)
@@ -42,7 +42,7 @@ fn check_server(
 
 fn check_client(authority: &Authority, issued: &Issued) -> Result<(), rustls::Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiClientVerifier::builder_with_provider(trust(authority), provider)
+    let verifier = WebPkiClientVerifier::builder_with_provider(root_store(authority), provider)
         .build()
         .unwrap();
     let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
@@ -78,7 +78,7 @@ fn a_server_certificate_is_valid_for_each_of_its_names_and_no_other() {
 }
 
 #[test]
-fn a_node_certificate_serves_both_ends_of_a_link_and_a_server_certificate_is_no_node() {
+fn a_node_certificate_allows_client_auth_and_a_server_certificate_does_not() {
     let folder = tempfile::tempdir().unwrap();
     let authority = Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
     let node = authority.issue_node(2, YEAR).unwrap();
@@ -119,7 +119,7 @@ fn a_reloaded_ca_issues_trusted_certificates() {
 }
 
 #[test]
-fn an_authority_is_never_overwritten_and_a_missing_one_is_named() {
+fn a_ca_is_never_overwritten_and_a_missing_one_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
     assert!(matches!(
@@ -215,14 +215,14 @@ fn an_rsa_certificate_is_trusted_as_any_other() {
 
 #[test]
 fn an_external_ca_signs_if_its_key_matches() {
-    let mine = tempfile::tempdir().unwrap();
+    let first = tempfile::tempdir().unwrap();
     let other = tempfile::tempdir().unwrap();
-    for folder in [&mine, &other] {
+    for folder in [&first, &other] {
         Authority::create_for_devices(folder.path(), "test", KeyKind::P256).unwrap();
     }
-    let certificate = mine.path().join("ca.pem");
-    Authority::from_files(&certificate, &mine.path().join("ca-key.pem")).unwrap();
-    let refused = Authority::from_files(&certificate, &other.path().join("ca-key.pem"));
-    let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains("does not belong to it"), "{refused}");
+    let certificate = first.path().join("ca.pem");
+    Authority::from_files(&certificate, &first.path().join("ca-key.pem")).unwrap();
+    let error = Authority::from_files(&certificate, &other.path().join("ca-key.pem"));
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("does not belong to it"), "{error}");
 }

@@ -20,13 +20,13 @@ use super::error::Refusal;
 use super::transport::{SEGMENT, build_client, host_of};
 use super::{Credential, ServiceError, Target, trust};
 
-/// The version that the service SDKs of the time send.
+/// The API version, as sent by the Azure service SDKs.
 const API_VERSION: &str = "2021-04-12";
 
 /// The timeout of a whole request and its response; streams have none.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Talks to one hub in the name of one policy or user.
+/// A client for one hub, authenticated as one policy or user.
 #[derive(Debug, Clone)]
 pub(crate) struct ServiceClient {
     http: reqwest::Client,
@@ -36,31 +36,31 @@ pub(crate) struct ServiceClient {
     ca: Option<Arc<Path>>,
 }
 
-/// Where the hub can be reached.
+/// The hub's addresses, and which of them is in use.
 #[derive(Debug)]
 struct Hosts {
     /// Never empty.
     all: Vec<String>,
     /// The index of the current host, modulo the number of hosts.
-    used: AtomicUsize,
+    current: AtomicUsize,
 }
 
 /// A successful response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HubResponse {
     response: Response,
-    dial: String,
+    peer: String,
 }
 
 impl Hosts {
-    fn used(&self) -> &str {
-        &self.all[self.used.load(Ordering::Relaxed) % self.all.len()]
+    fn current(&self) -> &str {
+        &self.all[self.current.load(Ordering::Relaxed) % self.all.len()]
     }
 
     /// Switches from a failed host to the next, unless another request has done so.
     fn fail_over(&self, failed: &str) {
-        if self.used() == failed {
-            self.used.fetch_add(1, Ordering::Relaxed);
+        if self.current() == failed {
+            self.current.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
@@ -68,7 +68,7 @@ impl Hosts {
 /// Shuffles a name's addresses after a failure. A frozen node still accepts connections, so it would be chosen each time.
 impl Resolve for Hosts {
     fn resolve(&self, name: Name) -> Resolving {
-        let has_failed = self.used.load(Ordering::Relaxed) > 0;
+        let has_failed = self.current.load(Ordering::Relaxed) > 0;
         let host = (name.as_str().to_owned(), 0_u16);
         Box::pin(async move {
             let mut addresses = Vec::from_iter(tokio::net::lookup_host(host).await?);
@@ -83,7 +83,7 @@ impl Resolve for Hosts {
 
 impl ServiceClient {
     /// # Errors
-    /// The connection string is a device's; the CA's file is unusable.
+    /// The connection string is a device's, or the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
         let tls = target.ca().map(trust::load_tls_config).transpose()?;
         if target.credential.is_key() {
@@ -91,7 +91,7 @@ impl ServiceClient {
         }
         let hosts = Arc::new(Hosts {
             all: target.hosts.clone(),
-            used: AtomicUsize::new(0),
+            current: AtomicUsize::new(0),
         });
         let builder = reqwest::Client::builder().dns_resolver(Arc::clone(&hosts));
         Ok(Self {
@@ -102,25 +102,25 @@ impl ServiceClient {
         })
     }
 
-    /// Returns the host that connection strings of this hub name.
+    /// Returns the host name used in this hub's connection strings.
     pub(crate) fn host(&self) -> &roost_model::HubName {
         self.credential.hub()
     }
 
     /// Sends further requests to the next host, if there are several.
     pub(crate) fn use_next_host(&self) {
-        self.hosts.fail_over(self.hosts.used());
+        self.hosts.fail_over(self.hosts.current());
     }
 
-    /// `GET` of a path; segments are encoded, queries are pairs.
+    /// Sends a `GET` request. Path segments and query values are percent-encoded.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn get(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         self.send(
             self.request(Method::GET, path, query)
                 .timeout(REQUEST_TIMEOUT),
@@ -131,27 +131,27 @@ impl ServiceClient {
     /// Like [`ServiceClient::get`], with a custom timeout.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn get_within(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
         limit: Duration,
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         self.send(self.request(Method::GET, path, query).timeout(limit))
             .await
     }
 
-    /// `PUT` or `POST` of a JSON document.
+    /// Sends a request with a JSON body.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn send_json(
         &self,
         method: Method,
         path: &[&str],
         body: &(impl Serialize + Sync),
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         self.send_json_within(method, path, body, REQUEST_TIMEOUT)
             .await
     }
@@ -159,14 +159,14 @@ impl ServiceClient {
     /// Like [`ServiceClient::send_json`], with a query.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn send_json_with_query(
         &self,
         method: Method,
         path: &[&str],
         query: &[(&str, &str)],
         body: &(impl Serialize + Sync),
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         let request = self.request(method, path, query).json(body);
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
@@ -174,14 +174,14 @@ impl ServiceClient {
     /// Like [`ServiceClient::send_json`], with `If-Match` if `etag` is given.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn send_json_if(
         &self,
         method: Method,
         path: &[&str],
         body: &(impl Serialize + Sync),
         etag: Option<&str>,
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         let mut request = self.request(method, path, &[]).json(body);
         if let Some(etag) = etag {
             request = request.header("If-Match", format!("\"{}\"", etag.trim_matches('"')));
@@ -192,28 +192,28 @@ impl ServiceClient {
     /// Like [`ServiceClient::send_json`], with a custom timeout.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn send_json_within(
         &self,
         method: Method,
         path: &[&str],
         body: &(impl Serialize + Sync),
         limit: Duration,
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         self.send(self.request(method, path, &[]).json(body).timeout(limit))
             .await
     }
 
-    /// `PUT` or `POST` of bytes as they are.
+    /// Sends a request with a raw body.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn send_bytes(
         &self,
         method: Method,
         path: &[&str],
         body: Vec<u8>,
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         let request = self.request(method, path, &[]).body(body);
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
@@ -221,8 +221,8 @@ impl ServiceClient {
     /// Sends an unconditional `DELETE`.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
-    pub(crate) async fn delete(&self, path: &[&str]) -> Result<Answer, ServiceError> {
+    /// The hub is unreachable or rejects the request.
+    pub(crate) async fn delete(&self, path: &[&str]) -> Result<HubResponse, ServiceError> {
         let request = self
             .request(Method::DELETE, path, &[])
             .header("If-Match", "*");
@@ -232,16 +232,16 @@ impl ServiceClient {
     /// Sends a `DELETE` whose query holds the fields of `item`.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn delete_matching(
         &self,
         path: &[&str],
         item: &(impl Serialize + Sync),
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<HubResponse, ServiceError> {
         let request = self.request(Method::DELETE, path, &[]).query(item);
         let mut request = request
             .build()
-            .map_err(|error| self.failure(self.hosts.used(), &error))?;
+            .map_err(|error| self.failure(self.hosts.current(), &error))?;
         // The hub does not read a plus sign as a space.
         let query = request.url().query().map(|query| query.replace('+', "%20"));
         request.url_mut().set_query(query.as_deref());
@@ -252,7 +252,7 @@ impl ServiceClient {
     /// Opens a stream of server-sent events, without a timeout.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn stream(
         &self,
         path: &[&str],
@@ -264,10 +264,10 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
-    /// `GET` of a body of any length.
+    /// Sends a `GET` request without a timeout, for a streamed response.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn download(
         &self,
         path: &[&str],
@@ -280,7 +280,7 @@ impl ServiceClient {
     /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn start_import(
         &self,
         first_line: u64,
@@ -295,10 +295,10 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
-    /// `POST` of a body of any length, whose response may begin before it has been sent.
+    /// Sends a `POST` request with a streamed body. The response may begin before the upload ends.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn upload(
         &self,
         path: &[&str],
@@ -311,7 +311,7 @@ impl ServiceClient {
 
     /// Classifies an error that occurred while reading a stream.
     pub(crate) fn stream_error(&self, error: &reqwest::Error) -> ServiceError {
-        self.failure(self.hosts.used(), error)
+        self.failure(self.hosts.current(), error)
     }
 
     fn failure(&self, host: &str, error: &reqwest::Error) -> ServiceError {
@@ -324,7 +324,7 @@ impl ServiceClient {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> RequestBuilder {
-        let mut url = format!("https://{}", self.hosts.used());
+        let mut url = format!("https://{}", self.hosts.current());
         for segment in path {
             url.push('/');
             url.extend(utf8_percent_encode(segment, SEGMENT));
@@ -338,11 +338,11 @@ impl ServiceClient {
         self.http.request(method, url)
     }
 
-    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Answer, ServiceError> {
-        let (response, dial) = self.execute(request).await?;
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<HubResponse, ServiceError> {
+        let (response, peer) = self.execute(request).await?;
         let status = response.status();
         if status.is_success() {
-            return Ok(Answer { response, dial });
+            return Ok(HubResponse { response, peer });
         }
         let headers = response.headers().clone();
         let url = response.url().clone();
@@ -362,31 +362,31 @@ impl ServiceClient {
         }
         if !self.credential.is_key() {
             // Only a SAS token names its hub.
-            let host = match self.hosts.used().rsplit_once(':') {
+            let host = match self.hosts.current().rsplit_once(':') {
                 Some((_, port)) if port.parse::<u16>().is_ok() => format!("{}:{port}", self.host()),
                 _ => self.host().to_string(),
             };
             request = request.header(HOST, host);
         }
-        let failed = |error: reqwest::Error| self.failure(self.hosts.used(), &error);
+        let failed = |error: reqwest::Error| self.failure(self.hosts.current(), &error);
         let mut request = request.build().map_err(failed)?;
-        let mut others = self.hosts.all.len() - 1;
+        let mut remaining = self.hosts.all.len() - 1;
         loop {
             let host = host_of(request.url());
             // A streamed body cannot be sent again.
-            let again = request.try_clone().filter(|_| others > 0);
-            match (self.http.execute(request).await, again) {
-                (Err(error), Some(again)) if error.is_connect() => {
+            let retry = request.try_clone().filter(|_| remaining > 0);
+            match (self.http.execute(request).await, retry) {
+                (Err(error), Some(retry)) if error.is_connect() => {
                     self.hosts.fail_over(&host);
-                    others -= 1;
-                    request = again;
+                    remaining -= 1;
+                    request = retry;
                     // The host is a node's address, so it is valid.
-                    let _ = request.url_mut().set_host(Some(self.hosts.used()));
+                    let _ = request.url_mut().set_host(Some(self.hosts.current()));
                 }
                 (sent, _) => {
                     let response = sent.map_err(|error| {
                         if error.is_connect() {
-                            // The next request goes to another one.
+                            // The next request goes to another host.
                             self.hosts.fail_over(&host);
                         }
                         self.failure(&host, &error)
@@ -398,17 +398,17 @@ impl ServiceClient {
     }
 }
 
-impl Answer {
+impl HubResponse {
     pub(crate) fn status(&self) -> reqwest::StatusCode {
         self.response.status()
     }
 
-    /// Returns the response, for a body of any length.
+    /// Returns the underlying response, for streaming its body.
     pub(super) fn into_response(self) -> Response {
         self.response
     }
 
-    /// A header of the response.
+    /// Returns a response header.
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()
     }
@@ -418,15 +418,15 @@ impl Answer {
     /// # Errors
     /// The body cannot be read, or does not match `T`.
     pub(crate) async fn json<T: DeserializeOwned>(self) -> Result<T, ServiceError> {
-        let broken = |reason: String| ServiceError::Answer {
-            address: self.dial.clone(),
+        let invalid = |reason: String| ServiceError::InvalidResponse {
+            address: self.peer.clone(),
             reason,
         };
         let body = self
             .response
             .bytes()
             .await
-            .map_err(|error| broken(error.to_string()))?;
-        serde_json::from_slice(&body).map_err(|error| broken(error.to_string()))
+            .map_err(|error| invalid(error.to_string()))?;
+        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))
     }
 }

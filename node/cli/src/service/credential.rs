@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_jwt_is_taken_for_a_token() {
+    fn only_a_jwt_is_accepted_as_a_token() {
         for text in ["a.b.c", "\"a.b.c\"\r\n", "Bearer a.b.c"] {
             assert_eq!(parse_token(text).unwrap(), "a.b.c");
         }

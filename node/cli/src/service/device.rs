@@ -1,4 +1,4 @@
-//! Device identities as the REST API writes them.
+//! Device identities in the REST API's format.
 
 use roost_model::{
     ConnectionString, DeviceId, HubName, Identity, InvalidKey, ModuleId, SymmetricKey,
@@ -50,15 +50,15 @@ impl From<Value> for Device {
 }
 
 impl Device {
-    /// A field of the document as a string; empty when it is missing or null.
-    pub(crate) fn text(&self, member: &str) -> &str {
+    /// Returns a string field, or an empty string if it is missing or null.
+    pub(crate) fn text(&self, field: &str) -> &str {
         self.document
-            .get(member)
+            .get(field)
             .and_then(Value::as_str)
             .unwrap_or_default()
     }
 
-    /// Returns how the device proves who it is: `sas`, `selfSigned` or `certificateAuthority`.
+    /// Returns the authentication type: `sas`, `selfSigned` or `certificateAuthority`.
     pub(crate) fn authentication(&self) -> &str {
         self.document
             .pointer("/authentication/type")
@@ -66,16 +66,16 @@ impl Device {
             .unwrap_or_default()
     }
 
-    /// One of the device's keys; `None` when it uses certificates.
+    /// Returns one of the device's keys, or `None` if it uses certificates.
     ///
     /// # Errors
     /// The key is malformed.
     pub(crate) fn key(&self, kind: KeyKind) -> Result<Option<SymmetricKey>, InvalidKey> {
-        let member = match kind {
+        let field = match kind {
             KeyKind::Primary => "primaryKey",
             KeyKind::Secondary => "secondaryKey",
         };
-        let pointer = format!("/authentication/symmetricKey/{member}");
+        let pointer = format!("/authentication/symmetricKey/{field}");
         let key = self.document.pointer(&pointer).and_then(Value::as_str);
         key.filter(|key| !key.is_empty())
             .map(SymmetricKey::from_base64)
@@ -98,7 +98,7 @@ impl Device {
 }
 
 impl DeviceDraft {
-    /// Authentication by two given keys.
+    /// Builds the `authentication` field for a pair of symmetric keys.
     pub(crate) fn keys(primary: &SymmetricKey, secondary: &SymmetricKey) -> Value {
         json!({
             "type": "sas",
@@ -114,7 +114,7 @@ impl ServiceClient {
     /// Creates a device.
     ///
     /// # Errors
-    /// It exists already, or the hub refuses otherwise.
+    /// It exists already, or the hub returns another error.
     pub(crate) async fn create_device(&self, draft: &DeviceDraft) -> Result<Device, ServiceError> {
         let path = ["devices", draft.device_id.as_str()];
         self.send_json(reqwest::Method::PUT, &path, draft)
@@ -124,7 +124,7 @@ impl ServiceClient {
     }
 
     /// # Errors
-    /// There is no such device or module, or the hub refuses otherwise.
+    /// There is no such device or module, or the hub returns another error.
     pub(crate) async fn identity(&self, identity: &Identity) -> Result<Device, ServiceError> {
         self.get(&path_of(&identity.device, identity.module.as_ref()), &[])
             .await?
@@ -135,7 +135,7 @@ impl ServiceClient {
     /// Writes back an identity that was read and changed.
     ///
     /// # Errors
-    /// Another client has changed it since, or the hub refuses otherwise.
+    /// Another client has changed it since, or the hub returns another error.
     pub(crate) async fn update_identity(
         &self,
         identity: &Identity,
@@ -152,28 +152,28 @@ impl ServiceClient {
     /// Returns whether an identity is connected, where, and how its last connection ended.
     ///
     /// # Errors
-    /// There is no such device or module, or the hub refuses otherwise.
+    /// There is no such device or module, or the hub returns another error.
     pub(crate) async fn connection(&self, identity: &Identity) -> Result<Value, ServiceError> {
         let mut path = path_of(&identity.device, identity.module.as_ref());
         path.push("connection");
         self.get(&path, &[]).await?.json().await
     }
 
-    /// Replaces or swaps an identity's keys, and returns the new ones. `which` is the value of `policyKey`.
+    /// Replaces or swaps an identity's keys, and returns the new ones. `policy_key` is the value of `policyKey`.
     ///
     /// # Errors
-    /// There is no such device or module, or the hub refuses otherwise.
+    /// There is no such device or module, or the hub returns another error.
     pub(crate) async fn regenerate_keys(
         &self,
         identity: &Identity,
-        which: Value,
+        policy_key: Value,
     ) -> Result<Value, ServiceError> {
         let module = identity.module.as_ref().map(ModuleId::as_str);
         let device = json!({ "id": identity.device.as_str(), "moduleId": module });
-        let body = json!({ "policyKey": which, "devices": [device] });
+        let body = json!({ "policyKey": policy_key, "devices": [device] });
         let path = ["devices", "keys", "regenerate"];
-        let answer = self.send_json(reqwest::Method::POST, &path, &body).await?;
-        let mut document: Value = answer.json().await?;
+        let response = self.send_json(reqwest::Method::POST, &path, &body).await?;
+        let mut document: Value = response.json().await?;
         let keys = document.pointer_mut("/rotatedKeys/0").map(Value::take);
         Ok(keys.unwrap_or_default())
     }
@@ -181,7 +181,7 @@ impl ServiceClient {
     /// Returns the first `top` devices, at most 1000.
     ///
     /// # Errors
-    /// The hub refuses.
+    /// The hub rejects the request.
     pub(crate) async fn devices(&self, top: u16) -> Result<Vec<Device>, ServiceError> {
         self.get(&["devices"], &[("top", &top.to_string())])
             .await?
@@ -190,7 +190,7 @@ impl ServiceClient {
     }
 
     /// # Errors
-    /// There is no such device, or the hub refuses otherwise.
+    /// There is no such device, or the hub returns another error.
     pub(crate) async fn delete_device(&self, id: &DeviceId) -> Result<(), ServiceError> {
         self.delete(&path_of(id, None)).await.map(drop)
     }

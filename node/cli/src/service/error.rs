@@ -22,7 +22,7 @@ const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
 /// The text with which nodes of every release refuse a path that they do not have.
 const NO_SUCH_PATH: &str = "there is nothing at this path";
 
-/// Why a command could not talk to the hub, or what the hub refused.
+/// An error from locating or calling a hub.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServiceError {
     #[error(
@@ -33,13 +33,13 @@ pub(crate) enum ServiceError {
     #[error("{0}")]
     Manifest(String),
     #[error("no node of the development cluster in {} answers; start it with `roost dev`", .0.display())]
-    NoNodeRuns(PathBuf),
+    NoRunningNode(PathBuf),
     #[error(transparent)]
     NoSuchKey(#[from] NoSuchKey),
     #[error(
         "--hub names {hub}, but the connection string is for {host}: give one of {hub}, or leave --hub out"
     )]
-    OtherHub { hub: HubName, host: HubName },
+    HubMismatch { hub: HubName, host: HubName },
     #[error("this command is about the whole cluster and takes no --hub")]
     WholeCluster,
     #[error("the connection string is not valid")]
@@ -92,13 +92,13 @@ pub(crate) enum ServiceError {
     #[error("{address} {failure}")]
     Tls { address: String, failure: Failure },
     #[error("{address} ended the connection without an answer; is this the hub's HTTPS port?")]
-    HungUp { address: String },
+    ConnectionClosed { address: String },
     #[error("{address} did not answer in time")]
     TimedOut { address: String },
     #[error("{0}")]
     Refused(Refusal),
     #[error("the response of {address} cannot be parsed: {reason}")]
-    Answer { address: String, reason: String },
+    InvalidResponse { address: String, reason: String },
 }
 
 /// An error response from the hub.
@@ -109,7 +109,7 @@ pub(crate) struct Refusal {
     pub(crate) code: Option<String>,
     text: String,
     /// How far this machine's clock is behind the hub's, if by [`MAX_CLOCK_LAG`] or more.
-    slow: Option<Duration>,
+    clock_lag: Option<Duration>,
     /// Whether the request was signed with a key, which decides the advice after a 401.
     used_key: bool,
 }
@@ -129,7 +129,7 @@ impl Refusal {
                 code: None,
                 text,
                 used_key: true,
-                slow: None,
+                clock_lag: None,
             };
         };
         match message
@@ -141,14 +141,14 @@ impl Refusal {
                 code: Some(code.to_owned()),
                 text: text.trim().to_owned(),
                 used_key: true,
-                slow: None,
+                clock_lag: None,
             },
             None => Self {
                 status,
                 code: None,
                 text: message,
                 used_key: true,
-                slow: None,
+                clock_lag: None,
             },
         }
     }
@@ -184,15 +184,15 @@ impl Refusal {
     pub(super) fn with_headers(mut self, headers: &HeaderMap) -> Self {
         let date = headers.get(DATE).and_then(|date| date.to_str().ok());
         let date = date.and_then(|date| OffsetDateTime::parse(date, &Rfc2822).ok());
-        let theirs = date.and_then(|date| u64::try_from(date.unix_timestamp()).ok());
-        let own = clock::after(Duration::ZERO).as_secs();
-        let behind = theirs.map(|theirs| Duration::from_secs(theirs.saturating_sub(own)));
-        self.slow = behind.filter(|behind| *behind >= MAX_CLOCK_LAG);
+        let hub_time = date.and_then(|date| u64::try_from(date.unix_timestamp()).ok());
+        let local_time = clock::after(Duration::ZERO).as_secs();
+        let lag = hub_time.map(|hub_time| Duration::from_secs(hub_time.saturating_sub(local_time)));
+        self.clock_lag = lag.filter(|lag| *lag >= MAX_CLOCK_LAG);
         self
     }
 }
 
-/// In whole minutes: `2h 5m`.
+/// Formats a duration in whole minutes, as in `2h 5m`.
 fn minutes(duration: Duration) -> String {
     let whole = Duration::from_secs(duration.as_secs() / 60 * 60);
     humantime_serde::re::humantime::format_duration(whole).to_string()
@@ -208,7 +208,7 @@ impl std::fmt::Display for Refusal {
         if !self.text.is_empty() {
             write!(f, ": {}", one_line(&self.text))?;
         }
-        match (status, self.slow) {
+        match (status, self.clock_lag) {
             (401, _) if !self.used_key && self.is(ErrorCode::IotHubUnauthorized) => f.write_str(
                 "; the hub's owner finds the cause with `roost events` or `roost issuer test`",
             ),
@@ -219,10 +219,10 @@ impl std::fmt::Display for Refusal {
             // These refusals name their remedy.
             (401, _) if self.text.contains(" is not in access.") => Ok(()),
             (401, None) if self.text.contains("cluster key") => Ok(()),
-            (401, Some(slow)) => write!(
+            (401, Some(clock_lag)) => write!(
                 f,
                 "; this machine's clock is {} behind the hub's: correct it",
-                minutes(slow)
+                minutes(clock_lag)
             ),
             (401, None) => {
                 f.write_str("; check the connection string's key and the permissions of its policy")
@@ -238,7 +238,7 @@ impl ServiceError {
     pub(super) fn transport(address: &str, ca: Option<&Path>, error: &reqwest::Error) -> Self {
         let address = address.to_owned();
         let reason = failure::root_cause(error);
-        if let Some(proxy) = failure::of_proxy(error) {
+        if let Some(proxy) = failure::failed_proxy(error) {
             Self::Proxy {
                 proxy,
                 address,
@@ -246,14 +246,14 @@ impl ServiceError {
             }
         } else if error.is_timeout() {
             Self::TimedOut { address }
-        } else if let Some(failure) = failure::of_tls(error, ca) {
+        } else if let Some(failure) = failure::tls_failure(error, ca) {
             Self::Tls { address, failure }
-        } else if failure::is_of_name(error) {
+        } else if failure::is_dns_error(error) {
             Self::UnknownHost { address, reason }
-        } else if failure::is_hang_up(&reason) {
-            Self::HungUp { address }
+        } else if failure::is_disconnect(&reason) {
+            Self::ConnectionClosed { address }
         } else if error.is_decode() || error.is_body() {
-            Self::Answer { address, reason }
+            Self::InvalidResponse { address, reason }
         } else {
             Self::Unreachable { address, reason }
         }
@@ -274,13 +274,13 @@ impl ServiceError {
         Self::Refused(Refusal::new(status, body))
     }
 
-    /// Returns whether another try may succeed without anything being changed.
+    /// Returns whether retrying the same request may succeed.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { .. }
-            | Self::HungUp { .. }
+            | Self::ConnectionClosed { .. }
             | Self::TimedOut { .. }
-            | Self::Answer { .. } => true,
+            | Self::InvalidResponse { .. } => true,
             Self::Refused(refusal) => {
                 refusal.status.is_server_error() || refusal.status.as_u16() == 429
             }
@@ -303,7 +303,7 @@ impl ServiceError {
         matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::NOT_FOUND)
     }
 
-    /// Returns whether the hub says that the identity exists already.
+    /// Returns whether the hub responded with 409, as for an identity that already exists.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.status == StatusCode::CONFLICT)
     }
@@ -333,10 +333,10 @@ mod tests {
         let date = later.format(&Rfc2822).unwrap().replace("+0000", "GMT");
         headers.insert(DATE, date.parse().unwrap());
         let refused = Refusal::new(StatusCode::UNAUTHORIZED, "").with_headers(&headers);
-        let told = refused.to_string();
+        let message = refused.to_string();
         assert!(
-            told.contains("clock is 2h behind the hub's") && !told.contains("key"),
-            "{told}"
+            message.contains("clock is 2h behind the hub's") && !message.contains("key"),
+            "{message}"
         );
     }
 

@@ -19,9 +19,9 @@ pub(crate) enum Failure {
     )]
     UnknownAuthority,
     #[error("presents a certificate that none of those in {} has signed; is it the hub's CA?", .0.display())]
-    OtherAuthority(PathBuf),
+    AuthorityMismatch(PathBuf),
     #[error("presents a certificate that is not for this name, but for {0}")]
-    OtherName(String),
+    NameMismatch(String),
     #[error("presents a certificate that has expired on {}; this machine's clock says {}", second(.not_after), second(.now))]
     Expired {
         not_after: Timestamp,
@@ -51,28 +51,28 @@ pub(crate) enum Failure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Proxy {
     pub(crate) variable: &'static str,
-    /// Without a password.
+    /// The proxy's URL, without credentials.
     pub(crate) address: String,
 }
 
-/// Returns the failure of TLS that an error came from; `ca` is the file that was given.
-pub(super) fn of_tls(error: &(dyn Error + 'static), ca: Option<&Path>) -> Option<Failure> {
+/// Returns the TLS failure that caused an error, if any. `ca` is the file of trusted certificates.
+pub(super) fn tls_failure(error: &(dyn Error + 'static), ca: Option<&Path>) -> Option<Failure> {
     let tls = chain(error).find_map(|cause| cause.downcast_ref::<rustls::Error>())?;
     Some(match tls {
-        rustls::Error::InvalidCertificate(why) => certificate(why, ca),
+        rustls::Error::InvalidCertificate(reason) => certificate(reason, ca),
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => Failure::NoTls,
         other => Failure::Tls(other.to_string()),
     })
 }
 
-fn certificate(why: &CertificateError, ca: Option<&Path>) -> Failure {
-    let message = why.to_string();
-    match why {
+fn certificate(reason: &CertificateError, ca: Option<&Path>) -> Failure {
+    let message = reason.to_string();
+    match reason {
         CertificateError::NotValidForNameContext { presented, .. } => {
             let names: Vec<&str> = presented.iter().map(|name| plain_name(name)).collect();
             match &names[..] {
                 [] => Failure::NoNames,
-                names => Failure::OtherName(names.join(", ")),
+                names => Failure::NameMismatch(names.join(", ")),
             }
         }
         CertificateError::ExpiredContext { time, not_after } => Failure::Expired {
@@ -93,12 +93,12 @@ fn certificate(why: &CertificateError, ca: Option<&Path>) -> Failure {
 
 fn unknown(ca: Option<&Path>) -> Failure {
     match ca {
-        Some(file) => Failure::OtherAuthority(file.to_owned()),
+        Some(file) => Failure::AuthorityMismatch(file.to_owned()),
         None => Failure::UnknownAuthority,
     }
 }
 
-/// `DnsName("hub.example")` and `IpAddress(10.0.0.1)` without their kinds.
+/// Extracts the name from `DnsName("hub.example")` or `IpAddress(10.0.0.1)`.
 fn plain_name(name: &str) -> &str {
     let inner = name
         .split_once('(')
@@ -111,7 +111,7 @@ fn timestamp(time: UnixTime) -> Timestamp {
 }
 
 /// Returns the proxy that an error came from.
-pub(super) fn of_proxy(error: &(dyn Error + 'static)) -> Option<Proxy> {
+pub(super) fn failed_proxy(error: &(dyn Error + 'static)) -> Option<Proxy> {
     let tunnel = chain(error).any(|cause| cause.to_string().starts_with("tunnel error"));
     tunnel
         .then(|| proxy(|name| std::env::var(name).ok()))
@@ -139,7 +139,7 @@ pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
 }
 
 /// Returns whether the peer disconnected during the TLS handshake or the response.
-pub(super) fn is_hang_up(root_cause: &str) -> bool {
+pub(super) fn is_disconnect(root_cause: &str) -> bool {
     let message = [
         "tls handshake eof",
         "connection closed before message completed",
@@ -151,7 +151,7 @@ pub(super) fn is_hang_up(root_cause: &str) -> bool {
 }
 
 /// Returns whether the error is a failed DNS lookup.
-pub(super) fn is_of_name(error: &(dyn Error + 'static)) -> bool {
+pub(super) fn is_dns_error(error: &(dyn Error + 'static)) -> bool {
     chain(error).any(|cause| cause.to_string().starts_with("dns error"))
 }
 
@@ -170,7 +170,7 @@ fn chain<'e>(error: &'e (dyn Error + 'static)) -> impl Iterator<Item = &'e (dyn 
     })
 }
 
-/// A time without fractions of its second.
+/// Formats a time without fractional seconds.
 fn second(time: &Timestamp) -> String {
     let iso = time.to_iso();
     format!("{}Z", iso.get(..19).unwrap_or(&iso))
@@ -180,12 +180,12 @@ fn second(time: &Timestamp) -> String {
 mod tests {
     use super::*;
 
-    fn message(why: CertificateError, ca: Option<&str>) -> String {
+    fn message(reason: CertificateError, ca: Option<&str>) -> String {
         let error = io::Error::new(
             io::ErrorKind::InvalidData,
-            rustls::Error::InvalidCertificate(why),
+            rustls::Error::InvalidCertificate(reason),
         );
-        of_tls(&error, ca.map(Path::new)).unwrap().to_string()
+        tls_failure(&error, ca.map(Path::new)).unwrap().to_string()
     }
 
     #[test]
@@ -218,8 +218,8 @@ mod tests {
     fn a_port_without_tls_is_reported() {
         let tls = rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType);
         let error = io::Error::new(io::ErrorKind::InvalidData, tls);
-        assert_eq!(of_tls(&error, None), Some(Failure::NoTls));
-        assert_eq!(of_tls(&io::Error::other("else"), None), None);
+        assert_eq!(tls_failure(&error, None), Some(Failure::NoTls));
+        assert_eq!(tls_failure(&io::Error::other("else"), None), None);
     }
 
     #[test]

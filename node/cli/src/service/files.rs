@@ -25,17 +25,17 @@ pub(crate) struct FileNotification {
 #[derive(Debug)]
 pub(crate) struct NewFile<'a> {
     pub(crate) body: Body,
-    /// Unknown for a pipe.
+    /// The size in bytes, or `None` for a pipe.
     pub(crate) length: Option<u64>,
     pub(crate) content_type: Option<&'a str>,
     pub(crate) may_replace: bool,
 }
 
 impl ServiceClient {
-    /// A page of the files whose names begin with `prefix`.
+    /// Returns a page of the files whose names begin with `prefix`.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn list_files(
         &self,
         prefix: &str,
@@ -49,7 +49,7 @@ impl ServiceClient {
     /// Downloads a file. With `resume`, continues the version with that ETag from that offset.
     ///
     /// # Errors
-    /// There is no such file, it has changed, or the hub refuses otherwise.
+    /// There is no such file, it has changed, or the hub returns another error.
     pub(crate) async fn read_file(
         &self,
         name: &FileName,
@@ -67,7 +67,7 @@ impl ServiceClient {
     /// Stores a file, and returns its document.
     ///
     /// # Errors
-    /// The file exists and may not be replaced, is past a limit, or the hub refuses otherwise.
+    /// The file exists and may not be replaced, is past a limit, or the hub returns another error.
     pub(crate) async fn put_file(
         &self,
         name: &FileName,
@@ -89,7 +89,7 @@ impl ServiceClient {
     /// Stores a file of a backup with its headers. Replaces only the version with `etag`.
     ///
     /// # Errors
-    /// The hub has another version, or refuses otherwise.
+    /// The hub has another version, or returns another error.
     pub(crate) async fn restore_file(
         &self,
         file: &StoredFile,
@@ -123,24 +123,24 @@ impl ServiceClient {
     /// Locks the next file notification, and returns its lock token and its body.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn receive_file_notification(
         &self,
     ) -> Result<Option<(String, Received<FileNotification>)>, ServiceError> {
-        let answer = self.get(&NOTIFICATIONS, &[]).await?;
-        let Some(lock) = answer
+        let response = self.get(&NOTIFICATIONS, &[]).await?;
+        let Some(lock) = response
             .header("etag")
             .map(|tag| tag.trim_matches('"').to_owned())
         else {
             return Ok(None);
         };
-        Ok(Some((lock, answer.json().await?)))
+        Ok(Some((lock, response.json().await?)))
     }
 
     /// Removes a locked notification from the queue.
     ///
     /// # Errors
-    /// The lock has expired, or the hub refuses otherwise.
+    /// The lock has expired, or the hub returns another error.
     pub(crate) async fn complete_file_notification(&self, lock: &str) -> Result<(), ServiceError> {
         self.delete(&[&NOTIFICATIONS[..], &[lock]].concat())
             .await

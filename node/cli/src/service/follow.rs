@@ -11,7 +11,7 @@ use super::{ServiceClient, ServiceError};
 
 /// The hub sends something every 15 seconds; a stream that is silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// The pause between two attempts while the hub does not answer.
+/// The delay between reconnection attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Follows one stream indefinitely, reconnecting to any node that responds.
@@ -20,7 +20,7 @@ pub(crate) struct Follower {
     client: ServiceClient,
     path: &'static [&'static str],
     query: Vec<(&'static str, String)>,
-    /// The id of the last event that was handed out.
+    /// The id of the last event that was returned.
     cursor: Option<String>,
     stream: Option<(Response, SseParser)>,
     parsed: VecDeque<ServerSentEvent>,
@@ -51,7 +51,7 @@ impl Follower {
     /// Opens the stream at the cursor, without retrying.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn open(&mut self) -> Result<(), ServiceError> {
         let pairs = self
             .query
@@ -114,12 +114,12 @@ mod tests {
 
     #[test]
     fn a_stream_is_reopened_after_its_token_expires() {
-        let told = |code: u32| {
+        let is_expiry = |code: u32| {
             let body = format!(r#"{{"Message":"ErrorCode:X;x","errorCode":{code}}}"#);
             has_expired(&ServiceError::from_event(&body))
         };
-        assert!(told(401_003));
-        assert!(!told(404_001));
-        assert!(!told(400_004));
+        assert!(is_expiry(401_003));
+        assert!(!is_expiry(404_001));
+        assert!(!is_expiry(400_004));
     }
 }

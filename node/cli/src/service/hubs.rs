@@ -11,7 +11,7 @@ impl ServiceClient {
     /// Returns the hub with this name or alias.
     ///
     /// # Errors
-    /// There is none, or the cluster cannot be asked.
+    /// The hub does not exist, or the request fails.
     pub(crate) async fn hub_status(&self, name: &HubName) -> anyhow::Result<HubStatus> {
         let hubs: Vec<HubStatus> = self.get(&["admin", "hubs"], &[]).await?.json().await?;
         let hub = hubs.into_iter().find(|hub| hub.answers_to(name));
@@ -21,7 +21,7 @@ impl ServiceClient {
     }
 }
 
-/// A table with a line for each hub.
+/// Builds a table with a row for each hub.
 pub(crate) fn hub_table(hubs: &[HubStatus]) -> Table {
     let mut table = Table::new([
         "hub",

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::client::REQUEST_TIMEOUT;
 use super::{ServiceClient, ServiceError};
 
-/// A dry run reads every twin.
+/// The timeout is long because a dry run reads every twin.
 const DRY_RUN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(600);
 const CONTINUATION: &str = "x-ms-continuation";
 
@@ -15,7 +15,7 @@ impl ServiceClient {
     /// Creates a job or a configuration, or only counts its targets.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn create_or_preview(
         &self,
         path: &[&str],
@@ -32,10 +32,10 @@ impl ServiceClient {
         self.send(request.json(body)).await?.json().await
     }
 
-    /// All jobs with this status, or with any if it is empty; the newest first.
+    /// Lists the jobs with this status, newest first. An empty `status` matches all jobs.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn list_jobs(&self, status: &str) -> Result<Vec<Value>, ServiceError> {
         let mut jobs = Vec::new();
         let mut token = String::new();
@@ -45,15 +45,15 @@ impl ServiceClient {
                 &["jobs", "v2", "query"],
                 &[("jobStatus", status)],
             );
-            let answer = self
+            let response = self
                 .send(
                     request
                         .header(CONTINUATION, &token)
                         .timeout(REQUEST_TIMEOUT),
                 )
                 .await?;
-            token = answer.header(CONTINUATION).unwrap_or_default().to_owned();
-            jobs.extend(answer.json::<Vec<Value>>().await?);
+            token = response.header(CONTINUATION).unwrap_or_default().to_owned();
+            jobs.extend(response.json::<Vec<Value>>().await?);
             if token.is_empty() {
                 return Ok(jobs);
             }
@@ -61,7 +61,7 @@ impl ServiceClient {
     }
 
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn delete_configuration(
         &self,
         id: &str,

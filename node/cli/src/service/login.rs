@@ -33,7 +33,7 @@ impl Login {
     /// Returns the path of the file.
     ///
     /// # Errors
-    /// The environment names no folder for it.
+    /// Neither `XDG_CONFIG_HOME` nor `HOME` is set to an absolute path.
     pub(crate) fn path() -> Result<PathBuf, ServiceError> {
         let folder = |name: &str| {
             let path = env::var_os(name).map(PathBuf::from);

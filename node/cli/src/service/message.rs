@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::client::REQUEST_TIMEOUT;
 use super::{ServiceClient, ServiceError};
 
-/// A batch of one: it keeps the case of property names, which headers do not.
+/// The content type of a batch. A message is sent as a batch of one, because headers would lose the case of property
+/// names.
 const BATCH: &str = "application/vnd.microsoft.iothub.json";
 
 /// A message to be sent.
@@ -23,10 +24,10 @@ pub(crate) struct Draft {
     pub(crate) ack: Option<String>,
 }
 
-/// A message as the hub reads it.
+/// A message in the batch format.
 #[derive(Debug, Serialize)]
 struct BatchItem<'a> {
-    /// Base64.
+    /// The body, in base64.
     body: String,
     #[serde(serialize_with = "in_order")]
     properties: &'a [(String, String)],
@@ -64,7 +65,7 @@ impl ServiceClient {
     /// Deletes the retained message of an MQTT topic.
     ///
     /// # Errors
-    /// There is none, or the hub refuses otherwise.
+    /// There is none, or the hub returns another error.
     pub(crate) async fn delete_retained(&self, topic: &str) -> Result<(), ServiceError> {
         let request = self.request(
             Method::DELETE,
@@ -79,7 +80,7 @@ impl ServiceClient {
     /// Sends a message to a device; durable when it returns.
     ///
     /// # Errors
-    /// There is no such device, its queue is full, or the hub refuses otherwise.
+    /// There is no such device, its queue is full, or the hub returns another error.
     pub(crate) async fn send_message(
         &self,
         device: &DeviceId,
@@ -101,18 +102,18 @@ impl ServiceClient {
         self.send(request).await?.json().await
     }
 
-    /// A page of the messages that wait for a device (`queue`), or of its dead letters
+    /// Returns a page of the messages queued for a device (`queue`), or of its dead letters
     /// (`deadletters`).
     ///
     /// # Errors
-    /// There is no such device, or the hub refuses otherwise.
+    /// There is no such device, or the hub returns another error.
     pub(crate) async fn messages(
         &self,
         device: &DeviceId,
-        which: &str,
+        collection: &str,
         after: Option<u64>,
     ) -> Result<Vec<Value>, ServiceError> {
-        let path = ["devices", device.as_str(), "messages", which];
+        let path = ["devices", device.as_str(), "messages", collection];
         let after = after.map(|after| after.to_string());
         let query: Vec<_> = after
             .iter()
@@ -124,7 +125,7 @@ impl ServiceClient {
     /// Purges a device's queue.
     ///
     /// # Errors
-    /// There is no such device, or the hub refuses otherwise.
+    /// There is no such device, or the hub returns another error.
     pub(crate) async fn purge_messages(&self, device: &DeviceId) -> Result<Purged, ServiceError> {
         let path = ["devices", device.as_str(), "commands"];
         self.delete(&path).await?.json().await
@@ -133,7 +134,7 @@ impl ServiceClient {
     /// Deletes one dead letter of a device, or all.
     ///
     /// # Errors
-    /// There is no such device or dead letter, or the hub refuses otherwise.
+    /// There is no such device or dead letter, or the hub returns another error.
     pub(crate) async fn delete_dead_letters(
         &self,
         device: &DeviceId,
@@ -148,7 +149,7 @@ impl ServiceClient {
     /// Puts a dead letter back into its queue.
     ///
     /// # Errors
-    /// There is no such device or dead letter, or the hub refuses otherwise.
+    /// There is no such device or dead letter, or the hub returns another error.
     pub(crate) async fn resubmit_dead_letter(
         &self,
         device: &DeviceId,
@@ -170,23 +171,23 @@ impl ServiceClient {
     /// Receives and locks the next feedback batch, if there is one.
     ///
     /// # Errors
-    /// The hub refuses.
+    /// The hub rejects the request.
     pub(crate) async fn receive_feedback(&self) -> Result<Option<Feedback>, ServiceError> {
-        let answer = self
+        let response = self
             .get(&["messages", "serviceBound", "feedback"], &[])
             .await?;
-        let Some(lock) = answer.header("etag") else {
+        let Some(lock) = response.header("etag") else {
             return Ok(None);
         };
         let lock = lock.trim_matches('"').to_owned();
-        let records = answer.json().await?;
+        let records = response.json().await?;
         Ok(Some(Feedback { lock, records }))
     }
 
     /// Completes a feedback batch.
     ///
     /// # Errors
-    /// The lock has expired, or the hub refuses otherwise.
+    /// The lock has expired, or the hub returns another error.
     pub(crate) async fn complete_feedback(&self, lock: &str) -> Result<(), ServiceError> {
         let path = ["messages", "serviceBound", "feedback", lock];
         self.delete(&path).await.map(drop)

@@ -137,15 +137,15 @@ impl Provider {
         endpoint: &str,
         fields: &[(&str, &str)],
     ) -> Result<T, ServiceError> {
-        let failed = |reason: String| ServiceError::Provider {
+        let provider_error = |reason: String| ServiceError::Provider {
             url: endpoint.to_owned(),
             reason,
         };
-        let broken = |error: reqwest::Error| failed(failure::root_cause(&error));
+        let transport_error = |error: reqwest::Error| provider_error(failure::root_cause(&error));
         let url = Url::parse(endpoint)
             .ok()
             .filter(|url| url.scheme() == "https");
-        let url = url.ok_or_else(|| failed("it is not an https URL".to_owned()))?;
+        let url = url.ok_or_else(|| provider_error("it is not an https URL".to_owned()))?;
         let parse_ca =
             |pem: &str| trust::parse_tls_config(pem.as_bytes(), Path::new("the issuer's CA"));
         let tls = self.ca_certificate.as_deref().map(parse_ca).transpose()?;
@@ -158,9 +158,9 @@ impl Provider {
         if let Some(secret) = &self.client_secret {
             request = request.basic_auth(encode(&self.client_id), Some(encode(secret)));
         }
-        let response = request.send().await.map_err(broken)?;
+        let response = request.send().await.map_err(transport_error)?;
         let status = response.status();
-        let body = response.bytes().await.map_err(broken)?;
+        let body = response.bytes().await.map_err(transport_error)?;
         if let Ok(refusal) = serde_json::from_slice::<ErrorResponse>(&body) {
             return Err(ServiceError::ProviderRefused {
                 code: refusal.error,
@@ -169,8 +169,9 @@ impl Provider {
                     .unwrap_or_else(|| status.to_string()),
             });
         }
-        serde_json::from_slice(&body)
-            .map_err(|error| failed(format!("unexpected response with status {status}: {error}")))
+        serde_json::from_slice(&body).map_err(|error| {
+            provider_error(format!("unexpected response with status {status}: {error}"))
+        })
     }
 
     fn form(&self, fields: &[(&str, &str)]) -> String {

@@ -22,7 +22,7 @@ impl ServiceClient {
     /// Returns the provisioning settings and counts.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn provisioning(&self) -> Result<ProvisioningReport, ServiceError> {
         self.get(&["admin", "provisioning"], &[])
             .await?
@@ -30,10 +30,10 @@ impl ServiceClient {
             .await
     }
 
-    /// A page of enrollments or groups, and the token for the next one.
+    /// Returns a page of enrollments or groups, and the token for the next one.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn enrollment_page(
         &self,
         is_group: bool,
@@ -48,8 +48,8 @@ impl ServiceClient {
         if let Some(token) = continuation {
             request = request.header(CONTINUATION, token);
         }
-        let answer = self.send(request.timeout(REQUEST_TIMEOUT)).await?;
-        let next = answer.header(CONTINUATION).map(str::to_owned);
-        Ok((answer.json().await?, next))
+        let response = self.send(request.timeout(REQUEST_TIMEOUT)).await?;
+        let next = response.header(CONTINUATION).map(str::to_owned);
+        Ok((response.json().await?, next))
     }
 }

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_is_written_as_it_came() {
+    fn a_document_serializes_to_its_original_json() {
         let sent =
             json!({"name": "roost", "answeredBy": 2, "nodes": [], "partitions": [], "later": [1]});
         let status: Received<ClusterStatus> = serde_json::from_value(sent.clone()).unwrap();

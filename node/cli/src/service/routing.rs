@@ -15,7 +15,7 @@ impl ServiceClient {
         self.get(&PATH, &[]).await?.json().await
     }
 
-    /// Posts to a path below an endpoint, about one event or all.
+    /// Posts to a path below an endpoint, optionally restricted to one event.
     pub(crate) async fn post_to_endpoint(
         &self,
         name: &str,
@@ -35,9 +35,9 @@ impl ServiceClient {
         change: impl Fn(&mut Routing) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         loop {
-            let answer = self.get(&PATH, &[]).await?;
-            let etag = answer.header("etag").map(str::to_owned);
-            let mut document: Routing = answer.json().await?;
+            let response = self.get(&PATH, &[]).await?;
+            let etag = response.header("etag").map(str::to_owned);
+            let mut document: Routing = response.json().await?;
             change(&mut document)?;
             match self
                 .send_json_if(Method::PUT, &PATH, &document, etag.as_deref())
@@ -65,9 +65,9 @@ pub(crate) fn endpoint_named<'a>(
     routing: &'a mut Routing,
     name: &str,
 ) -> anyhow::Result<&'a mut Endpoint> {
-    let mut all = Vec::from_iter(routing.endpoints.values_mut().flatten());
-    let position = position_of("endpoint", all.iter().map(|one| &one.name), name)?;
-    Ok(all.swap_remove(position))
+    let mut endpoints = Vec::from_iter(routing.endpoints.values_mut().flatten());
+    let position = position_of("endpoint", endpoints.iter().map(|entry| &entry.name), name)?;
+    Ok(endpoints.swap_remove(position))
 }
 
 /// Removes an endpoint; with `force` also from the routes and enrichments that name it.
@@ -81,19 +81,19 @@ pub(crate) fn remove_endpoint(
         list.retain(|endpoint| !endpoint.name.eq_ignore_ascii_case(name));
     }
     let before = routing.clone();
-    let has_others = |names: &mut Vec<String>| {
-        names.retain(|given| !given.eq_ignore_ascii_case(name));
+    let unlink_endpoint = |names: &mut Vec<String>| {
+        names.retain(|other| !other.eq_ignore_ascii_case(name));
         !names.is_empty()
     };
     routing
         .routes
-        .retain_mut(|route| has_others(&mut route.endpoint_names));
+        .retain_mut(|route| unlink_endpoint(&mut route.endpoint_names));
     routing
         .enrichments
-        .retain_mut(|one| has_others(&mut one.endpoint_names));
+        .retain_mut(|entry| unlink_endpoint(&mut entry.endpoint_names));
     routing
         .fallback_route
-        .take_if(|route| !has_others(&mut route.endpoint_names));
+        .take_if(|route| !unlink_endpoint(&mut route.endpoint_names));
     if !force && *routing != before {
         bail!(
             "routes or enrichments name the endpoint {name}; --force takes it out of them, and deletes those that are left without one"
@@ -102,16 +102,18 @@ pub(crate) fn remove_endpoint(
     Ok(())
 }
 
-/// Returns the index of `name` among the `names` of all routes, endpoints or enrichments (`what`), ignoring case.
+/// Returns the index of `name` among the `names` of all routes, endpoints or enrichments (`noun`), ignoring case.
 pub(crate) fn position_of<'a>(
-    what: &str,
+    noun: &str,
     names: impl Iterator<Item = &'a String>,
     name: &str,
 ) -> anyhow::Result<usize> {
     let names = Vec::from_iter(names.map(String::as_str));
-    let position = names.iter().position(|one| one.eq_ignore_ascii_case(name));
+    let position = names
+        .iter()
+        .position(|entry| entry.eq_ignore_ascii_case(name));
     position.with_context(|| match nearest(name, names, Reach::Mistyped) {
-        Some(meant) => format!("there is no {what} {name}, did you mean {meant}?"),
-        None => format!("there is no {what} {name}"),
+        Some(suggestion) => format!("there is no {noun} {name}, did you mean {suggestion}?"),
+        None => format!("there is no {noun} {name}"),
     })
 }

@@ -16,7 +16,7 @@ pub(crate) struct SseParser {
     /// The line that is not complete yet.
     line: Vec<u8>,
     /// The last byte was a carriage return, so a line feed that follows belongs to it.
-    after_return: bool,
+    after_cr: bool,
     name: String,
     data: String,
     has_data: bool,
@@ -28,11 +28,11 @@ impl SseParser {
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<ServerSentEvent> {
         let mut events = Vec::new();
         for &byte in bytes {
-            let continues_return = std::mem::take(&mut self.after_return) && byte == b'\n';
+            let completes_crlf = std::mem::take(&mut self.after_cr) && byte == b'\n';
             match byte {
-                b'\n' if continues_return => {}
+                b'\n' if completes_crlf => {}
                 b'\n' | b'\r' => {
-                    self.after_return = byte == b'\r';
+                    self.after_cr = byte == b'\r';
                     let line = std::mem::take(&mut self.line);
                     events.extend(self.end_line(&line));
                 }
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_gives_the_same_events_however_it_is_cut() {
+    fn chunk_boundaries_do_not_affect_parsing() {
         let expected = [
             event("message", "one", None),
             event("error", "two\n three", Some("7")),

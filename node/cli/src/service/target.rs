@@ -49,7 +49,7 @@ pub(crate) struct TargetArgs {
     pub(crate) via: Option<String>,
 }
 
-/// A hub to talk to.
+/// The resolved connection settings for a hub.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
     pub(crate) credential: Credential,
@@ -77,7 +77,7 @@ impl TargetArgs {
         let target = self.resolve_in(Scope::Hub(self.hub.as_ref()))?;
         let host = target.credential.hub();
         match &self.hub {
-            Some(hub) if hub != host => Err(ServiceError::OtherHub {
+            Some(hub) if hub != host => Err(ServiceError::HubMismatch {
                 hub: hub.clone(),
                 host: host.clone(),
             }),
@@ -88,7 +88,8 @@ impl TargetArgs {
     /// Finds the cluster, for a command that needs the cluster key once there is one.
     ///
     /// # Errors
-    /// As for [`TargetArgs::resolve`]; `--hub` is given, and the command has not taken it out.
+    /// As for [`TargetArgs::resolve`]. Also fails if `self.hub` is set, so a command that supports `--hub` must take it
+    /// first.
     pub(crate) fn resolve_cluster(&self) -> Result<Target, ServiceError> {
         match self.hub {
             Some(_) => Err(ServiceError::WholeCluster),
@@ -96,44 +97,44 @@ impl TargetArgs {
         }
     }
 
-    fn given_connection_string(&self) -> Option<&str> {
-        let given = self.connection_string.as_deref();
-        given.filter(|text| !tidy(text).is_empty())
+    fn explicit_connection_string(&self) -> Option<&str> {
+        let explicit = self.connection_string.as_deref();
+        explicit.filter(|text| !tidy(text).is_empty())
     }
 
     fn data_folder(&self) -> PathBuf {
-        given_path(&self.data).unwrap_or_else(|| DEFAULT_DATA.into())
+        clean_path(&self.data).unwrap_or_else(|| DEFAULT_DATA.into())
     }
 
     fn resolve_in(&self, scope: Scope<'_>) -> Result<Target, ServiceError> {
         if let Some(target) = self.resolve_bearer(scope)? {
             return Ok(target);
         }
-        let given = self.given_connection_string();
-        let given = given.map(files::secret).transpose()?;
-        let given = given.as_deref();
+        let explicit = self.explicit_connection_string();
+        let explicit = explicit.map(files::secret).transpose()?;
+        let explicit = explicit.as_deref();
         let data = self.data_folder();
         // A development cluster that cannot be read matters only when it is needed.
-        let manifest = match (Manifest::read(&data), given) {
+        let manifest = match (Manifest::read(&data), explicit) {
             (Ok(manifest), _) => manifest,
             (Err(_), Some(_)) => None,
             (Err(problem), None) => return Err(ServiceError::Manifest(problem)),
         };
-        let connection_string = match (given, &manifest) {
+        let connection_string = match (explicit, &manifest) {
             (Some(text), _) => ConnectionString::parse(text)?,
             (None, Some(manifest)) => development_key(manifest, &data, scope)?,
             (None, None) => return Err(ServiceError::NoTarget(data.join("dev.json"))),
         };
         let host = connection_string.host.as_str().to_owned();
         let manifest = manifest.filter(|manifest| {
-            given.is_none() || is_development(manifest, &data, &connection_string)
+            explicit.is_none() || is_development(manifest, &data, &connection_string)
         });
         Ok(Target {
             is_development: manifest.is_some(),
             ca: self
                 .ca
                 .as_deref()
-                .and_then(given_path)
+                .and_then(clean_path)
                 .or_else(|| Some(manifest.as_ref()?.ca.clone())),
             hosts: match (&self.via, manifest) {
                 (Some(via), _) => vec![host_in(via).to_owned()],
@@ -159,8 +160,8 @@ fn development_key(
                 hub: hub.cloned(),
                 policy: None,
             };
-            let answer = manifest.request_key(data, &request);
-            Ok(answer.ok_or_else(|| ServiceError::NoNodeRuns(data.to_owned()))??)
+            let response = manifest.request_key(data, &request);
+            Ok(response.ok_or_else(|| ServiceError::NoRunningNode(data.to_owned()))??)
         }
         Scope::Cluster => match manifest.request_key(data, &KeyRequest::cluster_key()) {
             Some(Ok(key)) => Ok(key),
@@ -171,24 +172,24 @@ fn development_key(
 
 /// Returns whether a connection string is the development cluster's. A hub's name does not prove that, because a real
 /// hub may have the same: the key must match too.
-fn is_development(manifest: &Manifest, data: &Path, given: &ConnectionString) -> bool {
+fn is_development(manifest: &Manifest, data: &Path, explicit: &ConnectionString) -> bool {
     let mut addresses = manifest.nodes.iter().map(|node| node.address.to_string());
-    if addresses.any(|address| address == given.host.as_str()) {
+    if addresses.any(|address| address == explicit.host.as_str()) {
         return true;
     }
-    let ConnectionSubject::Policy(policy) = &given.subject else {
+    let ConnectionSubject::Policy(policy) = &explicit.subject else {
         return false;
     };
     let request = KeyRequest {
-        hub: Some(given.host.clone()),
+        hub: Some(explicit.host.clone()),
         policy: Some(policy.clone()),
     };
-    matches!(manifest.request_key(data, &request), Some(Ok(own)) if own == *given)
+    matches!(manifest.request_key(data, &request), Some(Ok(stored)) if stored == *explicit)
 }
 
 /// Strips the quotes that some programs leave around environment values, unless the quoted path exists. Returns `None`
 /// for an empty value.
-fn given_path(path: &Path) -> Option<PathBuf> {
+fn clean_path(path: &Path) -> Option<PathBuf> {
     let path = match path.to_str().map(tidy) {
         Some(plain) if !path.exists() => Path::new(plain),
         _ => path,
@@ -196,29 +197,29 @@ fn given_path(path: &Path) -> Option<PathBuf> {
     Some(path.to_owned()).filter(|path| !path.as_os_str().is_empty())
 }
 
-/// Returns the host in an address as browsers show it.
+/// Returns the host of an address copied from a browser.
 fn host_in(text: &str) -> &str {
     let text = tidy(text);
     let text = text.strip_prefix("https://").unwrap_or(text);
     text.trim_end_matches('/')
 }
 
-/// Returns the nodes of a development cluster, starting with `named`.
-fn hosts_of(manifest: &Manifest, named: &str) -> Vec<String> {
+/// Returns the nodes of a development cluster, starting with `preferred`.
+fn hosts_of(manifest: &Manifest, preferred: &str) -> Vec<String> {
     let mut hosts: Vec<String> = manifest
         .nodes
         .iter()
         .map(|node| node.address.to_string())
         .collect();
-    hosts.sort_by_key(|host| host != named);
+    hosts.sort_by_key(|host| host != preferred);
     if hosts.is_empty() {
-        hosts.push(named.to_owned());
+        hosts.push(preferred.to_owned());
     }
     hosts
 }
 
 impl Target {
-    /// Returns the policy in whose name the commands act.
+    /// Returns the policy that the commands authenticate as.
     ///
     /// # Errors
     /// The credential is a device's key, or an access token.
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_given_connection_string_wins_and_another_hub_is_not_trusted_by_the_development_authority()
+    fn an_explicit_connection_string_takes_precedence_and_other_hubs_do_not_use_the_development_ca()
     {
         let folder = tempfile::tempdir().unwrap();
         write_manifest(folder.path());
@@ -297,9 +298,15 @@ mod tests {
         write_manifest(folder.path());
         let mut args = arguments(folder.path());
         args.hub = Some("b.local".parse().unwrap());
-        assert!(matches!(args.resolve(), Err(ServiceError::NoNodeRuns(_))));
+        assert!(matches!(
+            args.resolve(),
+            Err(ServiceError::NoRunningNode(_))
+        ));
         args.connection_string = Some(OWNER.to_owned());
-        assert!(matches!(args.resolve(), Err(ServiceError::OtherHub { .. })));
+        assert!(matches!(
+            args.resolve(),
+            Err(ServiceError::HubMismatch { .. })
+        ));
         assert!(matches!(
             args.resolve_cluster(),
             Err(ServiceError::WholeCluster)
@@ -321,10 +328,10 @@ mod tests {
         // An empty file is an error, not an absent connection string.
         std::fs::write(&file, "").unwrap();
         write_manifest(folder.path());
-        let refused = args.resolve().unwrap_err();
+        let error = args.resolve().unwrap_err();
         assert!(
-            matches!(refused, ServiceError::ConnectionString(_)),
-            "{refused}"
+            matches!(error, ServiceError::ConnectionString(_)),
+            "{error}"
         );
     }
 

@@ -17,7 +17,7 @@ pub(super) const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-/// An HTTPS client for these hosts, with the environment's proxy. Without `tls` it trusts the system's CAs.
+/// Builds an HTTPS client for these hosts, with the environment's proxy. Without `tls` it trusts the system's CAs.
 ///
 /// # Errors
 /// The system's TLS or proxy settings are unusable.

@@ -20,10 +20,11 @@ pub(crate) fn load_tls_config(file: &Path) -> Result<ClientConfig, FileError> {
 /// Like [`load_tls_config`], for certificates in memory. Errors name `source`.
 pub(super) fn parse_tls_config(bytes: &[u8], source: &Path) -> Result<ClientConfig, FileError> {
     let unusable = |reason: String| FileError::new("use", source, reason);
-    let given = certificates_from(bytes);
-    let given = given.map_err(|error| unusable(error.to_string()))?;
-    let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
-    let verifier = TrustedCertificates::new(given).map_err(|error| unusable(error.to_string()))?;
+    let trusted = certificates_from(bytes);
+    let trusted = trusted.map_err(|error| unusable(error.to_string()))?;
+    let trusted: Vec<_> = trusted.into_iter().map(CertificateDer::from).collect();
+    let verifier =
+        TrustedCertificates::new(trusted).map_err(|error| unusable(error.to_string()))?;
     let config = ClientConfig::builder().dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(verifier));
     Ok(config.with_no_client_auth())
@@ -60,14 +61,14 @@ mod tests {
     ) -> Result<(), rustls::Error> {
         let provider = rustls::crypto::ring::default_provider();
         let _ = provider.install_default();
-        let given = certificates_from(&std::fs::read(file).unwrap()).unwrap();
-        let given: Vec<_> = given.into_iter().map(CertificateDer::from).collect();
+        let trusted = certificates_from(&std::fs::read(file).unwrap()).unwrap();
+        let trusted: Vec<_> = trusted.into_iter().map(CertificateDer::from).collect();
         let name = ServerName::try_from(name).unwrap();
         // `day` counts from 2026-01-01.
         let now = Duration::from_secs(1_767_225_600 + day * 24 * 3600);
         let now = UnixTime::since_unix_epoch(now);
-        let given = TrustedCertificates::new(given).unwrap();
-        given
+        let trusted = TrustedCertificates::new(trusted).unwrap();
+        trusted
             .verify_server_cert(presented, &[], &name, &[], now)
             .map(drop)
     }
@@ -75,22 +76,22 @@ mod tests {
     #[test]
     fn a_pinned_server_certificate_is_checked_for_name_and_expiry() {
         let folder = tempfile::tempdir().unwrap();
-        let (own, file) = self_signed(folder.path());
-        assert_eq!(verify(&file, &own, "hub.example", 100), Ok(()));
+        let (pinned, file) = self_signed(folder.path());
+        assert_eq!(verify(&file, &pinned, "hub.example", 100), Ok(()));
         assert!(load_tls_config(&file).is_ok());
-        let refusal = |name: &str, day| match verify(&file, &own, name, day) {
-            Err(rustls::Error::InvalidCertificate(why)) => why,
+        let error_for = |name: &str, day| match verify(&file, &pinned, name, day) {
+            Err(rustls::Error::InvalidCertificate(cause)) => cause,
             other => panic!("{other:?}"),
         };
-        let why = refusal("other.example", 100);
+        let cause = error_for("other.example", 100);
         assert!(
-            matches!(why, CertificateError::NotValidForNameContext { .. }),
-            "{why:?}"
+            matches!(cause, CertificateError::NotValidForNameContext { .. }),
+            "{cause:?}"
         );
-        let why = refusal("hub.example", 400);
+        let cause = error_for("hub.example", 400);
         assert!(
-            matches!(why, CertificateError::ExpiredContext { .. }),
-            "{why:?}"
+            matches!(cause, CertificateError::ExpiredContext { .. }),
+            "{cause:?}"
         );
         let (other, _) = self_signed(tempfile::tempdir().unwrap().path());
         assert!(verify(&file, &other, "hub.example", 100).is_err());
@@ -101,10 +102,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("ca.pem");
         std::fs::write(&file, "nothing").unwrap();
-        let refused = load_tls_config(&file).unwrap_err().to_string();
+        let error = load_tls_config(&file).unwrap_err().to_string();
         assert!(
-            refused.contains("ca.pem") && refused.contains("no certificate"),
-            "{refused}"
+            error.contains("ca.pem") && error.contains("no certificate"),
+            "{error}"
         );
     }
 }

@@ -13,9 +13,9 @@ use roost_mqtt::client::{
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
 
 use super::cold_room::ColdRoom;
-use super::{Place, Shared, SimulationError, message};
+use super::{Listener, Shared, SimulationError, message};
 
-/// As the SDKs do: a token for an hour, a new one with each connection.
+/// As in the SDKs, each connection uses a new token that is valid for an hour.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
@@ -28,9 +28,9 @@ pub(super) struct SimulatedDevice {
     identity: Identity,
     key: SymmetricKey,
     /// The index of its current listener.
-    place: usize,
+    listener_index: usize,
     topic: String,
-    /// Sent and not acknowledged yet, in order.
+    /// The unacknowledged messages, oldest first.
     pending: VecDeque<Pending>,
     next_number: u64,
     /// `None` for a device that only generates load.
@@ -52,11 +52,16 @@ enum End {
 }
 
 impl SimulatedDevice {
-    pub(super) fn new(shared: Arc<Shared>, id: DeviceId, key: SymmetricKey, place: usize) -> Self {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        id: DeviceId,
+        key: SymmetricKey,
+        listener_index: usize,
+    ) -> Self {
         let identity = Identity::device(id);
         let content = [("$.ct", "application/json"), ("$.ce", "utf-8")];
         Self {
-            place,
+            listener_index,
             topic: azure::telemetry_topic(&identity, &content),
             shared,
             identity,
@@ -78,11 +83,11 @@ impl SimulatedDevice {
             .is_none_or(|room| room.has_power_for(self.next_number))
     }
 
-    fn place(&self) -> &Place {
-        &self.shared.places[self.place % self.shared.places.len()]
+    fn listener(&self) -> &Listener {
+        &self.shared.listeners[self.listener_index % self.shared.listeners.len()]
     }
 
-    /// Sends until told to stop and everything is acknowledged.
+    /// Sends messages until the simulation stops and everything is acknowledged.
     pub(super) async fn run(mut self) -> Result<(), SimulationError> {
         let mut schedule = self.schedule();
         loop {
@@ -121,7 +126,7 @@ impl SimulatedDevice {
         let is_done = self.pending.is_empty();
         loop {
             let attempt = async {
-                let _turn = self.shared.connecting.acquire().await;
+                let _permit = self.shared.connecting.acquire().await;
                 Client::connect(self.options()).await
             };
             let connected = tokio::select! {
@@ -130,18 +135,18 @@ impl SimulatedDevice {
             };
             match connected {
                 Ok(client) => return Ok(Some(client)),
-                // Retrying cannot fix bad credentials or an untrusted certificate. A room retries all the same,
+                // Retrying cannot fix bad credentials or an untrusted certificate. A cold room still retries,
                 // because the user may enable it again.
-                Err(source) if self.room.is_none() && is_final(&source) => {
+                Err(source) if self.room.is_none() && is_permanent(&source) => {
                     return Err(SimulationError::Connect {
                         device: self.identity.device.clone(),
-                        address: self.place().address.clone(),
+                        address: self.listener().address.clone(),
                         source,
                     });
                 }
                 Err(error) => {
                     tracing::debug!(device = %self.identity, %error, "no connection");
-                    self.place += 1;
+                    self.listener_index += 1;
                 }
             }
             tokio::select! {
@@ -155,11 +160,11 @@ impl SimulatedDevice {
     fn options(&self) -> ConnectOptions {
         let host = self.shared.host.as_str();
         let expires = clock::after(TOKEN_LIFETIME);
-        let place = self.place();
-        let mut options = ConnectOptions::new(&place.address, self.identity.to_string());
+        let listener = self.listener();
+        let mut options = ConnectOptions::new(&listener.address, self.identity.to_string());
         options.tls = Some(Tls {
             config: Arc::clone(&self.shared.tls),
-            server_name: place.name.clone(),
+            server_name: listener.name.clone(),
         });
         options.username = Some(azure::username(host, &self.identity));
         options.password = Some(azure::password(host, &self.identity, &self.key, expires));
@@ -176,7 +181,7 @@ impl SimulatedDevice {
         if self.room.is_some()
             && let Err(error) = ColdRoom::subscribe(client, &self.identity).await
         {
-            return lost(&self.identity, error);
+            return on_send_error(&self.identity, error);
         }
         for pending in &mut self.pending {
             match client
@@ -184,26 +189,26 @@ impl SimulatedDevice {
                 .await
             {
                 Ok(ack) => pending.ack = ack,
-                Err(error) => return lost(&self.identity, error),
+                Err(error) => return on_send_error(&self.identity, error),
             }
             self.shared.stats.message_resent();
         }
         let shared = Arc::clone(&self.shared);
         while !shared.stop.is_cancelled() && self.has_power() {
-            let has_room = self.pending.len() < shared.plan.window;
+            let has_capacity = self.pending.len() < shared.plan.window;
             tokio::select! {
                 biased;
-                ended = next_ack(&mut self.pending, &shared) => if let Err(error) = ended {
-                    return lost(&self.identity, error);
+                result = next_ack(&mut self.pending, &shared) => if let Err(error) = result {
+                    return on_send_error(&self.identity, error);
                 },
-                due = next_due(schedule.as_deref_mut()), if has_room => {
+                due = next_due(schedule.as_deref_mut()), if has_capacity => {
                     if let Err(error) = self.send(client, due).await {
-                        return lost(&self.identity, error);
+                        return on_send_error(&self.identity, error);
                     }
                 }
                 Some(message) = client.next_message(), if self.room.is_some() => {
                     if let Err(error) = self.reply(client, &message).await {
-                        return lost(&self.identity, error);
+                        return on_send_error(&self.identity, error);
                     }
                 }
                 () = shared.stop.cancelled() => {}
@@ -211,7 +216,7 @@ impl SimulatedDevice {
         }
         while !self.pending.is_empty() {
             if let Err(error) = next_ack(&mut self.pending, &shared).await {
-                return lost(&self.identity, error);
+                return on_send_error(&self.identity, error);
             }
         }
         Ok(End::Finished)
@@ -269,7 +274,7 @@ async fn next_due(schedule: Option<&mut Interval>) -> Instant {
 }
 
 /// Classifies a send error: a lost connection is expected, but an encoding error is fatal.
-fn lost(identity: &Identity, error: ClientError) -> Result<End, SimulationError> {
+fn on_send_error(identity: &Identity, error: ClientError) -> Result<End, SimulationError> {
     match error {
         ClientError::Ended(_) => Ok(End::Lost),
         source @ ClientError::Encode(_) => Err(SimulationError::Send {
@@ -279,7 +284,7 @@ fn lost(identity: &Identity, error: ClientError) -> Result<End, SimulationError>
     }
 }
 
-fn is_final(error: &ConnectError) -> bool {
+fn is_permanent(error: &ConnectError) -> bool {
     match error {
         ConnectError::Refused(code) => *code != 3,
         ConnectError::Io(error) => error.kind() == std::io::ErrorKind::InvalidData,

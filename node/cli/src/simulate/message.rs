@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_is_json_of_the_size_asked_for() {
+    fn a_body_is_json_of_the_requested_size() {
         let device = DeviceId::parse("sim-'0001").unwrap();
         for size in (60..300).chain([262_144 - 100]) {
             let body = body(&device, 123_456, size);

@@ -9,15 +9,15 @@ use super::stats::Stats;
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A bar that counts to `total`.
-pub(super) fn counting(what: &'static str, total: usize) -> ProgressBar {
-    let bar = ProgressBar::new(total as u64).with_message(what);
+/// Creates a bar that counts to `total`.
+pub(super) fn counter_bar(label: &'static str, total: usize) -> ProgressBar {
+    let bar = ProgressBar::new(total as u64).with_message(label);
     bar.with_style(style("{msg} {wide_bar} {pos}/{len}"))
 }
 
 /// Follows the counters of a simulation until it is dropped, which clears the bar.
 pub(super) async fn follow(stats: &Stats, plan: &Plan) {
-    let bar = Cleared(match plan.duration {
+    let bar = ClearOnDrop(match plan.duration {
         Some(duration) => ProgressBar::new(duration.as_secs().max(1))
             .with_style(style("{msg} {wide_bar} {pos}/{len} s")),
         None => ProgressBar::new_spinner().with_style(style("{spinner} {msg} {elapsed}")),
@@ -38,9 +38,9 @@ pub(super) async fn follow(stats: &Stats, plan: &Plan) {
     }
 }
 
-struct Cleared(ProgressBar);
+struct ClearOnDrop(ProgressBar);
 
-impl Drop for Cleared {
+impl Drop for ClearOnDrop {
     fn drop(&mut self) {
         self.0.finish_and_clear();
     }

@@ -6,7 +6,7 @@ use roost_model::{DeviceId, Identity, SymmetricKey};
 use super::{Plan, SimulationError, progress};
 use crate::service::{Device, DeviceDraft, KeyKind, ServiceClient};
 
-/// Calls to the registry that run at the same time.
+/// The maximum number of concurrent registry requests.
 const CONCURRENCY: usize = 16;
 
 /// Creates the plan's devices or looks up existing ones, and returns their keys in order.
@@ -15,7 +15,7 @@ pub(super) async fn prepare(
     plan: &Plan,
 ) -> Result<Vec<(DeviceId, SymmetricKey)>, SimulationError> {
     let ids = names(plan)?;
-    let bar = progress::counting("devices", ids.len());
+    let bar = progress::counter_bar("devices", ids.len());
     let prepared = stream::iter(ids)
         .map(|id| credential(service, id))
         .buffered(CONCURRENCY)
@@ -31,7 +31,7 @@ pub(super) async fn clean_up(
     service: &ServiceClient,
     ids: Vec<DeviceId>,
 ) -> Result<(), SimulationError> {
-    let bar = progress::counting("deleting", ids.len());
+    let bar = progress::counter_bar("deleting", ids.len());
     let deleted = stream::iter(&ids)
         .map(|id| service.delete_device(id))
         .buffer_unordered(CONCURRENCY)

@@ -77,17 +77,17 @@ impl Stats {
         latency.saturating_record(microseconds);
     }
 
-    pub(super) fn summary(&self, plan: &Plan, took: Duration) -> Summary {
+    pub(super) fn summary(&self, plan: &Plan, elapsed: Duration) -> Summary {
         let latency = self.latency.lock().unwrap_or_else(PoisonError::into_inner);
         let milliseconds = |microseconds: u64| microseconds as f64 / 1000.0;
         let acknowledged = self.acknowledged();
         Summary {
             devices: plan.devices,
             size: plan.size,
-            seconds: took.as_secs_f64(),
+            seconds: elapsed.as_secs_f64(),
             sent: self.sent.load(Ordering::Relaxed),
             acknowledged,
-            acknowledged_per_second: acknowledged as f64 / took.as_secs_f64().max(0.001),
+            acknowledged_per_second: acknowledged as f64 / elapsed.as_secs_f64().max(0.001),
             p50_ms: milliseconds(latency.value_at_quantile(0.5)),
             p90_ms: milliseconds(latency.value_at_quantile(0.9)),
             p99_ms: milliseconds(latency.value_at_quantile(0.99)),
@@ -98,7 +98,7 @@ impl Stats {
     }
 }
 
-/// How a simulation went.
+/// The results of a simulation.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Summary {
     devices: u32,
@@ -116,7 +116,7 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Messages that were sent and never acknowledged.
+    /// Returns the number of messages that were sent and never acknowledged.
     pub(crate) fn unacknowledged(&self) -> u64 {
         self.sent.saturating_sub(self.acknowledged)
     }
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_summary_counts_what_happened() {
+    fn the_summary_reports_counts_and_latency() {
         let stats = Stats::default();
         for milliseconds in 1..=100 {
             stats.message_sent();

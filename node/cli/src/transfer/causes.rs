@@ -34,12 +34,7 @@ struct Cause {
 impl Causes {
     /// Counts an error that the hub reported for a line.
     pub(super) fn add(&mut self, line: u64, error: &Map<String, Value>) {
-        let text = |member| {
-            error
-                .get(member)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-        };
+        let text = |field| error.get(field).and_then(Value::as_str).unwrap_or_default();
         let message = format!("{}: {}", text("errorCode"), text("errorStatus"));
         let kind = kind(&message, text("deviceId"));
         if self.all.len() >= MAX_CAUSES && !self.all.contains_key(&kind) {
@@ -57,16 +52,13 @@ impl Causes {
     }
 }
 
-/// Returns the text without what differs from line to line: the device, and numbers.
+/// Returns the message without its variable parts: the device id and digits.
 fn kind(message: &str, device: &str) -> String {
     let message = match device {
         "" => message.to_owned(),
         device => message.replace(device, ""),
     };
-    message
-        .chars()
-        .filter(|letter| !letter.is_ascii_digit())
-        .collect()
+    message.chars().filter(|c| !c.is_ascii_digit()).collect()
 }
 
 impl fmt::Display for Causes {
@@ -133,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_whatever_the_errors_say() {
+    fn the_number_of_tracked_causes_is_bounded() {
         let mut causes = Causes::default();
         for line in 0..1000 {
             let letters = "x".repeat(line as usize);

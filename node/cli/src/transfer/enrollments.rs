@@ -25,7 +25,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 struct Batch {
     is_group: bool,
-    /// Each with its line.
+    /// The enrollments with their line numbers.
     items: Vec<(u64, Enrollment)>,
     bytes: usize,
 }
@@ -42,15 +42,17 @@ struct Counts {
 /// # Errors
 /// The hub refuses or cannot be reached, or the file cannot be written.
 pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> anyhow::Result<u64> {
-    let cannot = |error: io::Error| FileError::new("write", file, error);
-    let (out, part): (Box<dyn Write + Send>, _) = match files::target(file).map_err(cannot)? {
+    let write_error = |error: io::Error| FileError::new("write", file, error);
+    let (out, part): (Box<dyn Write + Send>, _) = match files::target(file).map_err(write_error)? {
         Target::Stream => (
-            Box::new(JsonLines::new(files::open_stream(file).map_err(cannot)?)),
+            Box::new(JsonLines::new(
+                files::open_stream(file).map_err(write_error)?,
+            )),
             None,
         ),
         Target::File(target) => {
             let part = PartFile::of(target);
-            (Box::new(part.create().map_err(cannot)?), Some(part))
+            (Box::new(part.create().map_err(write_error)?), Some(part))
         }
     };
     let mut out = BufWriter::new(out);
@@ -63,7 +65,7 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
                 .await?;
             for mut enrollment in page {
                 enrollment.registration_state = None;
-                writeln!(out, "{}", serde_json::to_string(&enrollment)?).map_err(cannot)?;
+                writeln!(out, "{}", serde_json::to_string(&enrollment)?).map_err(write_error)?;
                 count += 1;
             }
             continuation = next;
@@ -72,9 +74,9 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
             }
         }
     }
-    out.flush().map_err(cannot)?;
+    out.flush().map_err(write_error)?;
     if let Some(part) = part {
-        part.commit().map_err(cannot)?;
+        part.commit().map_err(write_error)?;
     }
     Ok(count)
 }
@@ -131,7 +133,7 @@ pub(crate) async fn import_enrollments(
             "warning: {count} enrollments of the file have no key: new ones got new keys, and the others kept theirs"
         );
     }
-    if let Some(reason) = end.broken {
+    if let Some(reason) = end.read_error {
         let count = counts.imported;
         let file = files::shown(file, "input");
         bail!("cannot read the rest of {file}, after {count} imported enrollments: {reason}");
@@ -139,7 +141,7 @@ pub(crate) async fn import_enrollments(
     Ok((counts.imported, counts.failed))
 }
 
-/// An enrollment, and its size.
+/// Parses an enrollment, and returns it with its size in bytes.
 fn read(item: &Item) -> anyhow::Result<(Enrollment, usize)> {
     let text = item.document.as_ref().map_err(Clone::clone)?;
     let enrollment = roost_http::read_enrollment(text).map_err(anyhow::Error::msg)?;
@@ -196,7 +198,7 @@ impl Batch {
             operation.enrollments = documents
         }
         let path = [enrollments_path(self.is_group)];
-        let mut tries = 1;
+        let mut attempts = 1;
         let result = loop {
             let sent = async {
                 client
@@ -214,10 +216,10 @@ impl Batch {
                     .any(ErrorCode::is_transient),
                 Err(error) => error.is_transient(),
             };
-            if !is_transient || tries == MAX_ATTEMPTS {
+            if !is_transient || attempts == MAX_ATTEMPTS {
                 break sent?;
             }
-            tries += 1;
+            attempts += 1;
             tokio::time::sleep(RETRY_BACKOFF).await;
         };
         for error in &result.errors {
@@ -228,9 +230,9 @@ impl Batch {
                 .unwrap_or_default();
             // Of two lines with one id, the later is refused. The hub truncates an id that is too long.
             let lines = || self.items.iter().rev();
-            let found = lines().find(|(_, one)| id_of(one) == Some(id));
+            let found = lines().find(|(_, item)| id_of(item) == Some(id));
             let found = found.or_else(|| {
-                lines().find(|(_, one)| id_of(one).is_some_and(|own| own.starts_with(id)))
+                lines().find(|(_, item)| id_of(item).is_some_and(|full_id| full_id.starts_with(id)))
             });
             counts.fail(
                 found.map_or(0, |(line, _)| *line),

@@ -20,23 +20,23 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const BUFFER_BYTES: usize = 1 << 20;
-/// The header that names what the policy may not see.
+/// The header that lists the data omitted for lack of permissions.
 const LEFT_OUT: &str = "roost-left-out";
 
 /// The result of an export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Exported {
-    /// Devices and modules.
+    /// The number of devices and modules.
     pub(crate) lines: u64,
     /// The data that the hub withholds from the connection string's policy, such as `twins`.
     pub(crate) left_out: Option<String>,
 }
 
 /// A transient failure of one attempt.
-struct Broken {
+struct Interrupted {
     reason: String,
     /// Whether any output was written.
-    begun: bool,
+    has_output: bool,
 }
 
 /// Writes all devices and modules to `file`, which is readable only by its owner and appears only when complete. After
@@ -49,38 +49,39 @@ pub(crate) async fn export(
     file: &Path,
     exclude_keys: bool,
 ) -> anyhow::Result<Exported> {
-    let cannot = |error: io::Error| FileError::new("write", file, error);
-    let target = match files::target(file).map_err(cannot)? {
+    let write_error = |error: io::Error| FileError::new("write", file, error);
+    let target = match files::target(file).map_err(write_error)? {
         Target::File(target) => target,
         Target::Stream => {
             let open = || -> io::Result<Out> {
                 // Escape the output, because it may go to a terminal.
                 Ok(Box::new(JsonLines::new(files::open_stream(file)?)))
             };
-            return attempts(client, file, open, exclude_keys).await;
+            return export_with_retries(client, file, open, exclude_keys).await;
         }
     };
     let part = PartFile::of(target);
     let open = || -> io::Result<Out> { Ok(Box::new(part.create()?)) };
-    let exported = attempts(client, file, open, exclude_keys).await?;
-    part.commit().map_err(cannot)?;
+    let exported = export_with_retries(client, file, open, exclude_keys).await?;
+    part.commit().map_err(write_error)?;
     Ok(exported)
 }
 
 /// Writes all devices and modules, with keys and twins, to a temporary file without a name.
 ///
 /// # Errors
-/// As [`export`]; the caller may not read twins.
+/// Fails like [`export`], or if the caller lacks permission to read twins.
 pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Result<File> {
-    let shown = std::env::temp_dir().join("roost-export");
-    let file = tempfile::tempfile().map_err(|error| FileError::new("write", &shown, error))?;
+    let display_path = std::env::temp_dir().join("roost-export");
+    let file =
+        tempfile::tempfile().map_err(|error| FileError::new("write", &display_path, error))?;
     let open = || -> io::Result<Out> {
         let mut out = file.try_clone()?;
         out.set_len(0)?;
         out.rewind()?;
         Ok(Box::new(out))
     };
-    let exported = attempts(client, &shown, open, false).await?;
+    let exported = export_with_retries(client, &display_path, open, false).await?;
     if exported.left_out.is_some() {
         bail!("reading twins needs the right ServiceConnect or the role reader");
     }
@@ -89,28 +90,28 @@ pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Resul
 
 type Out = Box<dyn Write + Send>;
 
-async fn attempts(
+async fn export_with_retries(
     client: &ServiceClient,
     file: &Path,
     open: impl Fn() -> io::Result<Out>,
     exclude_keys: bool,
 ) -> anyhow::Result<Exported> {
-    let mut last = String::new();
+    let mut last_error = String::new();
     for _ in 0..MAX_ATTEMPTS {
         match attempt(client, file, &open, exclude_keys).await? {
             Ok(exported) => return Ok(exported),
-            Err(Broken { reason, begun }) => {
-                if begun && files::target(file).is_ok_and(|target| target == Target::Stream) {
+            Err(Interrupted { reason, has_output }) => {
+                if has_output && files::target(file).is_ok_and(|target| target == Target::Stream) {
                     bail!(
                         "the export was interrupted, and what was written is incomplete: {reason}"
                     );
                 }
-                last = reason;
+                last_error = reason;
             }
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
-    bail!("the export was interrupted {MAX_ATTEMPTS} times: {last}")
+    bail!("the export was interrupted {MAX_ATTEMPTS} times: {last_error}")
 }
 
 async fn attempt(
@@ -118,47 +119,47 @@ async fn attempt(
     file: &Path,
     open: &impl Fn() -> io::Result<Out>,
     exclude_keys: bool,
-) -> anyhow::Result<Result<Exported, Broken>> {
-    let broken = |reason: String, begun| Ok(Err(Broken { reason, begun }));
+) -> anyhow::Result<Result<Exported, Interrupted>> {
+    let interrupted = |reason: String, has_output| Ok(Err(Interrupted { reason, has_output }));
     let bar = match total(client).await {
         Ok(total) => Bar::devices(total),
-        Err(error) if error.is_transient() => return broken(error.to_string(), false),
+        Err(error) if error.is_transient() => return interrupted(error.to_string(), false),
         Err(error) => return Err(error.into()),
     };
     let keys = exclude_keys.to_string();
     let query = [("excludeKeys", keys.as_str())];
     let response = match client.download(&["admin", "export"], &query).await {
         Ok(response) => response,
-        Err(error) if error.is_transient() => return broken(error.to_string(), false),
+        Err(error) if error.is_transient() => return interrupted(error.to_string(), false),
         Err(error) => return Err(error.into()),
     };
     let left_out = response.headers().get(LEFT_OUT);
-    let left_out = left_out.map(|what| String::from_utf8_lossy(what.as_bytes()).into_owned());
-    let cannot = |error: io::Error| {
+    let left_out = left_out.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let write_error = |error: io::Error| {
         if error.kind() == io::ErrorKind::BrokenPipe {
             // The reader closed the pipe, as `head` does.
             std::process::exit(0);
         }
         FileError::new("write", file, error)
     };
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, open().map_err(cannot)?);
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, open().map_err(write_error)?);
     let mut lines = 0;
     let mut bytes = response.bytes_stream();
     loop {
         match timeout(IDLE_TIMEOUT, bytes.next()).await {
             Ok(Some(Ok(chunk))) => {
                 lines += chunk.iter().filter(|byte| **byte == b'\n').count() as u64;
-                out.write_all(&chunk).map_err(cannot)?;
+                out.write_all(&chunk).map_err(write_error)?;
                 bar.at(lines);
             }
             Ok(Some(Err(error))) => {
-                return broken(client.stream_error(&error).to_string(), lines > 0);
+                return interrupted(client.stream_error(&error).to_string(), lines > 0);
             }
             Ok(None) => break,
-            Err(_) => return broken("the hub stopped responding".to_owned(), lines > 0),
+            Err(_) => return interrupted("the hub stopped responding".to_owned(), lines > 0),
         }
     }
-    out.flush().map_err(cannot)?;
+    out.flush().map_err(write_error)?;
     Ok(Ok(Exported { lines, left_out }))
 }
 
@@ -169,7 +170,7 @@ async fn total(client: &ServiceClient) -> Result<u64, ServiceError> {
     struct Statistics {
         total_device_count: u64,
     }
-    let answer = client.get(&["statistics", "devices"], &[]).await?;
-    let statistics = answer.json::<Statistics>().await?;
+    let response = client.get(&["statistics", "devices"], &[]).await?;
+    let statistics = response.json::<Statistics>().await?;
     Ok(statistics.total_device_count)
 }

@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A device that the hub has processed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Done {
+pub(super) struct Processed {
     /// The line number in the file.
     pub(super) line: u64,
     /// Why it failed, if it did.
@@ -35,11 +35,11 @@ pub(super) struct Done {
 #[derive(Debug)]
 pub(super) struct Feed {
     source: tokio::sync::Mutex<Source>,
-    waiting: Mutex<Waiting>,
+    pending: Mutex<Pending>,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct Pending {
     /// The hub's line number, from 1, of the first unprocessed entry.
     first: u64,
     entries: VecDeque<Entry>,
@@ -58,7 +58,7 @@ struct Entry {
 
 impl Feed {
     pub(super) fn new(source: Source, first_line: u64) -> Self {
-        let waiting = Waiting {
+        let pending = Pending {
             first: 1,
             entries: VecDeque::new(),
             bytes: 0,
@@ -67,28 +67,28 @@ impl Feed {
         };
         Self {
             source: source.into(),
-            waiting: waiting.into(),
+            pending: pending.into(),
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until there is something to send. Returns `Some` if the input has ended and nothing is pending.
     pub(super) async fn ready(&self) -> Option<End> {
         loop {
             {
-                let waiting = self.waiting();
-                if !waiting.entries.is_empty() {
+                let pending = self.pending();
+                if !pending.entries.is_empty() {
                     return None;
                 }
-                if let Some(end) = &waiting.end {
+                if let Some(end) = &pending.end {
                     return Some(end.clone());
                 }
             }
             let piece = self.source.lock().await.next().await;
-            self.waiting().push_piece(piece);
+            self.pending().push_piece(piece);
         }
     }
 
@@ -100,7 +100,7 @@ impl Feed {
         impl Stream<Item = io::Result<Bytes>> + Send + 'static + use<>,
     ) {
         let feed = Arc::clone(self);
-        let first = self.waiting().first;
+        let first = self.pending().first;
         let body = stream::unfold(first, move |next| {
             let feed = Arc::clone(&feed);
             async move {
@@ -115,56 +115,56 @@ impl Feed {
     async fn chunk(&self, next: u64) -> Option<(Bytes, u64)> {
         loop {
             {
-                let waiting = self.waiting();
-                if let Some(chunk) = waiting.chunk(next) {
+                let pending = self.pending();
+                if let Some(chunk) = pending.chunk(next) {
                     return Some(chunk);
                 }
-                if waiting.end.is_some() || waiting.bytes >= MAX_PENDING_BYTES {
+                if pending.end.is_some() || pending.bytes >= MAX_PENDING_BYTES {
                     return None;
                 }
             }
             let mut source = self.source.lock().await;
             // An abandoned earlier request may have read more while this one waited for the lock.
-            if self.waiting().chunk(next).is_none() {
+            if self.pending().chunk(next).is_none() {
                 let piece = timeout(IDLE_TIMEOUT, source.next()).await.ok()?;
-                self.waiting().push_piece(piece);
+                self.pending().push_piece(piece);
             }
         }
     }
 
-    /// Remembers why a line failed.
-    pub(super) fn failed(&self, number: u64, error: Map<String, Value>) {
-        let mut waiting = self.waiting();
-        let at = number
-            .checked_sub(waiting.first)
-            .and_then(|at| usize::try_from(at).ok());
-        if let Some(entry) = at.and_then(|at| waiting.entries.get_mut(at)) {
+    /// Records the hub's error for a line.
+    pub(super) fn record_error(&self, number: u64, error: Map<String, Value>) {
+        let mut pending = self.pending();
+        let index = number
+            .checked_sub(pending.first)
+            .and_then(|index| usize::try_from(index).ok());
+        if let Some(entry) = index.and_then(|index| pending.entries.get_mut(index)) {
             entry.error = Some(error);
         }
     }
 
     /// Clears the errors of unprocessed entries, which are resent after a broken connection.
-    pub(super) fn forget_errors(&self) {
-        for entry in &mut self.waiting().entries {
+    pub(super) fn clear_errors(&self) {
+        for entry in &mut self.pending().entries {
             entry.error = None;
         }
     }
 
     /// Removes and returns the entries up to and including line `number`.
-    pub(super) fn done(&self, number: u64) -> Vec<Done> {
-        let mut waiting = self.waiting();
+    pub(super) fn confirm(&self, number: u64) -> Vec<Processed> {
+        let mut pending = self.pending();
         let mut done = Vec::new();
-        while waiting.first <= number
-            && let Some(Entry { item, error }) = waiting.entries.pop_front()
+        while pending.first <= number
+            && let Some(Entry { item, error }) = pending.entries.pop_front()
         {
-            waiting.first += 1;
-            waiting.bytes = waiting.bytes.saturating_sub(size(&item));
+            pending.first += 1;
+            pending.bytes = pending.bytes.saturating_sub(size(&item));
             let fault = item.document.err().map(|fault| {
                 let code = ("errorCode".to_owned(), json!("ArgumentInvalid"));
                 let status = format!("column {}: {}", fault.column, fault.cause);
                 Map::from_iter([code, ("errorStatus".to_owned(), json!(status))])
             });
-            done.push(Done {
+            done.push(Processed {
                 line: item.line,
                 error: error.or(fault),
             });
@@ -174,13 +174,13 @@ impl Feed {
 
     /// Returns the line of the file at which to resume.
     pub(super) fn line(&self) -> u64 {
-        let waiting = self.waiting();
-        let first = waiting.entries.front();
-        first.map_or(waiting.next_line, |entry| entry.item.line)
+        let pending = self.pending();
+        let first = pending.entries.front();
+        first.map_or(pending.next_line, |entry| entry.item.line)
     }
 }
 
-impl Waiting {
+impl Pending {
     fn push_piece(&mut self, piece: Piece) {
         match piece {
             Piece::End(end) => self.end = Some(end),
@@ -245,14 +245,14 @@ mod tests {
         let whole = "{\"id\":\"a\"}\n{\"id\": \"b\"}\n\n{\"id\":\"d\"}\n".to_owned();
         assert_eq!(text(&feed).await, (1, whole));
         let error = Map::from_iter([("errorCode".to_owned(), json!("X"))]);
-        feed.failed(1, error.clone());
-        let done = feed.done(1);
+        feed.record_error(1, error.clone());
+        let done = feed.confirm(1);
         assert_eq!((done[0].line, &done[0].error), (1, &Some(error)));
         assert_eq!((feed.line(), feed.ready().await), (3, None));
         let rest = "{\"id\": \"b\"}\n\n{\"id\":\"d\"}\n".to_owned();
         assert_eq!(text(&feed).await, (2, rest));
 
-        let done = feed.done(9);
+        let done = feed.confirm(9);
         let lines: Vec<u64> = done.iter().map(|done| done.line).collect();
         assert_eq!(lines, [3, 4, 5]);
         let fault = done[1].error.as_ref().unwrap();
@@ -268,12 +268,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let feed = feed(&folder.path().join("devices"), "{\"id\":\"a\"}");
         assert_eq!(feed.ready().await, None);
-        feed.failed(1, Map::new());
-        feed.failed(7, Map::new());
-        feed.forget_errors();
+        feed.record_error(1, Map::new());
+        feed.record_error(7, Map::new());
+        feed.clear_errors();
         assert_eq!(
-            feed.done(1),
-            [Done {
+            feed.confirm(1),
+            [Processed {
                 line: 1,
                 error: None
             }]

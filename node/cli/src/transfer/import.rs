@@ -43,7 +43,7 @@ pub(crate) struct Import {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Imported {
     /// Devices and modules processed, including failed ones.
-    pub(crate) all: u64,
+    pub(crate) total: u64,
     /// The lines that failed and are in the file of errors.
     pub(crate) failed: u64,
     /// Failed lines that the hub counted but did not list.
@@ -52,19 +52,19 @@ pub(crate) struct Imported {
     pub(crate) causes: Causes,
     /// Devices and modules for which the hub made keys, because the file had none.
     pub(crate) new_keys: u64,
-    /// Devices and modules that lines deleted.
+    /// Devices and modules that the import deleted.
     pub(crate) deleted: u64,
     /// Whether the file had one document per line.
-    pub(crate) one_a_line: bool,
+    pub(crate) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
-    pub(crate) passed_over: Vec<String>,
+    pub(crate) skipped_parts: Vec<String>,
 }
 
 /// How one connection ended.
 enum End {
     Complete,
     /// A transient failure; reconnecting may help.
-    Broken(String),
+    Interrupted(String),
 }
 
 impl Import {
@@ -82,7 +82,7 @@ impl Import {
                 file.display()
             );
         }
-        Self::of_source(
+        Self::from_source(
             client,
             Source::open(file, first_line)?,
             file,
@@ -91,25 +91,26 @@ impl Import {
         )
     }
 
-    /// An import of lines that this program has made from `file`.
+    /// Creates an import of lines already read from `file`.
     ///
     /// # Errors
     /// An earlier import's error file cannot be removed.
-    pub(crate) fn of_lines(
+    pub(crate) fn from_lines(
         client: ServiceClient,
         lines: Vec<u8>,
         file: &Path,
         errors: &Path,
     ) -> anyhow::Result<Self> {
         let source = Source::new(Box::new(std::io::Cursor::new(lines)), 1);
-        Self::of_source(client, source, file, errors, 1)
+        Self::from_source(client, source, file, errors, 1)
     }
 
-    /// An import of a temporary file. Keeps the errors of the `earlier_lines` that the same command has imported.
+    /// Creates an import of a temporary file. Keeps the errors of the `earlier_lines` that the same command has
+    /// imported.
     ///
     /// # Errors
     /// An earlier command's error file cannot be removed.
-    pub(crate) fn of_temporary(
+    pub(crate) fn from_temporary(
         client: ServiceClient,
         file: std::fs::File,
         errors: &Path,
@@ -127,7 +128,7 @@ impl Import {
         })
     }
 
-    fn of_source(
+    fn from_source(
         client: ServiceClient,
         source: Source,
         file: &Path,
@@ -155,8 +156,8 @@ impl Import {
             sent = self.send_all(&bar) => sent,
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         };
-        let end = sent.map_err(|error| match (self.imported.all, self.feed.line()) {
-            (all, _) if all == 0 || !self.is_resumable => error,
+        let end = sent.map_err(|error| match (self.imported.total, self.feed.line()) {
+            (total, _) if total == 0 || !self.is_resumable => error,
             (_, line) => {
                 let message = output::reasons(&error);
                 anyhow!("{message}; resume with --first-line {line}")
@@ -164,10 +165,10 @@ impl Import {
         })?;
         drop(bar);
         self.journal.close()?;
-        if let Some(reason) = end.broken {
-            let before = match self.imported.all {
+        if let Some(reason) = end.read_error {
+            let before = match self.imported.total {
                 0 => String::new(),
-                all => format!("; the lines before it were imported ({all})"),
+                total => format!("; the lines before it were imported ({total})"),
             };
             bail!(
                 "cannot read {}: {reason}{before}",
@@ -175,29 +176,29 @@ impl Import {
             );
         }
         Ok(Imported {
-            one_a_line: end.one_a_line,
-            passed_over: end.passed_over,
+            is_line_delimited: end.is_line_delimited,
+            skipped_parts: end.skipped_parts,
             ..self.imported
         })
     }
 
     async fn send_all(&mut self, bar: &Bar) -> anyhow::Result<SourceEnd> {
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
             if let Some(end) = self.feed.ready().await {
                 return Ok(end);
             }
-            let before = self.imported.all;
-            if let End::Broken(reason) = self.attempt(bar).await? {
-                tries = if self.imported.all > before {
+            let before = self.imported.total;
+            if let End::Interrupted(reason) = self.attempt(bar).await? {
+                attempts = if self.imported.total > before {
                     0
                 } else {
-                    tries + 1
+                    attempts + 1
                 };
-                if tries >= MAX_ATTEMPTS {
+                if attempts >= MAX_ATTEMPTS {
                     bail!("the connection broke: {reason}");
                 }
-                self.feed.forget_errors();
+                self.feed.clear_errors();
                 bar.say(&format!("line {}: {reason}, again", self.feed.line()));
                 tokio::time::sleep(RETRY_DELAY).await;
             }
@@ -206,10 +207,10 @@ impl Import {
 
     async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<End> {
         let (first, body) = self.feed.body();
-        let answer = self.client.start_import(first, Body::wrap_stream(body));
-        let response = match answer.await {
+        let request = self.client.start_import(first, Body::wrap_stream(body));
+        let response = match request.await {
             Ok(response) => response,
-            Err(error) if error.is_transient() => return Ok(End::Broken(error.to_string())),
+            Err(error) if error.is_transient() => return Ok(End::Interrupted(error.to_string())),
             Err(error) => return Err(error.into()),
         };
         let deleted_before = self.imported.deleted;
@@ -227,22 +228,24 @@ impl Import {
                     self.show(bar);
                 }
                 Ok(Some(Err(error))) => {
-                    return Ok(End::Broken(self.client.stream_error(&error).to_string()));
+                    return Ok(End::Interrupted(
+                        self.client.stream_error(&error).to_string(),
+                    ));
                 }
-                Ok(None) => return Ok(End::Broken("the response ended early".to_owned())),
-                Err(_) => return Ok(End::Broken("the hub stopped responding".to_owned())),
+                Ok(None) => return Ok(End::Interrupted("the response ended early".to_owned())),
+                Err(_) => return Ok(End::Interrupted("the hub stopped responding".to_owned())),
             }
         }
     }
 
-    /// `deleted_before` counts the deletions of earlier connections.
+    /// Applies a report from the hub. `deleted_before` counts the deletions of earlier connections.
     fn apply_report(&mut self, report: Report, deleted_before: u64) -> anyhow::Result<Option<End>> {
         match report {
             Report::Progress { line, deleted } => {
-                self.done(line)?;
+                self.confirm(line)?;
                 self.imported.deleted = deleted_before + deleted;
             }
-            Report::Error { line, rest } => self.feed.failed(line, rest),
+            Report::Error { line, rest } => self.feed.record_error(line, rest),
             Report::Result {
                 line,
                 unlisted_errors,
@@ -251,23 +254,23 @@ impl Import {
                 complete,
                 reason,
             } => {
-                self.done(line)?;
+                self.confirm(line)?;
                 self.imported.unlisted += unlisted_errors;
                 self.imported.new_keys += new_keys;
                 self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {
                     End::Complete
                 } else {
-                    End::Broken(reason.unwrap_or_default())
+                    End::Interrupted(reason.unwrap_or_default())
                 }));
             }
         }
         Ok(None)
     }
 
-    fn done(&mut self, line: u64) -> anyhow::Result<()> {
-        for done in self.feed.done(line) {
-            self.imported.all += 1;
+    fn confirm(&mut self, line: u64) -> anyhow::Result<()> {
+        for done in self.feed.confirm(line) {
+            self.imported.total += 1;
             if let Some(error) = done.error {
                 self.imported.failed += 1;
                 self.imported.causes.add(done.line, &error);
@@ -279,7 +282,7 @@ impl Import {
 
     fn show(&self, bar: &Bar) {
         bar.at(self.read.load(Ordering::Relaxed));
-        let Imported { all, failed, .. } = self.imported;
-        bar.say(&format!("{all} done, {failed} failed"));
+        let Imported { total, failed, .. } = self.imported;
+        bar.say(&format!("{total} done, {failed} failed"));
     }
 }

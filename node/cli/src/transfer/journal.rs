@@ -28,8 +28,8 @@ impl Journal {
     /// # Errors
     /// The errors of an earlier import cannot be removed.
     pub(super) fn new(path: &Path, first: u64) -> Result<Self, FileError> {
-        let cannot = |error| FileError::new("write", path, error);
-        if let Target::File(target) = files::target(path).map_err(cannot)?
+        let write_error = |error| FileError::new("write", path, error);
+        if let Target::File(target) = files::target(path).map_err(write_error)?
             && first == 1
             && target.exists()
         {
@@ -39,7 +39,7 @@ impl Journal {
             } else {
                 File::create(&target).map(drop)
             };
-            removed.map_err(cannot)?;
+            removed.map_err(write_error)?;
         }
         Ok(Self {
             path: path.to_owned(),
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_to_earlier_errors_stays() {
+    fn a_symlinked_error_file_is_truncated_in_place() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("errors");
         let target = folder.path().join("target");

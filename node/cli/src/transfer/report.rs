@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_are_read_whatever_the_pieces_they_come_in() {
+    fn reports_are_parsed_across_chunk_boundaries() {
         let mut parser = Parser::default();
         let text = concat!(
             r#"{"type":"progress","line":7,"succeeded":5,"failed":2}"#,

@@ -10,27 +10,27 @@ use roost_model::text::{Decoder, Documents, Found, InvalidDocument};
 use tokio::sync::mpsc;
 
 const CHUNK_BYTES: usize = 256 << 10;
-/// Pieces that are read ahead.
-const PIECES: usize = 4;
+/// The capacity of the channel from the reader thread.
+const READ_AHEAD_PIECES: usize = 4;
 
 /// A device document from the file, or its parse error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Item {
-    /// Where it begins, counted from 1.
+    /// The line on which it begins, counted from 1.
     pub(super) line: u64,
     /// JSON on one line.
     pub(super) document: Result<String, InvalidDocument>,
 }
 
-/// The facts that are known once everything has been read.
+/// A summary of the input, available once reading has ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct End {
     /// Why the rest cannot be read.
-    pub(super) broken: Option<String>,
+    pub(super) read_error: Option<String>,
     /// Whether the file had one document per line.
-    pub(super) one_a_line: bool,
+    pub(super) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
-    pub(super) passed_over: Vec<String>,
+    pub(super) skipped_parts: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(super) enum Piece {
     End(End),
 }
 
-/// The devices of a file from some line on.
+/// A stream of the documents in a file, starting at a given line.
 #[derive(Debug)]
 pub(super) struct Source {
     pieces: mpsc::Receiver<Piece>,
@@ -72,7 +72,7 @@ impl Source {
     }
 
     fn start(input: Box<dyn Read + Send>, documents: Documents, first_line: u64) -> Self {
-        let (send, pieces) = mpsc::channel(PIECES);
+        let (send, pieces) = mpsc::channel(READ_AHEAD_PIECES);
         let read = Arc::<AtomicU64>::default();
         let reader = Reader {
             documents,
@@ -87,9 +87,9 @@ impl Source {
     /// Returns the next devices, or the end. Cancel-safe.
     pub(super) async fn next(&mut self) -> Piece {
         let ended = || {
-            let broken = Some("its reader has stopped".to_owned());
+            let read_error = Some("its reader has stopped".to_owned());
             Piece::End(End {
-                broken,
+                read_error,
                 ..End::default()
             })
         };
@@ -136,11 +136,11 @@ struct Reader {
 
 impl Reader {
     fn run(mut self, input: impl Read) {
-        let broken = self.read_all(input).err();
+        let read_error = self.read_all(input).err();
         let end = End {
-            broken,
-            one_a_line: self.documents.one_a_line(),
-            passed_over: self.documents.passed_over().to_vec(),
+            read_error,
+            is_line_delimited: self.documents.one_a_line(),
+            skipped_parts: self.documents.passed_over().to_vec(),
         };
         // The receiver is gone when the import has failed.
         let _ = self.send.blocking_send(Piece::End(end));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_is_read_from_the_line_that_is_asked_for() {
+    async fn reading_starts_at_the_requested_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("devices.txt");
         std::fs::write(
@@ -232,7 +232,7 @@ mod tests {
         for (first, expected) in [(1, &[1, 2, 4][..]), (2, &[2, 4]), (3, &[4]), (9, &[])] {
             let (lines, end) = read(&path, first).await;
             assert_eq!(lines, expected);
-            assert!(end.one_a_line && end.broken.is_none(), "{end:?}");
+            assert!(end.is_line_delimited && end.read_error.is_none(), "{end:?}");
         }
     }
 
@@ -241,8 +241,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("devices.txt");
         std::fs::write(&path, b"{\"id\":\"1\"}\n{\"id\":\"K\xf6ln\"}\n").unwrap();
-        let refused = Source::open(&path, 1).unwrap_err().to_string();
-        assert!(refused.contains("line 2 is not UTF-8"), "{refused}");
+        let error = Source::open(&path, 1).unwrap_err().to_string();
+        assert!(error.contains("line 2 is not UTF-8"), "{error}");
     }
 
     #[tokio::test]
@@ -252,6 +252,6 @@ mod tests {
         std::fs::write(&path, "one\ntwo\nthree\n").unwrap();
         let (lines, end) = read(&path, 1).await;
         assert_eq!(lines, [0; 0]);
-        assert!(end.broken.unwrap().contains("line 1 is neither"));
+        assert!(end.read_error.unwrap().contains("line 1 is neither"));
     }
 }

@@ -64,12 +64,12 @@ fn to_json(timeline: &Timeline) -> Value {
 
 pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::Result<()> {
     let timelines = archive.timelines().await?;
-    let found = archive.verify(timelines.clone(), key).await?;
-    let listed = &found.problems[..found.problems.len().min(MAX_LISTED_PROBLEMS)];
+    let report = archive.verify(timelines.clone(), key).await?;
+    let listed = &report.problems[..report.problems.len().min(MAX_LISTED_PROBLEMS)];
     ensure!(
         listed.is_empty(),
         "{archive} has {}: {}",
-        style::quantity(found.problems.len(), "problem", "problems"),
+        style::quantity(report.problems.len(), "problem", "problems"),
         one_line(&listed.join("; "))
     );
     ensure!(
@@ -77,8 +77,8 @@ pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::R
         "{archive} has no complete base yet, so nothing can be restored"
     );
     let paint = Paint::stdout();
-    if found.unreadable_files > 0 {
-        let files = style::quantity(found.unreadable_files, "file", "files");
+    if report.unreadable_files > 0 {
+        let files = style::quantity(report.unreadable_files, "file", "files");
         say!(
             "{archive} is {}: it can be restored, but lacks {files}",
             paint.bad("partial")
@@ -89,7 +89,7 @@ pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::R
         say!("{archive} is {}", paint.good("whole"));
     }
     timelines.iter().for_each(|timeline| tell!("{timeline}"));
-    if found.undecrypted > 0 {
+    if report.undecrypted > 0 {
         say!(
             "Only checksums and the chain were verified. Give --key to verify the encrypted contents too."
         );

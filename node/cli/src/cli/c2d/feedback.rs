@@ -9,7 +9,7 @@ use crate::cli::duration;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
-/// The interval of polls while there is no feedback.
+/// The polling interval while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Print the outcomes of messages that were sent with --ack; printed records are completed
@@ -30,7 +30,7 @@ pub(super) struct FeedbackArgs {
 impl FeedbackArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let began = Instant::now();
+        let started = Instant::now();
         let mut count = 0;
         loop {
             if let Some(batch) = client.receive_feedback().await? {
@@ -39,7 +39,7 @@ impl FeedbackArgs {
                 }
                 count += batch.records.len();
                 client.complete_feedback(&batch.lock).await?;
-            } else if began.elapsed() >= self.wait {
+            } else if started.elapsed() >= self.wait {
                 break;
             } else {
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -60,15 +60,15 @@ impl FeedbackArgs {
         let status = value_text(&record["statusCode"]);
         let device = value_text(&record["deviceId"]);
         let id = value_text(&record["originalMessageId"]);
-        let at = style::time(value_text(&record["enqueuedTimeUtc"]));
+        let time = style::time(value_text(&record["enqueuedTimeUtc"]));
         let status = if status == "Success" {
             paint.good(status)
         } else {
             paint.bad(status)
         };
-        let at = one_line(&at);
+        let time = one_line(&time);
         let id = one_line(&id);
-        say!("{at}  {status}  {}  {id}", paint.name(device));
+        say!("{time}  {status}  {}  {id}", paint.name(device));
         Ok(())
     }
 }

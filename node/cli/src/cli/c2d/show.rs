@@ -1,4 +1,4 @@
-//! Messages as a table.
+//! Extracts table cells from message documents.
 
 use serde_json::Value;
 
@@ -20,13 +20,13 @@ pub(super) fn body(document: &Value) -> String {
     line
 }
 
-/// Returns the message's own id.
+/// Returns the message id that the sender assigned.
 pub(super) fn message_id(document: &Value) -> String {
     let id = document.pointer("/systemProperties/message-id");
     id.and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// Returns where the next page begins.
+/// Returns the page's last sequence number, which is the cursor for the next page.
 pub(super) fn last_sequence(page: &[Value]) -> Option<u64> {
     page.last()?.get("sequenceNumber")?.as_u64()
 }

@@ -13,7 +13,7 @@ use roost_admin::CertificateAuthority;
 use crate::pki::Authority;
 use crate::service::{ServiceClient, TargetArgs};
 
-/// Short, because a proof is used immediately.
+/// The proof certificate's lifetime. It is short because a proof is used immediately.
 const PROOF_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Prove possession of a CA's key; without --pki or --proof, print the verification code
@@ -58,8 +58,10 @@ impl VerifyArgs {
 
     async fn request_code(&self, client: &ServiceClient) -> anyhow::Result<String> {
         let path = ["admin", "certificates", &self.name, "verification-code"];
-        let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
-        let authority: CertificateAuthority = answer.json().await?;
-        authority.verification_code.context("the hub gave no code")
+        let response = client.send_bytes(Method::POST, &path, Vec::new()).await?;
+        let authority: CertificateAuthority = response.json().await?;
+        authority
+            .verification_code
+            .context("the hub returned no verification code")
     }
 }

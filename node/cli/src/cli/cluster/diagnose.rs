@@ -149,12 +149,12 @@ async fn add_hubs(
     for hub in items(&status["hubs"]) {
         let name = hub["name"].as_str().unwrap_or_default();
         bundle.add_partitions(target, name).await;
-        let given = keys.iter().position(|key| {
+        let supplied_key = keys.iter().position(|key| {
             let host = key.host.as_str();
             host == name || items(&hub["aliases"]).contains(&Value::from(host))
         });
-        let given = given.map(|index| keys.remove(index));
-        if let Some(key) = given.or_else(|| local_key(configs, name, bundle.timeout)) {
+        let supplied_key = supplied_key.map(|index| keys.remove(index));
+        if let Some(key) = supplied_key.or_else(|| local_key(configs, name, bundle.timeout)) {
             bundle.add_hub(&as_owner(key), name).await;
         } else {
             bundle.add_missing(
@@ -169,7 +169,7 @@ async fn add_hubs(
     }
 }
 
-/// Asks the nodes on this machine for the key of a hub's owner, as `roost policy recover` does.
+/// Requests a hub's owner key from the nodes on this machine, as `roost policy recover` does.
 fn local_key(configs: &[NodeConfig], hub: &str, timeout: Duration) -> Option<ConnectionString> {
     let request = KeyRequest {
         hub: Some(HubName::parse(hub).ok()?),

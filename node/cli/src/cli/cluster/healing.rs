@@ -48,7 +48,7 @@ enum Switch {
 impl HealingArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let answer = if self.state.is_none() && self.after.is_none() {
+        let response = if self.state.is_none() && self.after.is_none() {
             client.get(&PATH, &[]).await?
         } else {
             let change = HealingChange {
@@ -57,7 +57,7 @@ impl HealingArgs {
             };
             client.send_json(Method::PUT, &PATH, &change).await?
         };
-        let healing: Received<Healing> = answer.json().await?;
+        let healing: Received<Healing> = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&healing)?);
         } else {
@@ -70,7 +70,7 @@ impl HealingArgs {
     }
 }
 
-/// `self-healing: on, after 10m`
+/// Formats the setting, as in `self-healing: on, after 10m`.
 pub(super) fn healing_line(healing: Healing) -> String {
     if !healing.enabled {
         return "self-healing: off".to_owned();

@@ -42,22 +42,22 @@ impl KeyArgs {
         self.check_writable()
             .map_err(|error| FileError::new("write", &self.out, error))?;
         let client = ServiceClient::new(&target)?;
-        let answer = client
+        let response = client
             .send_json(Method::POST, &["admin", "cluster", "key"], &json!({}))
             .await?;
-        let key: ClusterKey = answer.json().await?;
+        let key: ClusterKey = response.json().await?;
         let line = format!("{}\n", one_line(&key.connection_string));
         files::write(&self.out, &line, Access::Owner).context(
             "the new key is in force, and `roost policy recover --cluster` on a node prints it",
         )?;
-        let done = Paint::stderr().good(if exists { "replaced" } else { "made" });
+        let outcome = Paint::stderr().good(if exists { "replaced" } else { "made" });
         let usage = if target.is_development {
             "find it in the development cluster"
         } else {
             "need it as their --connection-string"
         };
         eprintln!(
-            "{done} the cluster key; `roost cluster` and `roost hub create|list|delete` {usage}"
+            "{outcome} the cluster key; `roost cluster` and `roost hub create|list|delete` {usage}"
         );
         Ok(())
     }

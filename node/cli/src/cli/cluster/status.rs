@@ -13,7 +13,7 @@ use roost_admin::ClusterStatus;
 use super::hub_query;
 use crate::cli::duration;
 use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
-use findings::{problems, reason_to_keep};
+use findings::{problems, stop_blocker};
 use report::{PartitionReport, Report};
 
 /// The polling interval of `--wait`.
@@ -54,11 +54,11 @@ impl StatusArgs {
             None => fetch_status(&client, hub).await?,
             Some(limit) => self.wait(&mut client, hub, limit).await?,
         };
-        let objection = self.objection(&status);
+        let failure = self.failure(&status);
         if self.json {
             say!("{}", pretty_json(&status)?);
         } else if let Some(id) = self.may_stop {
-            if objection.is_none() {
+            if failure.is_none() {
                 say!("node {id} may be stopped now");
             }
         } else {
@@ -76,16 +76,16 @@ impl StatusArgs {
                 }
             }
         }
-        match objection {
-            Some(objection) => bail!(objection),
+        match failure {
+            Some(failure) => bail!(failure),
             None => Ok(()),
         }
     }
 
     /// Returns the reason to exit with status 1, if any.
-    fn objection(&self, status: &ClusterStatus) -> Option<String> {
+    fn failure(&self, status: &ClusterStatus) -> Option<String> {
         if let Some(id) = self.may_stop {
-            return reason_to_keep(status, id);
+            return stop_blocker(status, id);
         }
         let problems = problems(status).join("; ");
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
@@ -100,9 +100,9 @@ impl StatusArgs {
     ) -> anyhow::Result<Received<ClusterStatus>> {
         let deadline = tokio::time::Instant::now() + limit;
         loop {
-            let answer = fetch_status(client, hub).await;
-            let is_yes = matches!(&answer, Ok(status) if self.objection(status).is_none());
-            let error = answer
+            let response = fetch_status(client, hub).await;
+            let has_passed = matches!(&response, Ok(status) if self.failure(status).is_none());
+            let error = response
                 .as_ref()
                 .err()
                 .and_then(anyhow::Error::downcast_ref::<ServiceError>);
@@ -111,10 +111,10 @@ impl StatusArgs {
                 // A development cluster provides its cluster key only once a node runs.
                 *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
             } else if lacks_rights {
-                return answer;
+                return response;
             }
-            if is_yes || tokio::time::Instant::now() >= deadline {
-                return answer;
+            if has_passed || tokio::time::Instant::now() >= deadline {
+                return response;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -125,8 +125,8 @@ async fn fetch_status(
     client: &ServiceClient,
     hub: Option<&str>,
 ) -> anyhow::Result<Received<ClusterStatus>> {
-    let answer = client.get(&["admin", "cluster"], &hub_query(hub)).await?;
-    Ok(answer.json().await?)
+    let response = client.get(&["admin", "cluster"], &hub_query(hub)).await?;
+    Ok(response.json().await?)
 }
 
 #[cfg(test)]
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_down_and_a_partition_without_leader_are_seen() {
+    fn down_nodes_and_leaderless_partitions_are_reported() {
         let document = json!({
             "name": "roost", "answeredBy": 1, "metaLeader": 1,
             "nodes": [
@@ -163,10 +163,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("b:7600   down"), "{text}");
-        assert_eq!(
-            reason_to_keep(&status, 1).as_deref(),
-            Some("node 2 is down")
-        );
+        assert_eq!(stop_blocker(&status, 1).as_deref(), Some("node 2 is down"));
         assert!(text.contains("c:7600   never started"), "{text}");
         assert!(text.contains("1 partitions have no leader"), "{text}");
         assert!(
@@ -213,7 +210,7 @@ mod tests {
     #[test]
     fn the_error_names_the_problems() {
         #[derive(Parser)]
-        struct Line {
+        struct TestCli {
             #[command(flatten)]
             status: StatusArgs,
         }
@@ -222,15 +219,15 @@ mod tests {
             "problems": ["node 3 is down", "no leader: partition 0"],
         });
         let status: ClusterStatus = serde_json::from_value(document).unwrap();
-        let command = Line::parse_from(["status", "--json"]).status;
+        let command = TestCli::parse_from(["status", "--json"]).status;
         assert_eq!(
-            command.objection(&status).unwrap(),
+            command.failure(&status).unwrap(),
             "the cluster is not healthy: node 3 is down; no leader: partition 0"
         );
     }
 
     #[test]
-    fn the_node_says_itself_what_is_wrong_and_who_may_be_stopped() {
+    fn problems_and_stop_blockers_come_from_the_response() {
         let node = |id, reachable, needed: Option<&str>, offset| {
             json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": reachable, "leads": 0, "replicas": 0,
                 "needed": needed, "clockOffsetSeconds": offset})
@@ -242,14 +239,14 @@ mod tests {
         });
         let status: ClusterStatus = serde_json::from_value(document).unwrap();
         assert_eq!(problems(&status), ["node 3 is down"]);
-        assert_eq!(reason_to_keep(&status, 1).as_deref(), Some("it is"));
-        assert_eq!(reason_to_keep(&status, 2), None);
+        assert_eq!(stop_blocker(&status, 1).as_deref(), Some("it is"));
+        assert_eq!(stop_blocker(&status, 2), None);
         assert_eq!(
-            reason_to_keep(&status, 3).as_deref(),
+            stop_blocker(&status, 3).as_deref(),
             Some("node 3 is down already")
         );
         assert_eq!(
-            reason_to_keep(&status, 4).as_deref(),
+            stop_blocker(&status, 4).as_deref(),
             Some("there is no node 4")
         );
         let text = Report {

@@ -32,7 +32,7 @@ impl VerifyArgs {
         let hub = self.target.hub.take().map(String::from);
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let partitions = match self.partition {
-            Some(one) => vec![(hub, one)],
+            Some(id) => vec![(hub, id)],
             None => list_partitions(&client, hub).await?,
         };
         let paint = Paint::stdout();
@@ -45,19 +45,19 @@ impl VerifyArgs {
             let query = hub_query(hub.as_deref());
             let id = partition.to_string();
             let path = ["admin", "cluster", "partitions", &id, "checksums"];
-            let compared = async {
+            let comparison = async {
                 client
                     .get_within(&path, &query, SCAN_TIMEOUT)
                     .await?
                     .json::<Received<ReplicaChecksums>>()
                     .await
             };
-            let verdict = match compared.await {
-                Ok(compared) if compared.list("problems").is_empty() => verdict(&compared),
-                Ok(compared) => {
-                    let (Ok(rows) | Err(rows)) = verdict(&compared);
+            let verdict = match comparison.await {
+                Ok(comparison) if comparison.list("problems").is_empty() => verdict(&comparison),
+                Ok(comparison) => {
+                    let (Ok(rows) | Err(rows)) = verdict(&comparison);
                     let problems = Vec::from_iter(
-                        compared
+                        comparison
                             .list("problems")
                             .iter()
                             .filter_map(|text| text.as_str()),
@@ -103,7 +103,7 @@ async fn list_partitions(
         return Ok(status
             .partitions
             .iter()
-            .map(|one| (hub.clone(), one.id))
+            .map(|partition| (hub.clone(), partition.id))
             .collect());
     }
     let hubs = status.hubs.iter();
@@ -115,14 +115,14 @@ async fn list_partitions(
 /// Describes the result of a comparison; `Err` if a replica differs or did not respond.
 fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
     let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    let mut silent = Vec::new();
+    let mut unresponsive = Vec::new();
     for (node, checksum) in &checksums.replicas {
         match checksum {
             Some(checksum) => by_checksum
                 .entry(checksum)
                 .or_default()
                 .push(node.to_string()),
-            None => silent.push(node.to_string()),
+            None => unresponsive.push(node.to_string()),
         }
     }
     let entry = checksums.applied_index;
@@ -135,12 +135,15 @@ fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
             groups.join("; ")
         ));
     }
-    let alike: Vec<String> = by_checksum.into_values().flatten().collect();
-    let alike = format!("the same at nodes {}, entry {entry}", alike.join(", "));
-    if silent.is_empty() {
-        Ok(alike)
+    let matching: Vec<String> = by_checksum.into_values().flatten().collect();
+    let matching = format!("the same at nodes {}, entry {entry}", matching.join(", "));
+    if unresponsive.is_empty() {
+        Ok(matching)
     } else {
-        Err(format!("{alike}; no answer from {}", silent.join(", ")))
+        Err(format!(
+            "{matching}; no answer from {}",
+            unresponsive.join(", ")
+        ))
     }
 }
 
@@ -160,8 +163,8 @@ mod tests {
         let failed = verdict(json!({"1": "a", "2": "b", "3": "a"}));
         let text = "replicas differ at entry 7: a at 1, 3; b at 2";
         assert_eq!(failed, Err(text.to_owned()));
-        let away = verdict(json!({"1": "a", "2": null, "3": "a"}));
+        let missing = verdict(json!({"1": "a", "2": null, "3": "a"}));
         let text = "the same at nodes 1, 3, entry 7; no answer from 2";
-        assert_eq!(away, Err(text.to_owned()));
+        assert_eq!(missing, Err(text.to_owned()));
     }
 }

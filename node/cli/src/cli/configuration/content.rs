@@ -1,4 +1,4 @@
-//! The forms that `--content` takes.
+//! Parses the accepted formats of `--content`.
 
 use anyhow::{Context as _, ensure};
 use roost_model::document::ModulesContent;
@@ -43,8 +43,8 @@ pub(super) struct Content {
 
 impl Content {
     /// Reads the option, and prints a warning for each part that is ignored or likely a mistake.
-    pub(super) fn read(given: &str, is_for_modules: bool) -> anyhow::Result<Self> {
-        let json = input::json("--content", given)?;
+    pub(super) fn read(argument: &str, is_for_modules: bool) -> anyhow::Result<Self> {
+        let json = input::json("--content", argument)?;
         let mut object = input::fields(&json).context("--content must be a JSON object")?;
         // Unlike `fields`, this refuses duplicate keys.
         serde_json::from_str::<Object>(json.get()).context("invalid --content")?;
@@ -165,13 +165,13 @@ mod tests {
 
     #[test]
     fn every_form_of_desired_properties_gives_the_same_content() {
-        for given in [
+        for argument in [
             r#"{"x":1}"#,
             r#"{"properties":{"desired":{"x":1}}}"#,
             r#"{"properties.desired":{"x":1}}"#,
             r#"{"content":{"deviceContent":{"properties.desired":{"x":1}}}}"#,
         ] {
-            let content = Content::read(given, false).unwrap();
+            let content = Content::read(argument, false).unwrap();
             assert_eq!(
                 content.kinds[DEVICE_CONTENT].get(),
                 r#"{"properties.desired":{"x":1}}"#
@@ -190,16 +190,16 @@ mod tests {
     #[test]
     fn a_whole_configuration_keeps_its_settings_and_ignored_fields_are_named() {
         let settings = json!({"priority": 50, "labels": {"a": "b"}, "metrics": {"queries": {}}});
-        let mut given = settings.clone();
-        given["content"] = json!({"deviceContent": {"properties.desired": {"x": 1, "$y": 1}}});
-        given["etag"] = json!("1");
-        given["lables"] = json!({});
-        let content = Content::read(&given.to_string(), false).unwrap();
+        let mut argument = settings.clone();
+        argument["content"] = json!({"deviceContent": {"properties.desired": {"x": 1, "$y": 1}}});
+        argument["etag"] = json!("1");
+        argument["lables"] = json!({});
+        let content = Content::read(&argument.to_string(), false).unwrap();
         assert_eq!(Value::Object(content.settings), settings);
-        let named = content
+        let ignored = content
             .warnings
             .iter()
             .filter_map(|text| text.split(' ').next());
-        assert_eq!(Vec::from_iter(named), ["lables", "$y"]);
+        assert_eq!(Vec::from_iter(ignored), ["lables", "$y"]);
     }
 }

@@ -1,4 +1,4 @@
-//! The fleet of `roost dev --demo`. Each start creates what is missing, and keeps what the user has changed.
+//! The fleet of `roost dev --demo`. Each start creates missing resources, and preserves the user's changes.
 
 use anyhow::Context as _;
 use reqwest::Method;
@@ -13,7 +13,7 @@ use crate::dev::{DevError, Manifest};
 use crate::service::{ServiceClient, endpoint_named, route_position};
 use crate::simulate::{ColdRoom, Fleet, SimulationError};
 
-/// The last room runs on a battery, and raises the alarm.
+/// The number of simulated cold rooms. The last one runs on a battery, and raises the alarm.
 const ROOMS: u64 = 24;
 const SITES: [&str; 3] = ["hamburg", "lyon", "porto"];
 const MESSAGES_PER_SECOND: f64 = 0.5;
@@ -22,7 +22,7 @@ const ROUTE: &str = "open-doors";
 const ROLLOUT: &str = "cold-room-fw-1.1";
 const ALARM_RULE: &str = "silent-cold-rooms";
 
-/// Fills the hub, and returns the running fleet.
+/// Populates the hub, and returns the running fleet.
 ///
 /// # Errors
 /// The hub refuses a request, or cannot be reached.

@@ -1,4 +1,4 @@
-//! The file of `roost dev --devices`.
+//! Reads and imports the file given to `roost dev --devices`.
 
 use std::path::{Path, PathBuf};
 
@@ -60,21 +60,21 @@ fn check_syntax(text: &str) -> anyhow::Result<()> {
 async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Result<()> {
     let client = owner::client(manifest)?;
     // Write no error file: the error below lists the causes, and the folder may be read-only.
-    let import = Import::of_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
+    let import = Import::from_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
     let imported = import.run().await?;
     let failed = imported.failed + imported.unlisted;
-    let all = imported.all;
+    let total = imported.total;
     ensure!(
         failed == 0,
-        "the hub refused {failed} of {all}{}",
+        "the hub refused {failed} of {total}{}",
         imported.causes
     );
-    if !imported.passed_over.is_empty() {
-        let parts = imported.passed_over.join(" and ");
+    if !imported.skipped_parts.is_empty() {
+        let parts = imported.skipped_parts.join(" and ");
         note!("--devices: skipped the file's {}\n", one_line(&parts));
     }
     note!(
-        "identities imported: {all}, with generated keys: {}\n",
+        "identities imported: {total}, with generated keys: {}\n",
         imported.new_keys
     );
     Ok(())

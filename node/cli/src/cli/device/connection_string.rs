@@ -32,14 +32,14 @@ impl ConnectionStringArgs {
         let identity = self.identity.identity();
         let device = client.identity(&identity).await?;
         let host = self.host.as_ref().unwrap_or(client.host());
-        let own = device
+        let connection_string = device
             .connection_string(host, &identity, self.key)
             .context("the hub's response contains an invalid key")?
             .ok_or_else(|| match device.authentication() {
                 "sas" => anyhow!("reading keys needs {}", Action::ReadKeys.requirement()),
                 other => anyhow!("{identity} has no key: it uses {other}"),
             })?;
-        say!("{own}");
+        say!("{connection_string}");
         Ok(())
     }
 }

@@ -91,9 +91,10 @@ impl CreateArgs {
                 device: id,
                 module: None,
             };
-            let own = device.connection_string(client.host(), &identity, KeyKind::Primary)?;
-            if let Some(own) = own {
-                say!("  {own}");
+            let connection_string =
+                device.connection_string(client.host(), &identity, KeyKind::Primary)?;
+            if let Some(connection_string) = connection_string {
+                say!("  {connection_string}");
             }
         }
         Ok(())

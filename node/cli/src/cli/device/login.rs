@@ -37,8 +37,8 @@ pub(super) struct LoginArgs {
 /// The login that new devices get.
 pub(super) struct NewLogin {
     profile: String,
-    chosen: Option<String>,
-    generates: bool,
+    supplied_password: Option<String>,
+    generates_password: bool,
 }
 
 /// Set or remove a device's profile for plain MQTT; its connections are closed
@@ -85,7 +85,7 @@ pub(super) struct PasswordArgs {
 }
 
 impl LoginArgs {
-    /// Checks the options before any device is created. None without `--profile`.
+    /// Checks the options before any device is created. Returns `None` without `--profile`.
     pub(super) async fn prepare(
         &self,
         client: &ServiceClient,
@@ -95,7 +95,7 @@ impl LoginArgs {
         let Some(name) = &self.profile else {
             return Ok(None);
         };
-        let chosen = self
+        let supplied_password = self
             .password
             .as_deref()
             .map(|file| read_password("--password", file))
@@ -106,8 +106,8 @@ impl LoginArgs {
         }
         Ok(Some(NewLogin {
             profile: name.clone(),
-            generates: chosen.is_none() && !has_certificate,
-            chosen,
+            generates_password: supplied_password.is_none() && !has_certificate,
+            supplied_password,
         }))
     }
 }
@@ -121,9 +121,16 @@ impl NewLogin {
         mut identity: Value,
         json: bool,
     ) -> anyhow::Result<()> {
-        let (generated, hash) = self.generates.then(|| generate(DEFAULT_LENGTH)).unzip();
-        let chosen = self.chosen.as_deref().map(hash_password).transpose()?;
-        let hash = hash.or(chosen).map(|hash| hash.to_string());
+        let (generated, hash) = self
+            .generates_password
+            .then(|| generate(DEFAULT_LENGTH))
+            .unzip();
+        let supplied_password = self
+            .supplied_password
+            .as_deref()
+            .map(hash_password)
+            .transpose()?;
+        let hash = hash.or(supplied_password).map(|hash| hash.to_string());
         let change = json!({"profile": self.profile, "primaryPasswordHash": hash});
         let stored = put(client, device, &change).await;
         stored.with_context(|| format!("{device} was created, but has no MQTT login yet"))?;
@@ -223,11 +230,12 @@ fn generate(length: u8) -> (String, PasswordHash) {
     (password, hash)
 }
 
-/// The password in a file, without its line break. An error does not repeat the argument, which may be a password.
-fn read_password(option: &str, given: &str) -> anyhow::Result<String> {
-    let file = Path::new(given.strip_prefix('@').unwrap_or(given));
+/// Reads a password from a file, without its line break. An error does not repeat the argument, which may be a
+/// password.
+fn read_password(option: &str, argument: &str) -> anyhow::Result<String> {
+    let file = Path::new(argument.strip_prefix('@').unwrap_or(argument));
     anyhow::ensure!(
-        given.starts_with('@') || files::is_standard(file) || file.exists(),
+        argument.starts_with('@') || files::is_standard(file) || file.exists(),
         "{option} takes @FILE, or - for standard input: other users of this machine can read a command line"
     );
     let text = files::read(file).with_context(|| option.to_owned())?;

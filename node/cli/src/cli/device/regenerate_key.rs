@@ -17,7 +17,7 @@ pub(super) struct RegenerateKeyArgs {
 
     /// The key to replace
     #[arg(long, value_enum)]
-    key: Which,
+    key: KeySelection,
 
     /// Print the new keys as JSON
     #[arg(long)]
@@ -28,7 +28,7 @@ pub(super) struct RegenerateKeyArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Which {
+enum KeySelection {
     Primary,
     Secondary,
     Both,
@@ -47,24 +47,24 @@ impl RegenerateKeyArgs {
         }
         let paint = Paint::stdout();
         say!("{} {}", paint.good("regenerated"), paint.name(&identity));
-        for (label, member) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
-            let Some(key) = keys.get(member).and_then(Value::as_str) else {
-                bail!("the hub's response lacks {member}");
+        for (label, field) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
+            let Some(key) = keys.get(field).and_then(Value::as_str) else {
+                bail!("the hub's response lacks {field}");
             };
             let key =
                 SymmetricKey::from_base64(key).context("the hub's response contains no key")?;
-            let own = roost_model::ConnectionString::identity(
+            let connection_string = roost_model::ConnectionString::identity(
                 client.host().clone(),
                 identity.clone(),
                 key,
             );
-            say!("  {label:<12}{own}");
+            say!("  {label:<12}{connection_string}");
         }
         Ok(())
     }
 }
 
-impl Which {
+impl KeySelection {
     /// Returns the value of the `policyKey` field.
     fn policy(self) -> Value {
         json!(match self {

@@ -13,7 +13,7 @@ use roost_model::Identity;
 use crate::cli::identity::IdentityArgs;
 use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
 use crate::style;
-use connection::{connection_line, ending_line, history_table, trouble_line};
+use connection::{connection_line, disconnect_line, error_line, history_table};
 
 /// Show a device or module, with its recent errors and its last connections
 #[derive(Debug, Args)]
@@ -68,8 +68,8 @@ impl ShowOptions {
         let connection: Connection = serde_json::from_value(connection)
             .context("the hub's response cannot be parsed; try --json")?;
         let connected = connection_line(&connection);
-        let ended = ending_line(&connection);
-        let troubles = Vec::from_iter(connection.trouble.iter().map(trouble_line));
+        let disconnected = disconnect_line(&connection);
+        let errors = Vec::from_iter(connection.trouble.iter().map(error_line));
         let profile = login.as_ref().and_then(|login| login.profile.as_deref());
         let last_activity = style::time(device.text("lastActivityTime"));
         let details = if style::is_terminal() {
@@ -84,9 +84,9 @@ impl ShowOptions {
             ("reason", device.text("statusReason")),
             ("connection", connected.as_str()),
         ];
-        lines.extend(troubles.iter().map(|line| ("trouble", line.as_str())));
+        lines.extend(errors.iter().map(|line| ("trouble", line.as_str())));
         lines.extend([
-            ("last ended", ended.as_str()),
+            ("last ended", disconnected.as_str()),
             ("cause", cause.as_str()),
             ("last activity", last_activity.as_str()),
         ]);
@@ -107,9 +107,11 @@ impl ShowOptions {
             ("primary", KeyKind::Primary),
             ("secondary", KeyKind::Secondary),
         ] {
-            if let Some(own) = device.connection_string(client.host(), &identity, kind)? {
+            if let Some(connection_string) =
+                device.connection_string(client.host(), &identity, kind)?
+            {
                 if self.keys || !style::is_terminal() {
-                    say!("  {label:<16}{own}");
+                    say!("  {label:<16}{connection_string}");
                 } else {
                     say!("  {label:<16}{}", paint.faint("hidden; --keys shows it"));
                 }
@@ -122,7 +124,7 @@ impl ShowOptions {
     }
 }
 
-/// Reads the MQTT login. `None` for a module, a device without one, or a node of an earlier release.
+/// Reads the MQTT login. Returns `None` for a module, a device without one, or a node of an earlier release.
 async fn mqtt_login(
     client: &ServiceClient,
     identity: &Identity,
@@ -135,7 +137,7 @@ async fn mqtt_login(
         .await
     {
         Err(error) if error.is_not_found() => return Ok(None),
-        answer => answer?.json().await?,
+        response => response?.json().await?,
     };
     let is_set = login.profile.is_some() || login.primary_password || login.secondary_password;
     Ok(is_set.then_some(login))

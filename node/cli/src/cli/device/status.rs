@@ -32,7 +32,7 @@ impl StatusArgs {
         for id in &self.devices {
             let identity = Identity::device(id.clone());
             let mut device = match client.identity(&identity).await {
-                // Disabling passes above the registry's rate, but this read does not.
+                // Disabling is exempt from the registry's rate limit, but this read is not.
                 Err(error) if status == "disabled" && error.is(ErrorCode::ThrottlingException) => {
                     identity_from_twin(&client, id).await.ok_or(error)?
                 }
@@ -53,7 +53,7 @@ impl StatusArgs {
     }
 }
 
-/// Reads the fields that an update of a device must keep from its twin, which has a separate rate limit.
+/// Reads the twin, which has a separate rate limit, for the fields that a device update must preserve.
 async fn identity_from_twin(client: &ServiceClient, id: &DeviceId) -> Option<Device> {
     let response = client.get(&["twins", id.as_str()], &[]).await.ok()?;
     let twin: Value = response.json().await.ok()?;

@@ -49,8 +49,8 @@ impl SubscriptionsArgs {
                 style::count(&session["total"], "subscription", "subscriptions")
             );
             let mut table = Table::new(["filter", "QoS"]).indented(2);
-            for one in session["subscriptions"].as_array().into_iter().flatten() {
-                table.row([value_text(&one["filter"]), value_text(&one["qos"])]);
+            for entry in session["subscriptions"].as_array().into_iter().flatten() {
+                table.row([value_text(&entry["filter"]), value_text(&entry["qos"])]);
             }
             tell!("{table}");
         }

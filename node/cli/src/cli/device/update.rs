@@ -70,17 +70,20 @@ impl UpdateArgs {
         };
         let paint = Paint::stdout();
         for id in &self.devices {
-            let failed = || format!("cannot update {id}");
+            let error_context = || format!("cannot update {id}");
             let identity = Identity::device(id.clone());
-            let mut device = client.identity(&identity).await.with_context(failed)?;
+            let mut device = client
+                .identity(&identity)
+                .await
+                .with_context(error_context)?;
             self.apply(&mut device.document, parent_scope.as_ref());
             credentials
                 .apply(&mut device.document)
-                .with_context(failed)?;
+                .with_context(error_context)?;
             let updated = client
                 .update_identity(&identity, &device)
                 .await
-                .with_context(failed)?;
+                .with_context(error_context)?;
             if self.json {
                 say!("{}", output::json(&updated.document)?);
             } else {

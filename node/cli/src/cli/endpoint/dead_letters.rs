@@ -72,8 +72,8 @@ impl ListArgs {
             pages.push(page);
         }
         if self.json {
-            let all = Vec::from_iter(pages.iter().flat_map(Received::items));
-            say!("{}", pretty_json(&all)?);
+            let letters = Vec::from_iter(pages.iter().flat_map(Received::items));
+            say!("{}", pretty_json(&letters)?);
             return Ok(());
         }
         let mut table = Table::new(["event", "at", "reason"]);
@@ -95,10 +95,10 @@ impl ResendArgs {
                 self.event.as_deref(),
             )
             .await?;
-        let which = self.event.as_deref().unwrap_or("all dead letters");
+        let selection = self.event.as_deref().unwrap_or("all dead letters");
         let name = &self.name;
         say!(
-            "{} {which}; `roost endpoint dead-letters {name}` shows what is left",
+            "{} {selection}; `roost endpoint dead-letters {name}` shows what is left",
             Paint::stdout().good("resending")
         );
         Ok(())

@@ -33,9 +33,9 @@ pub(super) struct ShowArgs {
 
 impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let all = health(&ServiceClient::new(&self.target.resolve()?)?).await?;
+        let report = health(&ServiceClient::new(&self.target.resolve()?)?).await?;
         if self.json {
-            say!("{}", pretty_json(&all.items())?);
+            say!("{}", pretty_json(&report.items())?);
             return Ok(());
         }
         let mut table = Table::new([
@@ -47,15 +47,15 @@ impl ListArgs {
             "lost",
             "error",
         ]);
-        for one in &all.value {
+        for entry in &report.value {
             let sum = |count: fn(&EndpointPartition) -> u64| {
-                one.partitions.iter().map(count).sum::<u64>().to_string()
+                entry.partitions.iter().map(count).sum::<u64>().to_string()
             };
-            let error = failing_partition(one).and(one.last_known_error_reason.clone());
+            let error = failing_partition(entry).and(entry.last_known_error_reason.clone());
             table.row([
-                one.endpoint_id.clone(),
-                one.kind.clone(),
-                status(one).to_owned(),
+                entry.endpoint_id.clone(),
+                entry.kind.clone(),
+                status(entry).to_owned(),
                 sum(|partition| partition.backlog),
                 sum(|partition| partition.dead_letter_count),
                 sum(|partition| partition.lost_count),
@@ -71,30 +71,30 @@ impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.list.target.resolve()?)?;
         let endpoint = endpoint_named(&mut client.routing().await?, &self.name)?.clone();
-        let all = health(&client).await?;
-        let mut endpoints = all.value.iter().zip(all.items());
-        let (one, as_received) = endpoints
-            .find(|(one, _)| endpoint.name == one.endpoint_id)
-            .context("the endpoint is gone")?;
+        let report = health(&client).await?;
+        let mut endpoints = report.value.iter().zip(report.items());
+        let (entry, raw_json) = endpoints
+            .find(|(entry, _)| endpoint.name == entry.endpoint_id)
+            .context("the endpoint no longer exists")?;
         if self.list.json {
             say!(
                 "{}",
-                pretty_json(&json!({"endpoint": endpoint, "health": as_received}))?
+                pretty_json(&json!({"endpoint": endpoint, "health": raw_json}))?
             );
             return Ok(());
         }
         say!(
             "{} ({}): {}",
-            Paint::stdout().strong(&one.endpoint_id),
-            one_line(&one.kind),
-            status(one)
+            Paint::stdout().strong(&entry.endpoint_id),
+            one_line(&entry.kind),
+            status(entry)
         );
-        for (member, value) in &endpoint.settings {
+        for (field, value) in &endpoint.settings {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);
             say!(
-                "  {member:<24}{}",
+                "  {field:<24}{}",
                 one_line(if text.contains("-----BEGIN") {
                     "(PEM)"
                 } else {
@@ -102,29 +102,29 @@ impl ShowArgs {
                 })
             );
         }
-        if let Some(time) = one
+        if let Some(time) = entry
             .last_successful_send_attempt_time
             .as_ref()
             .map(style::time)
         {
             say!("  {:<24}{time}", "last success");
         }
-        if let Some(time) = one.last_known_error_time.as_ref().map(style::time) {
+        if let Some(time) = entry.last_known_error_time.as_ref().map(style::time) {
             say!(
                 "  {:<24}{time}: {}",
                 "last error",
-                one_line(one.last_known_error_reason.as_deref().unwrap_or_default())
+                one_line(entry.last_known_error_reason.as_deref().unwrap_or_default())
             );
         }
-        print_partitions(one);
-        print_dead_letters(one);
+        print_partitions(entry);
+        print_dead_letters(entry);
         Ok(())
     }
 }
 
 async fn health(client: &ServiceClient) -> anyhow::Result<Received<RoutingHealth>> {
-    let answer = client.get(&["admin", "routing", "health"], &[]).await?;
-    Ok(answer.json().await?)
+    let response = client.get(&["admin", "routing", "health"], &[]).await?;
+    Ok(response.json().await?)
 }
 
 fn status(endpoint: &EndpointHealth) -> &'static str {
@@ -152,15 +152,15 @@ fn print_partitions(endpoint: &EndpointHealth) {
         "dead letters",
         "lost",
     ]);
-    for one in &endpoint.partitions {
+    for entry in &endpoint.partitions {
         table.row([
-            one.partition.to_string(),
-            one.next_sequence_number.to_string(),
-            one.backlog.to_string(),
-            one.waiting_since.clone().unwrap_or_default(),
-            one.failing_since.clone().unwrap_or_default(),
-            one.dead_letter_count.to_string(),
-            one.lost_count.to_string(),
+            entry.partition.to_string(),
+            entry.next_sequence_number.to_string(),
+            entry.backlog.to_string(),
+            entry.waiting_since.clone().unwrap_or_default(),
+            entry.failing_since.clone().unwrap_or_default(),
+            entry.dead_letter_count.to_string(),
+            entry.lost_count.to_string(),
         ]);
     }
     if !endpoint.partitions.is_empty() {
@@ -176,17 +176,22 @@ fn print_partitions(endpoint: &EndpointHealth) {
 }
 
 fn print_dead_letters(endpoint: &EndpointHealth) {
-    let mut letters = Vec::from_iter(endpoint.partitions.iter().flat_map(|one| &one.dead_letters));
+    let mut letters = Vec::from_iter(
+        endpoint
+            .partitions
+            .iter()
+            .flat_map(|entry| &entry.dead_letters),
+    );
     letters.sort_by(|a, b| a.time.cmp(&b.time));
     let Some(last) = letters.last() else {
         return;
     };
     let mut table = Table::new(["dead letter", "at", "reason"]);
-    for one in &letters[letters.len().saturating_sub(MAX_SHOWN_DEAD_LETTERS)..] {
+    for entry in &letters[letters.len().saturating_sub(MAX_SHOWN_DEAD_LETTERS)..] {
         table.row([
-            one.event.clone(),
-            style::time(&one.time),
-            one.reason.clone(),
+            entry.event.clone(),
+            style::time(&entry.time),
+            entry.reason.clone(),
         ]);
     }
     tell!("\n{table}");

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::cli::input::read_secret;
 
 #[derive(Debug, Args)]
-pub(super) struct Members {
+pub(super) struct SettingArgs {
     /// Its address; docs/guides/endpoints.md has the form for each kind
     #[arg(long, help_heading = "Where")]
     url: Option<String>,
@@ -99,7 +99,7 @@ pub(super) struct Members {
     start_at: Option<String>,
 }
 
-impl Members {
+impl SettingArgs {
     /// Returns the fields that were given, with the content of files.
     pub(super) fn read(&self) -> anyhow::Result<Map<String, Value>> {
         let secret = |given: &Option<String>| given.as_deref().map(read_secret).transpose();
@@ -111,7 +111,7 @@ impl Members {
             Ok((name.trim().to_owned(), json!(read_secret(value.trim())?)))
         });
         let headers = headers.collect::<anyhow::Result<Map<_, _>>>()?;
-        let all = [
+        let fields = [
             ("url", json!(self.url)),
             (
                 "connectionString",
@@ -147,9 +147,7 @@ impl Members {
             ("maxMessageSizeInBytes", json!(self.max_message_size)),
             ("startAt", json!(self.start_at)),
         ];
-        let given = all.into_iter().filter(|(_, value)| !value.is_null());
-        Ok(given
-            .map(|(member, value)| (member.to_owned(), value))
-            .collect())
+        let given = fields.into_iter().filter(|(_, value)| !value.is_null());
+        Ok(given.map(|(key, value)| (key.to_owned(), value)).collect())
     }
 }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::cli::input;
-use crate::cli::provisioning::Common;
+use crate::cli::provisioning::CommonArgs;
 use crate::service::enrollments_path;
 
 /// Enroll a device or a group; with new keys, unless keys or certificates are given
@@ -61,7 +61,7 @@ pub(super) struct CreateArgs {
     #[arg(long, value_enum, default_value_t = Reprovision::Migrate)]
     reprovision: Reprovision,
     #[command(flatten)]
-    common: Common,
+    common: CommonArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -91,10 +91,10 @@ struct Properties {
 
 impl CreateArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
-        // Every other command takes the trusted certificate as --ca, and scripts pass it to all alike.
-        let is_path = |given: &String| given.contains('/') || Path::new(given).is_file();
-        if let Some(at) = self.authority.iter().position(is_path) {
-            let file = self.authority.remove(at);
+        // Every other command takes the trusted certificate as --ca, and scripts pass it to every command.
+        let is_path = |value: &String| value.contains('/') || Path::new(value).is_file();
+        if let Some(index) = self.authority.iter().position(is_path) {
+            let file = self.authority.remove(index);
             let has_credential = !self.authority.is_empty()
                 || !self.certificate.is_empty()
                 || self.primary_key.is_some();
@@ -193,7 +193,12 @@ impl CreateArgs {
                 secondary: names.get(1).cloned(),
             });
         } else if !files.is_empty() {
-            let read = |at: usize| files.get(at).map(|file| read_certificate(file)).transpose();
+            let read = |index: usize| {
+                files
+                    .get(index)
+                    .map(|file| read_certificate(file))
+                    .transpose()
+            };
             let pair = Some(api::CertificatePair {
                 primary: read(0)?,
                 secondary: read(1)?,
@@ -204,10 +209,10 @@ impl CreateArgs {
                 x509.client_certificates = pair
             }
         } else {
-            let read = |option, given: &Option<String>| {
-                given
+            let read = |option, value: &Option<String>| {
+                value
                     .as_deref()
-                    .map(|given| input::key(option, given).map(|key| key.to_base64()))
+                    .map(|value| input::key(option, value).map(|key| key.to_base64()))
                     .transpose()
             };
             return Ok(api::Attestation {
@@ -229,17 +234,17 @@ impl CreateArgs {
 
 /// Returns the first certificate of a file, which may also hold its chain and its private key. Those are not sent.
 fn read_certificate(file: &Path) -> anyhow::Result<api::EnrolledCertificate> {
-    let found = certificates_from(&files::read_bytes(file)?);
-    let found =
-        found.with_context(|| format!("invalid --certificate {}", files::shown(file, "input")))?;
-    let facts: Vec<_> = found
+    let chain = certificates_from(&files::read_bytes(file)?);
+    let chain =
+        chain.with_context(|| format!("invalid --certificate {}", files::shown(file, "input")))?;
+    let parsed: Vec<_> = chain
         .iter()
         .filter_map(|der| CertificateFacts::read(der).ok())
         .collect();
-    for other in facts.iter().skip(1) {
-        let is_issuer = facts
+    for other in parsed.iter().skip(1) {
+        let is_issuer = parsed
             .iter()
-            .any(|one| one.issuer == other.subject && one.subject != other.subject);
+            .any(|child| child.issuer == other.subject && child.subject != other.subject);
         if !is_issuer {
             eprintln!(
                 "warning: only the first certificate of {} is enrolled, not {:?}; give each in its own --certificate",
@@ -249,13 +254,13 @@ fn read_certificate(file: &Path) -> anyhow::Result<api::EnrolledCertificate> {
         }
     }
     Ok(api::EnrolledCertificate {
-        certificate: found.first().map(|der| STANDARD.encode(der)),
+        certificate: chain.first().map(|der| STANDARD.encode(der)),
         info: None,
     })
 }
 
-fn read_twin(given: &str) -> anyhow::Result<api::InitialTwin> {
-    let text = input::json("--twin", given)?;
+fn read_twin(value: &str) -> anyhow::Result<api::InitialTwin> {
+    let text = input::json("--twin", value)?;
     check_integers(text.get().as_bytes()).context("invalid --twin")?;
     let twin: Twin = serde_json::from_str(text.get()).context("invalid --twin")?;
     let nested = twin.properties.and_then(|properties| properties.desired);

@@ -67,8 +67,8 @@ impl GetArgs {
     }
 }
 
-fn destination(name: &FileName, given: Option<PathBuf>) -> anyhow::Result<PathBuf> {
-    if let Some(path) = given {
+fn destination(name: &FileName, explicit_path: Option<PathBuf>) -> anyhow::Result<PathBuf> {
+    if let Some(path) = explicit_path {
         return Ok(path);
     }
     let last = name.as_str().rsplit('/').find(|part| !part.is_empty());
@@ -93,35 +93,35 @@ async fn copy(
     let cannot_write = |error: io::Error| FileError::new("write", path, error);
     let size = response
         .content_length()
-        .context("the hub has not stated the file's size")?;
+        .context("the hub's response lacks the file's size")?;
     let etag = response
         .headers()
         .get(ETAG)
         .and_then(|tag| tag.to_str().ok());
     let etag = etag
-        .context("the hub has not stated the file's version")?
+        .context("the hub's response lacks the file's version")?
         .to_owned();
     let bar = Bar::bytes(Some(size));
     let mut written = 0;
-    let mut progressed = Instant::now();
+    let mut last_progress = Instant::now();
     while written < size {
         if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
             output.write_all(&bytes).map_err(cannot_write)?;
             written += bytes.len() as u64;
-            progressed = Instant::now();
+            last_progress = Instant::now();
             bar.at(written);
             continue;
         }
-        let broken =
+        let interrupted =
             || format!("the download of {name} was interrupted after {written} of {size} bytes");
         response = loop {
             sleep(RESUME_BACKOFF).await;
-            let may_retry = progressed.elapsed() < RESUME_TIMEOUT;
+            let may_retry = last_progress.elapsed() < RESUME_TIMEOUT;
             match timeout(IDLE_TIMEOUT, client.read_file(name, Some((&etag, written)))).await {
                 Ok(Err(error)) if !may_retry || !error.is_transient() => {
-                    return Err(error).with_context(broken);
+                    return Err(error).with_context(interrupted);
                 }
-                _ if !may_retry => bail!(broken()),
+                _ if !may_retry => bail!(interrupted()),
                 Ok(Ok(response)) => break response,
                 _ => {}
             }

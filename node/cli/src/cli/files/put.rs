@@ -50,10 +50,10 @@ impl PutArgs {
         let name = self.name()?;
         let input = files::open(&self.file)?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        // A streamed body cannot be sent again, so this also finds a node that answers.
-        let similar = client.list_files(name.as_str(), None).await?;
+        // A streamed body cannot be sent again, so this also finds a reachable node.
+        let prefix_matches = client.list_files(name.as_str(), None).await?;
         if !self.force
-            && similar
+            && prefix_matches
                 .value
                 .first()
                 .is_some_and(|file| file.name == name.as_str())
@@ -65,12 +65,12 @@ impl PutArgs {
             .metadata()
             .ok()
             .filter(|_| !files::is_standard(&self.file));
-        // Files of /proc state a length of zero, whatever they hold.
+        // Files in /proc report a length of zero even if they have content.
         let length = metadata
-            .filter(|found| found.is_file() && found.len() > 0)
-            .map(|found| found.len());
+            .filter(|info| info.is_file() && info.len() > 0)
+            .map(|info| info.len());
         let (chunks, mut body) = mpsc::channel(READ_AHEAD_CHUNKS);
-        let reading = tokio::task::spawn_blocking(move || send_chunks(input, length, &chunks));
+        let reader = tokio::task::spawn_blocking(move || send_chunks(input, length, &chunks));
         let file = NewFile {
             body: Body::wrap_stream(futures::stream::poll_fn(move |context| {
                 body.poll_recv(context)
@@ -80,8 +80,8 @@ impl PutArgs {
             may_replace: self.force,
         };
         let stored = client.put_file(&name, file).await;
-        if reading.is_finished() {
-            reading
+        if reader.is_finished() {
+            reader
                 .await?
                 .map_err(|error| FileError::new("read", &self.file, error))?;
         }
@@ -105,14 +105,14 @@ impl PutArgs {
         if let Some(name) = &self.name {
             return Ok(name.clone());
         }
-        let own = self
+        let file_name = self
             .file
             .file_name()
             .filter(|_| !files::is_standard(&self.file));
-        let own = own
+        let file_name = file_name
             .and_then(|name| name.to_str())
             .context("the file needs a name in the hub: give --as NAME")?;
-        Ok(FileName::parse(own)?)
+        Ok(FileName::parse(file_name)?)
     }
 }
 

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_that_is_away_or_being_repaired_is_no_failure() {
+    fn a_replica_that_is_down_or_under_repair_is_not_a_failure() {
         let replica = |repairable_files, unavailable_files| FileReplicaStatus {
             repairable_files,
             unavailable_files,

@@ -8,7 +8,7 @@ use roost::output::{Paint, json, one_line, say};
 
 use crate::service::{FileNotification, Received, ServiceClient, ServiceError, TargetArgs};
 
-/// The interval of polls while there is no notification.
+/// The polling interval while there is no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Print file notifications as they come; each is completed, so no back end receives it

@@ -36,26 +36,26 @@ pub(super) struct AddressArgs {
 #[derive(Debug, Subcommand)]
 enum AddressCommand {
     /// List the floating IPs of all hubs, and the nodes that hold them
-    List(AllArgs),
+    List(ListArgs),
     /// Add a floating IP to a hub; no other machine may have it
-    Add(OneArgs),
+    Add(SingleAddressArgs),
     /// Remove a floating IP from a hub; its connections are closed
-    Remove(OneArgs),
+    Remove(SingleAddressArgs),
     /// Move a floating IP to another node of its hub; its devices reconnect once
     Move {
         #[command(flatten)]
-        address: OneArgs,
+        address: SingleAddressArgs,
 
         /// The node [default: the one with the fewest addresses]
         #[arg(long, value_name = "ID")]
         to: Option<u64>,
     },
     /// Spread the floating IPs evenly over the nodes
-    Spread(AllArgs),
+    Spread(ListArgs),
 }
 
 #[derive(Debug, Args)]
-struct OneArgs {
+struct SingleAddressArgs {
     /// The hub's name
     name: HubName,
 
@@ -68,7 +68,7 @@ struct OneArgs {
 }
 
 #[derive(Debug, Args)]
-struct AllArgs {
+struct ListArgs {
     /// Print the addresses as JSON
     #[arg(long)]
     json: bool,
@@ -88,9 +88,9 @@ fn parse_address(text: &str) -> Result<IpAddr, String> {
 impl AddressArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
-            AddressCommand::List(all) => {
-                let client = ServiceClient::new(&all.target.resolve_cluster()?)?;
-                all.print(
+            AddressCommand::List(args) => {
+                let client = ServiceClient::new(&args.target.resolve_cluster()?)?;
+                args.print(
                     &client
                         .get(&["admin", "addresses"], &[])
                         .await?
@@ -98,27 +98,27 @@ impl AddressArgs {
                         .await?,
                 )
             }
-            AddressCommand::Spread(all) => {
-                let client = ServiceClient::new(&all.target.resolve_cluster()?)?;
+            AddressCommand::Spread(args) => {
+                let client = ServiceClient::new(&args.target.resolve_cluster()?)?;
                 let spread = client
                     .send_bytes(Method::POST, &["admin", "addresses", "spread"], Vec::new())
                     .await;
-                all.print(&spread.map_err(with_advice)?.json().await?)
+                args.print(&spread.map_err(with_hint)?.json().await?)
             }
-            AddressCommand::Add(one) => one.add().await,
-            AddressCommand::Remove(one) => one.remove().await,
+            AddressCommand::Add(args) => args.add().await,
+            AddressCommand::Remove(args) => args.remove().await,
             AddressCommand::Move { address, to } => address.relocate(to).await,
         }
     }
 }
 
-impl OneArgs {
+impl SingleAddressArgs {
     async fn add(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let ip = self.address.to_string();
         let path = ["admin", "hubs", self.name.as_str(), "addresses", &ip];
-        let answer = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
-        self.report_holder("added", answer.json().await?)?;
+        let response = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
+        self.report_holder("added", response.json().await?)?;
         say!(
             "Let {} resolve to it. Clients that dial the address itself need it in the nodes' certificate.",
             self.name
@@ -151,26 +151,26 @@ impl OneArgs {
             &ip,
             "move",
         ];
-        let answer = client
+        let response = client
             .send_json(Method::POST, &path, &AddressMove { to })
             .await;
-        self.report_holder("moved", answer.map_err(with_advice)?.json().await?)
+        self.report_holder("moved", response.map_err(with_hint)?.json().await?)
     }
 
-    fn report_holder(&self, done: &str, all: Vec<AddressStatus>) -> anyhow::Result<()> {
+    fn report_holder(&self, verb: &str, addresses: Vec<AddressStatus>) -> anyhow::Result<()> {
         let ip = self.address;
-        let status = all.into_iter().find(|status| status.address == ip);
+        let status = addresses.into_iter().find(|status| status.address == ip);
         let status = status.with_context(|| format!("{ip} was removed meanwhile"))?;
         if let Some(problem) = status.problem {
             bail!(
-                "{ip} was {done}, but node {} says: {}",
+                "{ip} was {verb}, but node {} says: {}",
                 status.node,
                 one_line(&problem)
             );
         }
         say!(
             "{} {ip}; node {} holds it",
-            Paint::stdout().good(done),
+            Paint::stdout().good(verb),
             status.node
         );
         Ok(())
@@ -178,7 +178,7 @@ impl OneArgs {
 }
 
 /// Adds a hint to a transient error: moving the address that the command uses closes its own connection.
-fn with_advice(error: ServiceError) -> anyhow::Error {
+fn with_hint(error: ServiceError) -> anyhow::Error {
     if error.is_transient() {
         anyhow::Error::from(error)
             .context("the address may have moved: see `roost hub address list`")
@@ -187,7 +187,7 @@ fn with_advice(error: ServiceError) -> anyhow::Error {
     }
 }
 
-impl AllArgs {
+impl ListArgs {
     fn print(&self, addresses: &Received<Vec<AddressStatus>>) -> anyhow::Result<()> {
         if self.json {
             say!("{}", pretty_json(addresses)?);
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_may_stand_in_brackets_and_a_prefix_length_is_named() {
+    fn brackets_are_accepted_and_a_prefix_length_is_rejected() {
         assert_eq!(
             parse_address(" [FD00::61]"),
             Ok("fd00::61".parse().unwrap())

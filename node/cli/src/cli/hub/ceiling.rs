@@ -52,12 +52,12 @@ impl CeilingArgs {
                 .map(|(setting, text)| (setting, ceiling(text)))
                 .collect(),
         );
-        let answer = if changes.0.is_empty() {
+        let response = if changes.0.is_empty() {
             client.get(&path, &[]).await?
         } else {
             client.send_json(Method::PATCH, &path, &changes).await?
         };
-        let ceilings: Received<Ceilings> = answer.json().await?;
+        let ceilings: Received<Ceilings> = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&ceilings)?);
         } else if ceilings.0.is_empty() {
@@ -73,7 +73,7 @@ impl CeilingArgs {
     }
 }
 
-/// `None` removes the ceiling.
+/// Parses a ceiling. Returns `None` for `none`, which removes the ceiling.
 fn ceiling(text: String) -> Option<Ceiling> {
     match text.parse::<u64>() {
         Ok(number) => Some(Ceiling::Number(number)),

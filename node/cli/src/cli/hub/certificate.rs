@@ -89,8 +89,8 @@ impl SetArgs {
             certificate: Some(certificate),
             key: Some(key),
         };
-        let answer = client.send_json(Method::PUT, &PATH, &body).await?;
-        let summary: HubCertificate = answer.json().await?;
+        let response = client.send_json(Method::PUT, &PATH, &body).await?;
+        let summary: HubCertificate = response.json().await?;
         say!(
             "{} the certificate of {}",
             Paint::stdout().good("set"),

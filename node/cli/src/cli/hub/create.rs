@@ -50,10 +50,10 @@ impl CreateArgs {
             replication: self.replication.map(Into::into),
             nodes: Some(self.nodes).filter(|nodes| !nodes.is_empty()),
         };
-        let answer = client
+        let response = client
             .send_json(Method::POST, &["admin", "hubs"], &body)
             .await?;
-        let created: Received<CreatedHub> = answer.json().await?;
+        let created: Received<CreatedHub> = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&created)?)
         } else {
@@ -68,7 +68,7 @@ fn print(hub: &CreatedHub, target: &Target) {
     let name = one_line(&hub.name);
     let partitions = match hub.partitions {
         1 => "1 partition".to_owned(),
-        several => format!("{several} partitions"),
+        count => format!("{count} partitions"),
     };
     say!(
         "{} hub {} with {partitions}\n",
@@ -88,7 +88,7 @@ fn print(hub: &CreatedHub, target: &Target) {
                  Devices reach it with ;GatewayHostName={node} appended to their connection strings."
         ),
         None => say!(
-            "Keep the owner's connection string: the cluster key does not open the hub.\n\
+            "Keep the owner's connection string: the cluster key grants no access to the hub.\n\
                  Let {name} resolve to the nodes. If their certificate does not cover that name,\n\
                  `roost hub certificate set --via NODE` gives the hub one of its own."
         ),

@@ -20,8 +20,8 @@ pub(super) struct ListArgs {
 impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let answer = client.get(&["admin", "hubs"], &[]).await?;
-        let hubs: Received<Vec<HubStatus>> = answer.json().await?;
+        let response = client.get(&["admin", "hubs"], &[]).await?;
+        let hubs: Received<Vec<HubStatus>> = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&hubs)?);
         } else {

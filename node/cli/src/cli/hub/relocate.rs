@@ -39,7 +39,7 @@ pub(super) struct MoveArgs {
     /// The hub's name
     name: HubName,
 
-    /// The destination nodes, such as 4,5,6; or `all`
+    /// The destination nodes, such as 4,5,6; or `total`
     #[arg(long, value_name = "IDS", value_parser = parse_nodes)]
     to: Option<BTreeSet<u64>>,
 
@@ -59,7 +59,7 @@ pub(super) struct MoveArgs {
     target: TargetArgs,
 }
 
-/// Parses node ids. `all` becomes the empty set.
+/// Parses node ids. `total` becomes the empty set.
 fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
     if text.trim().eq_ignore_ascii_case("all") {
         return Ok(BTreeSet::new());
@@ -82,7 +82,7 @@ impl MoveArgs {
             say!(
                 "{} the move; {name} stays on nodes {}",
                 paint.good("aborted"),
-                listed(&hub.nodes)
+                format_nodes(&hub.nodes)
             );
             return Ok(());
         }
@@ -95,7 +95,11 @@ impl MoveArgs {
             client.send_json(Method::POST, &path, &body).await?;
             let now = client.hub_status(name).await?;
             if now.moving.is_none() && now.nodes == hub.nodes && now.home == *to && !to.is_empty() {
-                say!("{} {name} to nodes {}", paint.good("confined"), listed(to));
+                say!(
+                    "{} {name} to nodes {}",
+                    paint.good("confined"),
+                    format_nodes(to)
+                );
                 return Ok(());
             }
         } else {
@@ -107,7 +111,7 @@ impl MoveArgs {
         if !self.no_wait {
             let mut signals = Signals::listen()?;
             tokio::select! {
-                followed = follow(&client, &path, &mut to) => return self.tell_end(&client, followed.map(|()| to)?).await,
+                result = follow(&client, &path, &mut to) => return self.report_outcome(&client, result.map(|()| to)?).await,
                 () = signals.stop() => {}
             }
         }
@@ -115,10 +119,14 @@ impl MoveArgs {
         Ok(())
     }
 
-    async fn tell_end(&self, client: &ServiceClient, to: Option<Vec<u64>>) -> anyhow::Result<()> {
+    async fn report_outcome(
+        &self,
+        client: &ServiceClient,
+        to: Option<Vec<u64>>,
+    ) -> anyhow::Result<()> {
         let hub = client.hub_status(&self.name).await?;
         let name = &self.name;
-        let nodes = listed(&hub.nodes);
+        let nodes = format_nodes(&hub.nodes);
         if to.is_some_and(|to| to != hub.home) {
             bail!("the move was aborted; {name} stays on nodes {nodes}");
         }
@@ -135,12 +143,12 @@ async fn follow(
 ) -> anyhow::Result<()> {
     let bar = Bar::bytes(Some(0));
     let mut last_line = String::new();
-    let mut answered = Instant::now();
+    let mut last_response = Instant::now();
     loop {
-        let asked = async { client.get(path, &[]).await?.json::<MoveProgress>().await };
-        match asked.await {
+        let request = async { client.get(path, &[]).await?.json::<MoveProgress>().await };
+        match request.await {
             Ok(progress) => {
-                answered = Instant::now();
+                last_response = Instant::now();
                 bar.at_of(progress.bytes_done, progress.bytes);
                 let line = describe(&progress);
                 if line != last_line {
@@ -150,7 +158,7 @@ async fn follow(
                 to.get_or_insert(progress.to);
             }
             Err(error) if error.is_not_found() => return Ok(()),
-            Err(error) if error.is_transient() && answered.elapsed() < RETRY_TIMEOUT => {}
+            Err(error) if error.is_transient() && last_response.elapsed() < RETRY_TIMEOUT => {}
             Err(error) => {
                 return Err(anyhow::Error::from(error)
                     .context("the move continues, but cannot be followed"));
@@ -162,10 +170,10 @@ async fn follow(
 
 fn describe(progress: &MoveProgress) -> String {
     let done = progress.partitions_done;
-    let all = progress.partitions;
+    let total = progress.partitions;
     let step = match progress.phase {
-        MovePhase::Copying => format!("copying: {done} of {all} partitions are at the new nodes"),
-        MovePhase::Switching => format!("switching: {done} of {all} partitions are led there"),
+        MovePhase::Copying => format!("copying: {done} of {total} partitions are at the new nodes"),
+        MovePhase::Switching => format!("switching: {done} of {total} partitions are led there"),
         MovePhase::Addresses => "moving the floating IPs".to_owned(),
     };
     match progress.waiting_for.as_slice() {
@@ -174,7 +182,7 @@ fn describe(progress: &MoveProgress) -> String {
     }
 }
 
-fn listed(nodes: &[u64]) -> String {
+fn format_nodes(nodes: &[u64]) -> String {
     nodes
         .iter()
         .map(u64::to_string)
@@ -187,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_are_read_as_people_write_them() {
+    fn node_ids_may_be_separated_by_commas_or_spaces() {
         for text in ["4,5,6", "6, 5, 4", "4 5 6,"] {
             assert_eq!(parse_nodes(text), Ok([4, 5, 6].into()), "{text}");
         }

@@ -20,7 +20,7 @@ Only for a hub whose partitions have lost their quorum for good: while a lost no
 back, that loses nothing, and a rescue may. The other hubs serve meanwhile. If most nodes of the
 cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
 
-/// Each partition's log is applied and its twins are rewritten, one partition after the other.
+/// The timeout is long because a rescue applies the log and rewrites the twins of each partition in turn.
 const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Rescue a hub that has lost its quorum permanently, while the others serve; needs the cluster key, if there is one
@@ -98,11 +98,11 @@ impl RescueArgs {
     }
 }
 
-/// A line for each partition without a quorum.
+/// Returns a table of the partitions without a quorum.
 fn inventory(plan: &RescuePlan) -> Table {
     let mut table = Table::new(["partition", "node", "entry@term", "may lack"]);
     for partition in &plan.partitions {
-        let lacks = match partition.node {
+        let possible_loss = match partition.node {
             None => "everything: there is no replica",
             Some(_) if partition.is_complete => {
                 "all that the lost nodes acknowledged without this node, as while it was down"
@@ -115,7 +115,7 @@ fn inventory(plan: &RescuePlan) -> Table {
                 .node
                 .map_or("-".to_owned(), |node| node.to_string()),
             partition.last_entry.clone().unwrap_or("-".to_owned()),
-            lacks.to_owned(),
+            possible_loss.to_owned(),
         ]);
     }
     table

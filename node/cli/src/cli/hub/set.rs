@@ -8,7 +8,7 @@ use roost::settings::{self, Settings};
 use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
-use super::{notation, read_settings};
+use super::{format_value, read_settings};
 use crate::cli::ignored;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -36,17 +36,17 @@ impl SetArgs {
         let before = settings::each(&read_settings(&client).await?);
         let changes = changes(&before, self.assignments)?;
         let query = self.force.then_some(("force", "true"));
-        let answer = client
+        let response = client
             .send_json_with_query(Method::PATCH, &["admin", "hub"], query.as_slice(), &changes)
             .await?;
-        let now = settings::each(&answer.json().await?);
+        let current = settings::each(&response.json().await?);
         let mut table = Table::new(["setting", "before", "now"]);
         let mut changed = false;
-        for (name, value) in &now {
-            let was = before.get(name).map(notation).unwrap_or_default();
-            if was != notation(value) {
+        for (name, value) in &current {
+            let previous = before.get(name).map(format_value).unwrap_or_default();
+            if previous != format_value(value) {
                 changed = true;
-                table.row([name.clone(), was, notation(value)]);
+                table.row([name.clone(), previous, format_value(value)]);
             }
         }
         if changed {
@@ -54,7 +54,7 @@ impl SetArgs {
         } else {
             say!("nothing changed");
         }
-        if let Some(name) = replacement_host(&now, client.host()) {
+        if let Some(name) = replacement_host(&current, client.host()) {
             let uses_dev_key = target.is_development && self.target.connection_string.is_none();
             warn_of_lockout(client.host(), &one_line(name), uses_dev_key);
         }
@@ -71,7 +71,7 @@ fn replacement_host<'a>(settings: &'a Settings, host: &HubName) -> Option<&'a st
 }
 
 fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
-    let way_back = if uses_dev_key {
+    let remedy = if uses_dev_key {
         format!("Give --hub {name} from now on")
     } else {
         format!(
@@ -80,7 +80,7 @@ fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
     };
     eprintln!(
         "{}: {host} is no longer an alias of the hub, so every connection string with HostName={host} is refused, \
-         including the one that this command used.\n{way_back}. To undo this, add {host} to the aliases again.",
+         including the one that this command used.\n{remedy}. To undo this, add {host} to the aliases again.",
         Paint::stderr().bad("warning")
     );
 }
@@ -94,12 +94,12 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
 
 /// Builds the JSON patch for `assignments`. Each value gets the type of the setting's current value.
 fn changes(
-    now: &Settings,
+    current: &Settings,
     assignments: Vec<(String, String)>,
 ) -> anyhow::Result<Map<String, Value>> {
     let mut changes = Map::new();
     for (name, text) in assignments {
-        let kind = now.get(&name);
+        let kind = current.get(&name);
         let kind = kind.with_context(|| {
             format!("the hub has no setting {name}; `roost hub show` lists all of them")
         })?;
@@ -120,16 +120,16 @@ fn changes(
                 _ => bail!("{name} must be true or false, not {text:?}"),
             },
             // Validate here, because hubs of release 0.1 read `30M` as 30 months.
-            Value::String(now) if duration::parse(now).is_ok() => {
+            Value::String(current) if duration::parse(current).is_ok() => {
                 duration::parse(&text).with_context(|| name.clone())?;
                 Value::String(text)
             }
             _ => Value::String(text),
         };
         match name.split_once('.') {
-            Some((section, member)) => {
+            Some((section, field)) => {
                 let section = changes.entry(section).or_insert_with(|| Map::new().into());
-                section[member] = value;
+                section[field] = value;
             }
             None => drop(changes.insert(name, value)),
         }
@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    fn asked(words: &[&str]) -> anyhow::Result<Value> {
+    fn patch_for(words: &[&str]) -> anyhow::Result<Value> {
         let mut defaults = settings::defaults(HubName::parse("hub.local").unwrap());
         defaults.extend(settings::section_defaults());
         let assignments = words.iter().map(|word| assignment(word).unwrap());
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn values_have_the_kind_of_their_setting() {
+    fn values_have_the_type_of_their_setting() {
         let words = [
             "limits.max_twin_depth=12",
             "limits.max_policies=default",
@@ -171,13 +171,13 @@ mod tests {
             "mqtt": { "plaintext": true },
             "throttle": { "mode": "count" },
         });
-        assert_eq!(asked(&words).unwrap(), expected);
+        assert_eq!(patch_for(&words).unwrap(), expected);
     }
 
     #[test]
-    fn a_caller_whose_host_name_is_gone_gets_the_name_of_the_hub() {
-        let now = settings::each(&json!({"name": "hub.local", "aliases": ["10.0.0.1"]}));
-        let replacement = |host| replacement_host(&now, &HubName::parse(host).unwrap());
+    fn the_hub_name_replaces_a_removed_alias() {
+        let current = settings::each(&json!({"name": "hub.local", "aliases": ["10.0.0.1"]}));
+        let replacement = |host| replacement_host(&current, &HubName::parse(host).unwrap());
         assert_eq!(replacement("HUB.local"), None);
         assert_eq!(replacement("10.0.0.1"), None);
         assert_eq!(replacement("10.0.0.2"), Some("hub.local"));
@@ -191,12 +191,12 @@ mod tests {
             "mqtt.plaintext=1",
             "limits.max_twin_depth=x",
         ] {
-            assert!(asked(&[word]).is_err(), "{word}");
+            assert!(patch_for(&[word]).is_err(), "{word}");
         }
-        let refused = format!("{:#}", asked(&["retention.age=30M"]).unwrap_err());
-        let told = "retention.age: `30M` may mean minutes or months";
-        assert!(refused.starts_with(told), "{refused}");
-        assert!(asked(&["retention.age=30m", "name=30M"]).is_ok());
+        let error = format!("{:#}", patch_for(&["retention.age=30M"]).unwrap_err());
+        let expected = "retention.age: `30M` may mean minutes or months";
+        assert!(error.starts_with(expected), "{error}");
+        assert!(patch_for(&["retention.age=30m", "name=30M"]).is_ok());
         assert!(assignment("limits.max_twin_depth").is_err());
         assert!(assignment("=12").is_err());
     }

@@ -1,4 +1,4 @@
-//! `roost import --mosquitto-passwords`: a device with a login for each user of a password file.
+//! `roost import --mosquitto-passwords`: creates a device with a login for each user of a password file.
 
 mod acl;
 mod lines;
@@ -24,7 +24,8 @@ use crate::service::{DeviceDraft, ServiceClient};
 
 const CONCURRENCY: usize = 16;
 
-/// Imports all users, or none if a line is faulty. Devices that exist keep all but their profile and primary password.
+/// Imports all users, or none if a line is invalid. For an existing device, only the profile and primary password
+/// change.
 pub(super) async fn import(
     client: &ServiceClient,
     file: &Path,
@@ -77,14 +78,14 @@ pub(super) async fn import_with_acl(
         .json()
         .await?;
     let count = groups.len();
-    let mut named = Vec::new();
+    let mut named_groups = Vec::new();
     for (profile, members) in groups.into_values() {
         let name = find_or_create_profile(client, &mut stored, &profile).await;
         let name =
             name.with_context(|| format!("no user was imported (profiles needed: {count})"))?;
-        named.push((name, members));
+        named_groups.push((name, members));
     }
-    for (name, members) in named {
+    for (name, members) in named_groups {
         import_users(client, members, &name).await?;
     }
     Ok(())
@@ -98,12 +99,12 @@ fn nothing_imported(file: &Path) -> String {
 async fn find_or_create_profile(
     client: &ServiceClient,
     stored: &mut Vec<Value>,
-    wanted: &Value,
+    content: &Value,
 ) -> anyhow::Result<String> {
-    let equal = stored
+    let existing = stored
         .iter()
-        .find(|other| profile::writable_fields((*other).clone()) == *wanted);
-    if let Some(name) = equal.and_then(|other| other["name"].as_str()) {
+        .find(|other| profile::writable_fields((*other).clone()) == *content);
+    if let Some(name) = existing.and_then(|other| other["name"].as_str()) {
         return Ok(name.to_owned());
     }
     let name = (1..=stored.len() + 1)
@@ -111,7 +112,7 @@ async fn find_or_create_profile(
         .find(|name| stored.iter().all(|other| other["name"] != name.as_str()))
         .context("no profile name is free")?;
     let created = client
-        .send_json(Method::PUT, &["admin", "profiles", name.as_str()], wanted)
+        .send_json(Method::PUT, &["admin", "profiles", name.as_str()], content)
         .await?;
     stored.push(created.json().await?);
     Ok(name)

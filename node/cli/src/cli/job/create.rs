@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::{Named, show};
+use super::{JobRef, show};
 use crate::cli::{duration, input};
 
 /// Create a job
@@ -82,7 +82,7 @@ pub(super) struct CreateArgs {
     wait: bool,
 
     #[command(flatten)]
-    job: Named,
+    job: JobRef,
 }
 
 type Raw = Option<Box<RawValue>>;
@@ -124,7 +124,7 @@ struct Method {
 impl CreateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let body = self.body()?;
-        let Named { id, common } = &self.job;
+        let JobRef { id, common } = &self.job;
         let client = common.connect()?;
         let job = client
             .create_or_preview(&["jobs", "v2", id.as_str()], &body, self.dry_run)

@@ -108,7 +108,7 @@ pub(super) fn counts(job: &Value) -> String {
         .map(|kind| (kind, count(job, kind)));
     let present = kinds.iter().filter(|(_, count)| *count > 0);
     match Vec::from_iter(present.map(|(kind, count)| format!("{count} {kind}"))).join(", ") {
-        none if none.is_empty() => "none".to_owned(),
+        text if text.is_empty() => "none".to_owned(),
         counts => counts,
     }
 }
@@ -119,7 +119,7 @@ fn count(job: &Value, kind: &str) -> u64 {
         .unwrap_or_default()
 }
 
-/// A row of `roost job devices`.
+/// Formats a device's record as a row of `roost job devices`.
 pub(super) fn record(record: &Value) -> [String; 5] {
     let mut name = value_text(&record["deviceId"]);
     name.extend(
@@ -144,15 +144,15 @@ pub(super) fn record(record: &Value) -> [String; 5] {
     ]
 }
 
-/// # Errors
-/// The job pauses, or ends with a device that has not succeeded.
+/// Shows a job's progress until it ends. Returns an error if the job pauses, or ends with a device that has not
+/// succeeded.
 pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> anyhow::Result<()> {
     let bar = Bar::devices(0);
-    let mut shown = String::new();
-    let mut answered = None::<Instant>;
+    let mut last_state = String::new();
+    let mut last_response = None::<Instant>;
     let job = loop {
         let response = super::read(client, id).await;
-        if answered.is_none()
+        if last_response.is_none()
             && let Ok(job) = &response
         {
             print_warnings(job);
@@ -168,12 +168,12 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
                     total - count(&job, "pending") - count(&job, "running"),
                     total,
                 );
-                if std::mem::replace(&mut shown, state(&job)) != shown {
-                    bar.note(&shown);
+                if std::mem::replace(&mut last_state, state(&job)) != last_state {
+                    bar.note(&last_state);
                 }
-                answered = Some(Instant::now());
+                last_response = Some(Instant::now());
             }
-            Err(_) if answered.is_some_and(|at| at.elapsed() < OUTAGE_TIMEOUT) => {}
+            Err(_) if last_response.is_some_and(|at| at.elapsed() < OUTAGE_TIMEOUT) => {}
             Err(error) => return Err(error),
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -30,7 +30,7 @@ pub(super) struct InvokeArgs {
     #[command(flatten)]
     identity: IdentityArgs,
 
-    /// Name of the method, as the device knows it
+    /// The method's name
     method: String,
 
     /// JSON for the device, or a file with it; `-` is standard input. A string needs its own quotes: '"text"'. Without
@@ -65,7 +65,7 @@ struct Request<'a> {
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-struct Answer {
+struct MethodResponse {
     status: i32,
     payload: Box<RawValue>,
 }
@@ -74,7 +74,7 @@ impl InvokeArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let payload = self.payload.as_deref();
-        let payload = payload.map(|given| input::json("the payload", given));
+        let payload = payload.map(|text| input::json("the payload", text));
         let payload = payload.transpose()?;
         let request = Request {
             method_name: &self.method,
@@ -84,24 +84,24 @@ impl InvokeArgs {
         };
         let identity = self.identity.identity();
         let path = self.identity.twin_path(&["methods"]);
-        let began = Instant::now();
+        let started = Instant::now();
         let timeout = self.connect_timeout + self.response_timeout + Duration::from_secs(15);
-        let answer = client
+        let response = client
             .send_json_within(Method::POST, &path, &request, timeout)
             .await?;
-        let answer: Answer = answer.json().await?;
+        let response: MethodResponse = response.json().await?;
         if self.json {
-            say!("{}", json(&answer)?);
+            say!("{}", json(&response)?);
             return Ok(());
         }
         let paint = Paint::stdout();
-        let took = began.elapsed().as_millis();
+        let elapsed_ms = started.elapsed().as_millis();
         say!(
-            "{} answered {} after {took} ms",
+            "{} answered {} after {elapsed_ms} ms",
             identity,
-            paint.strong(&answer.status)
+            paint.strong(&response.status)
         );
-        let payload: serde_json::Value = serde_json::from_str(answer.payload.get())?;
+        let payload: serde_json::Value = serde_json::from_str(response.payload.get())?;
         if !payload.is_null() {
             say!("{}", pretty_json(&payload)?);
         }

@@ -11,7 +11,7 @@ use crate::service::{Follower, ServiceError};
 
 pub(super) const PATH: &[&str] = &["messages", "events", "merged"];
 
-/// Passes events on until the node cannot serve the merged stream: it runs an older release, or has too many readers.
+/// Forwards events until the node cannot serve the merged stream: it runs an older release, or has too many readers.
 /// `starts` then holds each partition's resume position.
 ///
 /// # Errors
@@ -26,7 +26,7 @@ pub(super) async fn follow(
         .open()
         .await
         .err()
-        .filter(|error| is_unserved(error) || !error.is_transient());
+        .filter(|error| needs_fallback(error) || !error.is_transient());
     while failure.is_none() {
         match follower.next().await {
             Ok(event) if event.name == "position" => {
@@ -51,14 +51,14 @@ pub(super) async fn follow(
             Err(error) => failure = Some(error),
         }
     }
-    if let Some(error) = failure.filter(|error| !is_unserved(error)) {
+    if let Some(error) = failure.filter(|error| !needs_fallback(error)) {
         return Err(error.into());
     }
     advance(starts, follower.cursor().unwrap_or_default());
     Ok(())
 }
 
-fn is_unserved(error: &ServiceError) -> bool {
+fn needs_fallback(error: &ServiceError) -> bool {
     error.is_not_found() || error.is(ErrorCode::ThrottlingException)
 }
 

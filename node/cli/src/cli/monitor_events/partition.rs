@@ -12,7 +12,7 @@ use crate::service::{ServiceClient, ServiceError, SseParser, has_expired};
 /// The hub sends a comment every 15 seconds; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Time between two attempts while the hub does not answer.
+/// The delay between reconnection attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Where to begin in a partition.
@@ -35,9 +35,9 @@ pub(super) struct PartitionReader {
 /// Why one stream ended.
 enum End {
     /// A transient failure; reconnecting may help.
-    Broken,
-    /// The receiver of the events has ended.
-    Unwanted,
+    Interrupted,
+    /// The channel's receiver was dropped.
+    ReceiverClosed,
     Failed(anyhow::Error),
 }
 
@@ -60,8 +60,8 @@ impl PartitionReader {
     pub(super) async fn run(mut self) -> anyhow::Error {
         loop {
             match self.follow().await {
-                End::Broken => tokio::time::sleep(RETRY_INTERVAL).await,
-                End::Unwanted => std::future::pending().await,
+                End::Interrupted => tokio::time::sleep(RETRY_INTERVAL).await,
+                End::ReceiverClosed => std::future::pending().await,
                 End::Failed(error) => {
                     return error.context(format!("partition {}", self.partition));
                 }
@@ -82,7 +82,7 @@ impl PartitionReader {
         };
         let response = match self.client.stream(&path, query).await {
             Ok(response) => response,
-            Err(error) if error.is_transient() => return End::Broken,
+            Err(error) if error.is_transient() => return End::Interrupted,
             Err(error) => return End::Failed(error.into()),
         };
         let mut parser = SseParser::default();
@@ -99,9 +99,9 @@ impl PartitionReader {
                 Ok(Some(Err(error))) => {
                     let error = self.client.stream_error(&error);
                     tracing::debug!(partition = self.partition, %error, "stream broke");
-                    return End::Broken;
+                    return End::Interrupted;
                 }
-                Ok(None) | Err(_) => return End::Broken,
+                Ok(None) | Err(_) => return End::Interrupted,
             }
         }
     }
@@ -110,7 +110,7 @@ impl PartitionReader {
         if name == "error" {
             let reason = ServiceError::from_event(data);
             return Err(if reason.is_transient() || has_expired(&reason) {
-                End::Broken
+                End::Interrupted
             } else {
                 End::Failed(reason.into())
             });
@@ -122,7 +122,10 @@ impl PartitionReader {
             .get("sequenceNumber")
             .and_then(Value::as_u64)
             .ok_or_else(|| End::Failed(anyhow!("the hub sent an event without sequence number")))?;
-        self.events.send(event).await.map_err(|_| End::Unwanted)?;
+        self.events
+            .send(event)
+            .await
+            .map_err(|_| End::ReceiverClosed)?;
         self.start = Start::After(sequence);
         Ok(())
     }

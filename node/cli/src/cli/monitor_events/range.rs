@@ -23,7 +23,7 @@ type Positions = BTreeMap<u64, u64>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     Never,
-    /// With the events that are stored when reading begins.
+    /// After the last event that is stored when reading begins.
     Stored,
     /// Before this time, which may be in the future.
     Before(Timestamp),
@@ -41,7 +41,7 @@ pub(super) fn from_parameter(time: Timestamp) -> String {
     time.saturating_sub(Duration::from_millis(1)).to_iso()
 }
 
-/// Passes on the events that `query` selects, up to `end`.
+/// Forwards the events that `query` selects, up to `end`.
 pub(super) async fn read(
     client: &ServiceClient,
     query: &[(&str, String)],

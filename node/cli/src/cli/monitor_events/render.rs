@@ -61,7 +61,7 @@ impl Renderer {
         Self { shows_date, ..self }
     }
 
-    /// `12:00:01.123  p3 #17  thermostat-1  {"t":21}`, and properties on lines below.
+    /// Formats an event as `12:00:01.123  p3 #17  thermostat-1  {"t":21}`, followed by a line for each property.
     pub(crate) fn render(&self, event: &Value) -> String {
         let paint = self.paint;
         let time = event
@@ -71,23 +71,18 @@ impl Renderer {
         // 2026-11-21T12:00:01.1230000Z → 12:00:01.123
         let time_of_day = time.get(11..23).filter(|_| !self.shows_date);
         let time = style::event_time(time, time_of_day.unwrap_or(time));
-        let number = |member| {
-            event
-                .get(member)
-                .and_then(Value::as_u64)
-                .unwrap_or_default()
-        };
+        let number = |field| event.get(field).and_then(Value::as_u64).unwrap_or_default();
         let mut source = device_of(event).to_owned();
         let module = system_property(event, "iothub-connection-module-id");
         if !module.is_empty() {
             source.push('/');
             source.push_str(module);
         }
-        let place = format!("p{} #{}", number("partition"), number("sequenceNumber"));
+        let position = format!("p{} #{}", number("partition"), number("sequenceNumber"));
         let mut text = format!(
             "{}  {}  {}",
             paint.faint(time),
-            paint.faint(place),
+            paint.faint(position),
             paint.name(source)
         );
         let _ = writeln!(text, "  {}", body(event));
@@ -98,24 +93,30 @@ impl Renderer {
         text
     }
 
-    fn properties(&self, text: &mut String, properties: Option<&Value>, mark: &str, but: &[&str]) {
+    fn properties(
+        &self,
+        text: &mut String,
+        properties: Option<&Value>,
+        prefix: &str,
+        excluded: &[&str],
+    ) {
         let Some(properties) = properties.and_then(Value::as_object) else {
             return;
         };
         for (name, value) in properties {
-            if but.contains(&name.as_str()) {
+            if excluded.contains(&name.as_str()) {
                 continue;
             }
             let _ = match value.as_str() {
                 Some(value) => {
                     writeln!(
                         text,
-                        "    {mark}{} = {}",
+                        "    {prefix}{} = {}",
                         self.paint.strong(name),
                         one_line(value)
                     )
                 }
-                None => writeln!(text, "    {mark}{}", self.paint.strong(name)),
+                None => writeln!(text, "    {prefix}{}", self.paint.strong(name)),
             };
         }
     }
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_headline_says_when_where_who_and_what() {
+    fn the_first_line_has_time_position_device_and_body() {
         let text = Renderer::new(Paint::never(), false).render(&event());
         assert_eq!(
             text,

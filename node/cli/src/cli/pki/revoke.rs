@@ -31,12 +31,12 @@ impl RevokeArgs {
         let authority = Authority::load(&self.pki)?;
         let mut revoked = Revoked::load(&self.pki)?;
         for certificate in &self.certificates {
-            let word = if revoked.add(certificate, &authority)? {
+            let outcome = if revoked.add(certificate, &authority)? {
                 "revoked"
             } else {
                 "revoked before"
             };
-            say!("{word}  {}", certificate.display());
+            say!("{outcome}  {}", certificate.display());
         }
         let (number, serials) = revoked.next();
         let list = authority.revocation_list(number, &serials, self.lifetime)?;

@@ -10,7 +10,7 @@ use roost_model::CertificateFacts;
 use roost_model::x509::certificates_from;
 
 use super::authority::KeyArgs;
-use super::{Where, print_files};
+use super::{IssueOptions, print_files};
 use crate::pki::{Authority, KeyKind, ServerName};
 use crate::style;
 
@@ -33,7 +33,7 @@ pub(super) struct ServerArgs {
     key: KeyArgs,
 
     #[command(flatten)]
-    place: Where,
+    place: IssueOptions,
 }
 
 impl ServerArgs {
@@ -54,7 +54,7 @@ impl ServerArgs {
         } else {
             authority.issue_server(&names, self.place.lifetime())?
         };
-        let before = facts(&self.place.out().join(format!("{name}.pem")));
+        let previous = facts(&self.place.out().join(format!("{name}.pem")));
         let files = issued.write(self.place.out(), name)?;
         print_files(&files);
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
@@ -62,10 +62,12 @@ impl ServerArgs {
         if let Some(facts) = facts(&files.certificate) {
             say!("valid until  {}", style::time(facts.not_after));
         }
-        if let Some(before) = before {
-            let subject = one_line(&before.subject);
-            let end = style::time(before.not_after);
-            say!("replaced     the one of {subject}, valid until {end}; it has these names only");
+        if let Some(previous) = previous {
+            let subject = one_line(&previous.subject);
+            let expiry = style::time(previous.not_after);
+            say!(
+                "replaced     the one of {subject}, valid until {expiry}; it has these names only"
+            );
         }
         if kind != KeyKind::P256 {
             say!();
@@ -80,6 +82,6 @@ impl ServerArgs {
 
 /// Reads the first certificate in a file, if there is one.
 fn facts(file: &Path) -> Option<CertificateFacts> {
-    let found = certificates_from(&files::read_bytes(file).ok()?).ok()?;
-    CertificateFacts::read(found.first()?).ok()
+    let chain = certificates_from(&files::read_bytes(file).ok()?).ok()?;
+    CertificateFacts::read(chain.first()?).ok()
 }

@@ -21,18 +21,18 @@ pub(super) struct ThumbprintArgs {
 impl ThumbprintArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         for (number, file) in self.certificates.iter().enumerate() {
-            let found = certificates_from(&files::read_bytes(file)?)
+            let chain = certificates_from(&files::read_bytes(file)?)
                 .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
             // The certificates after the first are its CAs.
-            let own = found.first().map_or(&[][..], Vec::as_slice);
-            let facts = CertificateFacts::read(own)
+            let leaf = chain.first().map_or(&[][..], Vec::as_slice);
+            let facts = CertificateFacts::read(leaf)
                 .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
             if number > 0 {
                 say!();
             }
             say!("certificate  {}", one_line(&facts.subject));
             say!("valid until  {}", style::time(facts.not_after));
-            print(&thumbprints(own));
+            print(&thumbprints(leaf));
         }
         Ok(())
     }

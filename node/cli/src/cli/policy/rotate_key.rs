@@ -32,8 +32,8 @@ impl RotateKeyArgs {
             KeyKind::Secondary => "secondary",
         };
         let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
-        let answer = client.send_bytes(Method::POST, &path, Vec::new()).await?;
-        let policy: PolicyDocument = answer.json().await?;
+        let response = client.send_bytes(Method::POST, &path, Vec::new()).await?;
+        let policy: PolicyDocument = response.json().await?;
         print(&client, &policy);
         Ok(())
     }

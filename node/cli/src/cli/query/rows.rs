@@ -1,13 +1,13 @@
-//! Rows of a query as a table.
+//! Formats query results as a table.
 
 use roost::output::Table;
 use roost_model::query::{Query, Source};
 use serde_json::Value;
 
 /// The maximum characters per cell. Longer values are truncated with an ellipsis.
-const MAX_CELL: usize = 60;
+const MAX_CELL_CHARS: usize = 60;
 
-/// Columns in the order of the query. Whole twins are shown by their main fields.
+/// Builds a table with the columns in query order. Whole twins are shown by their main fields.
 pub(super) fn table(query: &Query, rows: &[Value]) -> Table {
     let names = query.column_names();
     let columns: Vec<&str> = if names.is_empty() {
@@ -36,10 +36,10 @@ fn cell(value: Option<&Value>) -> String {
     let mut line: String = text
         .chars()
         .map(|char| if char.is_control() { ' ' } else { char })
-        .take(MAX_CELL + 1)
+        .take(MAX_CELL_CHARS + 1)
         .collect();
-    if line.chars().count() > MAX_CELL {
-        line = line.chars().take(MAX_CELL - 3).collect();
+    if line.chars().count() > MAX_CELL_CHARS {
+        line = line.chars().take(MAX_CELL_CHARS - 3).collect();
         line.push_str("...");
     }
     line
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_stand_in_the_order_of_the_query_and_may_be_empty() {
+    fn columns_follow_the_query_order_and_may_be_empty() {
         let rows = [json!({"n": 2, "site": "north"}), json!({"n": 1})];
         let text = printed(
             "SELECT tags.site AS site, COUNT() AS n FROM devices GROUP BY tags.site",
@@ -75,10 +75,10 @@ mod tests {
     }
 
     #[test]
-    fn long_and_many_lined_values_become_one_short_line() {
+    fn long_and_multiline_values_become_one_short_line() {
         assert_eq!(cell(Some(&json!("a\nb"))), "a b");
-        let cut = cell(Some(&json!("x".repeat(61))));
-        assert_eq!(cut, format!("{}...", "x".repeat(57)));
+        let truncated = cell(Some(&json!("x".repeat(61))));
+        assert_eq!(truncated, format!("{}...", "x".repeat(57)));
         assert_eq!(cell(Some(&json!("x".repeat(60)))), "x".repeat(60));
     }
 }

@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use roost::daemon::config::DEFAULT_FILES_FOLDER;
 
-/// Copies the uploaded files of the data folders `others` into `own`.
-pub(super) fn gather(own: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
+/// Copies the uploaded files of the data folders `others` into `local_dir`.
+pub(super) fn gather(local_dir: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
     let sources = others.iter().map(|other| other.join(DEFAULT_FILES_FOLDER));
     for source in sources.filter(|source| source.is_dir()) {
-        let merged = merge(&source, own, &own.join("rescue.part"));
-        let synced = merged.and_then(|()| Ok(rustix::fs::syncfs(File::open(own)?)?));
+        let merged = merge(&source, local_dir, &local_dir.join("rescue.part"));
+        let synced = merged.and_then(|()| Ok(rustix::fs::syncfs(File::open(local_dir)?)?));
         synced.with_context(|| {
             format!(
                 "cannot copy the files in {} to {}",
                 source.display(),
-                own.display()
+                local_dir.display()
             )
         })?;
     }

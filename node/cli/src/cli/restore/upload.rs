@@ -20,18 +20,20 @@ pub(super) async fn restore(
     input: InputArgs,
     options: RestoreOptions,
 ) -> anyhow::Result<()> {
-    // A streamed body cannot be sent again, so this finds a node that answers, and shows that the key is right.
+    // A streamed body cannot be sent again, so first find a reachable node and check the key.
     client.get(&["admin", "addresses"], &[]).await?;
     let (chunks, mut body) = mpsc::channel(READ_AHEAD);
-    let closed = chunks.downgrade();
-    let reading = tokio::task::spawn_blocking(move || {
-        let mut copy = BufWriter::with_capacity(CHUNK_BYTES, Chunks(chunks));
+    let weak_sender = chunks.downgrade();
+    let reader = tokio::task::spawn_blocking(move || {
+        let mut copy = BufWriter::with_capacity(CHUNK_BYTES, BodyWriter(chunks));
         let read = input.read_and_copy(&mut copy, |_| Ok(()));
         let read = read.and_then(|backup| Ok(copy.flush().map(|()| backup)?));
         // Prefer a local read error to the node's error, since the node only sees a truncated backup.
-        let is_own_fault =
-            read.is_err() && closed.upgrade().is_some_and(|chunks| !chunks.is_closed());
-        (read, is_own_fault)
+        let is_local_error = read.is_err()
+            && weak_sender
+                .upgrade()
+                .is_some_and(|chunks| !chunks.is_closed());
+        (read, is_local_error)
     });
     let body = futures::stream::poll_fn(move |context| {
         body.poll_recv(context)
@@ -39,21 +41,21 @@ pub(super) async fn restore(
     });
     let query = query(&options);
     let query = Vec::from_iter(query.iter().map(|(name, value)| (*name, value.as_str())));
-    let answer = client
+    let response = client
         .upload(&["admin", "restore"], &query, Body::wrap_stream(body))
         .await;
-    let (read, is_own_fault) = reading.await?;
+    let (read, is_local_error) = reader.await?;
     let failed = "the hub was not restored";
-    let (mut backup, answer) = match (read, answer) {
-        (Err(error), _) if is_own_fault => return Err(error.context(failed)),
-        (read, answer) => {
-            let answer = answer.context(
+    let (mut backup, response) = match (read, response) {
+        (Err(error), _) if is_local_error => return Err(error.context(failed)),
+        (read, response) => {
+            let response = response.context(
                 "the restore was not confirmed; `roost hub list` shows whether the hub is there",
             )?;
-            (read?, answer)
+            (read?, response)
         }
     };
-    let restored: RestoredHub = answer
+    let restored: RestoredHub = response
         .json()
         .await
         .context("the hub was restored, but the response was truncated")?;
@@ -67,7 +69,7 @@ pub(super) async fn restore(
     }
     say!(
         "`roost cluster status --wait` ends when all nodes have their replicas. Keys are those of the backup:\n\
-         replace again what was replaced since."
+         repeat any key rotation made since."
     );
     Ok(())
 }
@@ -88,9 +90,9 @@ fn query(options: &RestoreOptions) -> Vec<(&'static str, String)> {
 }
 
 /// A blocking writer of the request body.
-struct Chunks(mpsc::Sender<Bytes>);
+struct BodyWriter(mpsc::Sender<Bytes>);
 
-impl Write for Chunks {
+impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Bytes::copy_from_slice(bytes));
         sent.map(|()| bytes.len())

@@ -72,40 +72,40 @@ impl TestArgs {
         } else {
             "$testnew"
         };
-        let answer = client
+        let response = client
             .send_json(
                 Method::POST,
                 &["admin", "routing", "routes", verb],
                 &request,
             )
             .await?;
-        let answer: Received<RouteTestResult> = answer.json().await?;
+        let response: Received<RouteTestResult> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&answer)?);
+            say!("{}", pretty_json(&response)?);
             return Ok(());
         }
         if routes.is_empty() {
             routes.extend(routing.all_routes().cloned());
         }
-        print(&answer, &routes);
+        print(&response, &routes);
         Ok(())
     }
 
     fn message(&self) -> anyhow::Result<Value> {
-        let made_up = [
+        let sample_parts = [
             &self.body,
             &self.app_properties,
             &self.system_properties,
             &self.twin,
         ];
-        if made_up.iter().all(|part| part.is_none()) {
+        if sample_parts.iter().all(|part| part.is_none()) {
             return Ok(json!({"event": self.event.as_deref().unwrap_or("latest")}));
         }
-        let read = |option: &str, given: &Option<String>| {
-            given
+        let read = |option: &str, value: &Option<String>| {
+            value
                 .as_deref()
-                .map(|given| {
-                    input::json(option, given).inspect(|json| ignored::repeated_keys(option, json))
+                .map(|value| {
+                    input::json(option, value).inspect(|json| ignored::repeated_keys(option, json))
                 })
                 .transpose()
         };
@@ -133,19 +133,19 @@ impl TestArgs {
             "message": {
                 "body": self.body,
                 "appProperties": read("--app-properties", &self.app_properties)?,
-                "systemProperties": system.map_or(defaults, |given| json!(given)),
+                "systemProperties": system.map_or(defaults, |value| json!(value)),
             },
         }))
     }
 }
 
-fn print(answer: &RouteTestResult, routes: &[Route]) {
-    if let (Some(event), Some(message)) = (&answer.event, &answer.message) {
+fn print(response: &RouteTestResult, routes: &[Route]) {
+    if let (Some(event), Some(message)) = (&response.event, &response.message) {
         let paint = Paint::stdout();
         let system = |name: &str| {
             let properties = message.system_properties.as_ref();
             properties
-                .and_then(|all| all.get(name))
+                .and_then(|map| map.get(name))
                 .cloned()
                 .unwrap_or_default()
         };
@@ -167,18 +167,23 @@ fn print(answer: &RouteTestResult, routes: &[Route]) {
         );
     }
     let mut table = Table::new(["route", "result", "endpoint", "condition"]);
-    let mut misses_body = false;
+    let mut body_condition_failed = false;
     for route in routes {
-        let Some(result) = answer.result.as_ref().or(answer.results.get(&route.name)) else {
+        let Some(result) = response
+            .result
+            .as_ref()
+            .or(response.results.get(&route.name))
+        else {
             continue;
         };
         let condition = route.condition.as_deref().unwrap_or("true");
-        misses_body |= result != "true" && condition.to_ascii_lowercase().contains("$body");
+        body_condition_failed |=
+            result != "true" && condition.to_ascii_lowercase().contains("$body");
         let endpoint = route.endpoint_names.first().map_or("-", String::as_str);
         table.row([route.name.as_str(), result.as_str(), endpoint, condition].map(str::to_owned));
     }
     tell!("{table}");
-    if let Some(note) = answer.note.as_deref().filter(|_| misses_body) {
+    if let Some(note) = response.note.as_deref().filter(|_| body_condition_failed) {
         say!("\n{}", one_line(note));
     }
 }

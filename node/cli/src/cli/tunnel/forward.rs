@@ -53,7 +53,7 @@ pub(super) struct ForwardArgs {
     target: TargetArgs,
 }
 
-/// The far end of all connections.
+/// The device to which connections are forwarded.
 struct Device {
     client: ServiceClient,
     id: DeviceId,
@@ -108,11 +108,11 @@ async fn forward_port(listener: TcpListener, target: String, device: Arc<Device>
         let device = Arc::clone(&device);
         let target = target.clone();
         tokio::spawn(async move {
-            let carried = match device.connect(&target).await {
+            let result = match device.connect(&target).await {
                 Ok(connection) => connection.carry(socket).await.map_err(Into::into),
                 Err(error) => Err(error),
             };
-            carried.unwrap_or_else(|error| warn(&target, &error));
+            result.unwrap_or_else(|error| warn(&target, &error));
         });
     }
 }
@@ -121,7 +121,7 @@ fn warn(target: &str, error: &anyhow::Error) {
     let _ = writeln!(io::stderr(), "connection to {target}: {}", reasons(error));
 }
 
-/// A standard stream without the line buffer of the standard library.
+/// Duplicates a standard stream, to bypass the standard library's buffering.
 fn unbuffered(stream: impl AsFd) -> io::Result<File> {
     Ok(File::from_std(stream.as_fd().try_clone_to_owned()?.into()))
 }
@@ -140,24 +140,24 @@ impl Device {
             .map_or_else(|| AGENT_MODULE.parse(), Ok)?;
         let module = Identity::module(self.id.clone(), module);
         let device = Identity::device(self.id.clone());
-        let ask = |target, timeout| self.client.open_stream(target, name, timeout);
-        let answer = match ask(&module, self.connect_timeout).await {
-            answer if self.module.is_some() => answer,
+        let open = |target, timeout| self.client.open_stream(target, name, timeout);
+        let response = match open(&module, self.connect_timeout).await {
+            response if self.module.is_some() => response,
             Err(error) if error.is(ErrorCode::ModuleNotFound) => {
-                match ask(&device, self.connect_timeout).await {
+                match open(&device, self.connect_timeout).await {
                     // The agent may have connected for the first time meanwhile.
                     Err(offline) if offline.is(ErrorCode::DeviceNotOnline) => {
-                        ask(&module, Duration::ZERO).await.or(Err(offline))
+                        open(&module, Duration::ZERO).await.or(Err(offline))
                     }
-                    answer => answer,
+                    response => response,
                 }
             }
             Err(error) if error.is(ErrorCode::DeviceNotOnline) => {
-                ask(&device, Duration::ZERO).await.or(Err(error))
+                open(&device, Duration::ZERO).await.or(Err(error))
             }
-            answer => answer,
+            response => response,
         };
-        match answer {
+        match response {
             Ok(Some(stream)) => Ok(stream),
             Ok(None) => bail!("{} has rejected the stream", self.id),
             Err(error) if error.is(ErrorCode::DeviceNotOnline) => {

@@ -8,12 +8,12 @@ use serde_json::Value;
 pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
     let paint = Paint::stdout();
     say!("{}", paint.strong(identity));
-    for (label, member) in [
+    for (label, field) in [
         ("connection", "connectionState"),
         ("etag", "etag"),
         ("version", "version"),
     ] {
-        say!("  {label:<12}{}", value_text(&twin[member]));
+        say!("  {label:<12}{}", value_text(&twin[field]));
     }
     let properties = &twin["properties"];
     for (label, section) in [

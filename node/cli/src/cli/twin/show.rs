@@ -14,7 +14,7 @@ Examples:
   roost twin show gateway --module filter
   roost twin show thermostat-1 --json | jq .properties.reported
 
-Without --json what the hub adds ($metadata) is left out.";
+Without --json, $metadata is omitted.";
 
 /// Show the twin of a device or module
 #[derive(Debug, Args)]
@@ -34,8 +34,8 @@ pub(super) struct ShowArgs {
 impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let answer = client.get(&self.identity.twin_path(&[]), &[]).await?;
-        let twin: Value = answer.json().await?;
+        let response = client.get(&self.identity.twin_path(&[]), &[]).await?;
+        let twin: Value = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&twin)?);
             return Ok(());

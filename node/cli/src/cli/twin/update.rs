@@ -22,7 +22,7 @@ Examples:
   jq .desired backup.json | roost twin update thermostat-1 --replace --desired -
 
 Objects are merged, and null removes a property, unless --replace is given; null in place of an
-object removes all of it. Other fields stay as they are. A connected device is told of desired
+object removes all of it. Other fields stay as they are. A connected device is notified of desired
 properties at once.";
 
 /// Change tags and desired properties of a device or module
@@ -67,8 +67,8 @@ impl UpdateArgs {
         };
         let path = self.identity.twin_path(&[]);
         let condition = self.if_match.as_deref();
-        let answer = client.send_json_if(method, &path, &body, condition).await?;
-        let twin: Value = answer.json().await?;
+        let response = client.send_json_if(method, &path, &body, condition).await?;
+        let twin: Value = response.json().await?;
         if self.json {
             say!("{}", pretty_json(&twin)?);
             return Ok(());

@@ -1,4 +1,4 @@
-//! Queries.
+//! Runs twin queries, one page at a time.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ impl ServiceClient {
     /// Fetches a page of at most `limit` rows.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn query(
         &self,
         query: &str,
@@ -35,15 +35,15 @@ impl ServiceClient {
         if let Some(token) = continuation {
             request = request.header("x-ms-continuation", token);
         }
-        let answer = self.send(request).await?;
+        let response = self.send(request).await?;
         let header = |name| {
-            let value = answer.response.headers().get(name)?;
+            let value = response.response.headers().get(name)?;
             value.to_str().ok().map(str::to_owned)
         };
         let continuation = header("x-ms-continuation");
         let plan = header("roost-query-plan");
         Ok(QueryPage {
-            rows: answer.json().await?,
+            rows: response.json().await?,
             continuation,
             plan,
         })

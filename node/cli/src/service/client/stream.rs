@@ -17,7 +17,7 @@ impl ServiceClient {
     /// Opens a stream to a device or module; `None` if it rejects the stream.
     ///
     /// # Errors
-    /// The hub cannot be reached or refuses.
+    /// The hub is unreachable or rejects the request.
     pub(crate) async fn open_stream(
         &self,
         target: &Identity,
@@ -38,16 +38,16 @@ impl ServiceClient {
                 RESPONSE_SECONDS,
             )
             .header(MULTIPLEX_PARAMETER, u16::from(MULTIPLEX_VERSION));
-        let answer = self
+        let response = self
             .send(request.timeout(connect_timeout + REQUEST_TIMEOUT))
             .await?;
-        let url = answer.header("iothub-streaming-url");
-        let (Some(url), Some(token)) = (url, answer.header("iothub-streaming-auth-token")) else {
+        let url = response.header("iothub-streaming-url");
+        let (Some(url), Some(token)) = (url, response.header("iothub-streaming-auth-token")) else {
             return Ok(None);
         };
         let request = self.http.get(url.replacen("wss://", "https://", 1));
         let socket = WebSocket::connect(request.bearer_auth(token)).await;
-        let address = answer.dial.clone();
+        let address = response.peer.clone();
         Ok(Some(DeviceStream {
             socket: socket.map_err(|error| match error {
                 HandshakeError::Request(error) => self.failure(&address, &error),
@@ -55,12 +55,12 @@ impl ServiceClient {
                     ServiceError::Refused(Refusal::new(status, &body))
                 }
                 HandshakeError::TimedOut => ServiceError::TimedOut { address },
-                HandshakeError::WrongAccept => ServiceError::Answer {
+                HandshakeError::WrongAccept => ServiceError::InvalidResponse {
                     address,
                     reason: error.to_string(),
                 },
             })?,
-            is_multiplexed: answer.header(MULTIPLEX_PARAMETER).is_some(),
+            is_multiplexed: response.header(MULTIPLEX_PARAMETER).is_some(),
         }))
     }
 }

@@ -4,7 +4,7 @@ use reqwest::Url;
 use roost::files;
 use roost_model::{ConnectionString, HubName};
 
-use super::{Scope, Target, TargetArgs, given_path, host_in, hosts_of};
+use super::{Scope, Target, TargetArgs, clean_path, host_in, hosts_of};
 use crate::dev::Manifest;
 use crate::service::{Credential, Login, ServiceError};
 
@@ -16,8 +16,13 @@ impl TargetArgs {
     pub(crate) fn resolve_anonymous(&self) -> Result<Target, ServiceError> {
         let manifest = self.manifest();
         let via = self.via.as_deref().map(host_in);
-        let development = manifest.as_ref().and_then(|all| all.nodes.first());
-        let hub = match (&self.hub, self.given_connection_string(), via, development) {
+        let development = manifest.as_ref().and_then(|cluster| cluster.nodes.first());
+        let hub = match (
+            &self.hub,
+            self.explicit_connection_string(),
+            via,
+            development,
+        ) {
             (Some(hub), ..) => hub.clone(),
             (_, Some(text), ..) => ConnectionString::parse(&files::secret(text)?)?.host,
             (_, _, Some(via), _) => hub_at(via)?,
@@ -35,7 +40,7 @@ impl TargetArgs {
             target.credential = Credential::token(target.credential.hub().clone(), token)?;
             return Ok(Some(target));
         }
-        if self.given_connection_string().is_some() {
+        if self.explicit_connection_string().is_some() {
             return Ok(None);
         }
         let Some(login) = Login::load()?.filter(|login| self.is_for(login, scope)) else {
@@ -63,7 +68,7 @@ impl TargetArgs {
         let manifest = self
             .manifest()
             .filter(|manifest| has_node(manifest, address));
-        let ca = self.ca.as_deref().and_then(given_path);
+        let ca = self.ca.as_deref().and_then(clean_path);
         Target {
             credential,
             is_development: manifest.is_some(),

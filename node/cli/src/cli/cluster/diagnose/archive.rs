@@ -10,7 +10,7 @@ const BLOCK_BYTES: usize = 512;
 const MAX_NAME_BYTES: usize = 100;
 const FOLDER: &str = "roost-diagnosis";
 
-/// Packs files by their names. `modified` is in seconds since 1970.
+/// Builds an archive from a map of file names to contents. `modified` is in seconds since 1970.
 pub(super) fn pack(files: &BTreeMap<String, String>, modified: u64) -> io::Result<Vec<u8>> {
     let mut out = GzEncoder::new(Vec::new(), Compression::default());
     for (name, content) in files {

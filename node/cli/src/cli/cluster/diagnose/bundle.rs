@@ -129,7 +129,7 @@ impl Bundle {
         self.add_document(format!("hubs/{}/status.json", file_name(hub)), status);
     }
 
-    /// Adds what only a hub's owner may read.
+    /// Adds the documents that only a hub's owner may read.
     pub(super) async fn add_hub(&mut self, owner: &Target, hub: &str) {
         let documents =
             join_all(HUB_FILES.map(|(_, route)| fetch(owner, route, self.timeout))).await;

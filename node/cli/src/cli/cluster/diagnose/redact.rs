@@ -1,4 +1,4 @@
-//! Removes what could be a secret or quote a payload.
+//! Redacts values that could contain a secret or quote a payload.
 
 use reqwest::Url;
 use serde_json::Value;

@@ -24,7 +24,7 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     if status.meta_leader.is_none() {
         problems.push("the meta group has no leader: too many nodes are down".to_owned());
     }
-    // Such a node knows only the leaders of partitions that it has a replica of.
+    // Such a node reports only the leaders of partitions that it has a replica of.
     let known = status.partitions.iter().filter(|p| !p.voters.is_empty());
     let leaderless = known.filter(|p| p.leader.is_none()).count();
     if leaderless > 0 {
@@ -34,12 +34,12 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
         ));
     }
     for partition in &status.partitions {
-        if let Some((node, lacks)) = partition.furthest_behind()
-            && lacks > MAX_LAG_ENTRIES
+        if let Some((node, lag)) = partition.furthest_behind()
+            && lag > MAX_LAG_ENTRIES
         {
             let id = partition.id;
             problems.push(format!(
-                "node {node} is {lacks} entries behind in partition {id}"
+                "node {node} is {lag} entries behind in partition {id}"
             ));
         }
     }
@@ -47,11 +47,11 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
 }
 
 /// Returns why a node must not be stopped now.
-pub(super) fn reason_to_keep(status: &ClusterStatus, id: u64) -> Option<String> {
+pub(super) fn stop_blocker(status: &ClusterStatus, id: u64) -> Option<String> {
     match status.nodes.iter().find(|node| node.id == id) {
         None => Some(format!("there is no node {id}")),
         Some(node) if !node.reachable => Some(format!("node {id} is down already")),
-        // A node of release 0.1 does not say which nodes are needed, so any problem forbids a stop.
+        // A node of release 0.1 does not report which nodes are needed, so any problem forbids a stop.
         Some(_) if status.problems.is_none() => infer_problems(status).into_iter().next(),
         Some(node) => node.needed.clone(),
     }

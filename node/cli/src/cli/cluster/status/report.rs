@@ -118,7 +118,7 @@ fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
     one_line(node.release.as_deref().unwrap_or(inferred)).to_string()
 }
 
-/// `ok`, or by how many seconds it is off.
+/// Formats a node's clock offset in seconds, or `ok` if it is within the tolerance.
 fn clock(node: &NodeStatus) -> String {
     match node.clock_offset_seconds {
         None => "-".to_owned(),
@@ -131,19 +131,19 @@ fn partitions(status: &ClusterStatus) -> Table {
     let mut table = Table::new(["partition", "leader", "replicas", "voters"]);
     for partition in &status.partitions {
         let leader = partition.leader;
-        // A node of release 0.1 asks no others, and knows nothing of partitions that it holds no replica of.
+        // A node of release 0.1 does not query its peers, so it reports only on its local replicas.
         let is_unknown = status.problems.is_none() && partition.voters.is_empty();
-        let none = if is_unknown { "?" } else { "-" };
+        let placeholder = if is_unknown { "?" } else { "-" };
         let voters = match partition.copies.as_slice() {
             [] => &partition.voters,
             _ => &partition.copies,
         };
         table.row([
             partition.id.to_string(),
-            leader.map_or(none.to_owned(), |leader| leader.to_string()),
+            leader.map_or(placeholder.to_owned(), |leader| leader.to_string()),
             list(&partition.replicas),
             if is_unknown {
-                none.to_owned()
+                placeholder.to_owned()
             } else {
                 list(voters)
             },

@@ -5,7 +5,7 @@ use roost_admin::monitor::{Connection, ConnectionRecord, ConnectionTrouble};
 
 use crate::style;
 
-/// `Connected since … at node 2 over mqtt (sas of the device)`.
+/// Formats the connection state, as in `Connected since … at node 2 over mqtt (sas of the device)`.
 pub(super) fn connection_line(connection: &Connection) -> String {
     let mut line = connection.connection_state.clone();
     let since = &connection.connection_state_updated_time;
@@ -34,20 +34,20 @@ pub(super) fn connection_line(connection: &Connection) -> String {
     line
 }
 
-/// `lost at node 2`; empty when there was no connection before.
-pub(super) fn ending_line(connection: &Connection) -> String {
-    let ending = connection.last_disconnect.as_ref();
-    ending.map_or_else(String::new, |ending| {
-        format!("{} at node {}", ending.reason, ending.node)
+/// Formats the last disconnect, as in `lost at node 2`. Returns an empty string if there was none.
+pub(super) fn disconnect_line(connection: &Connection) -> String {
+    let disconnect = connection.last_disconnect.as_ref();
+    disconnect.map_or_else(String::new, |disconnect| {
+        format!("{} at node {}", disconnect.reason, disconnect.node)
     })
 }
 
-/// `taken over 400 times in the last minute: two clients use this id`, or
+/// Formats a recent error, as in `taken over 400 times in the last minute: two clients use this id`, or
 /// `connection refused 3 times, last at …: the token's signature is wrong (401003)`.
-pub(super) fn trouble_line(trouble: &ConnectionTrouble) -> String {
+pub(super) fn error_line(trouble: &ConnectionTrouble) -> String {
     let count = times(trouble.count);
     let last = style::time(&trouble.last_time);
-    let what = match trouble.kind.as_str() {
+    let label = match trouble.kind.as_str() {
         "takenOver" if trouble.count_last_minute > 1 => {
             let count = times(trouble.count_last_minute);
             return format!("taken over {count} in the last minute: two clients use this id");
@@ -63,7 +63,7 @@ pub(super) fn trouble_line(trouble: &ConnectionTrouble) -> String {
     let tracking = trouble.tracking_id.as_ref();
     let tracking = tracking.map_or_else(String::new, |id| format!(", tracking id {id}"));
     format!(
-        "{what} {count}, last at {last}: {} ({}{tracking})",
+        "{label} {count}, last at {last}: {} ({}{tracking})",
         trouble.reason, trouble.error_code
     )
 }
@@ -75,7 +75,7 @@ fn times(count: u32) -> String {
     }
 }
 
-/// A row for each connection, the latest first.
+/// Returns a table of the connections, newest first.
 pub(super) fn history_table(history: &[ConnectionRecord]) -> Table {
     let mut table = Table::new([
         "from",
@@ -104,13 +104,13 @@ pub(super) fn history_table(history: &[ConnectionRecord]) -> Table {
                 Some(name) => format!("{} {name}", credential.kind),
                 None => credential.kind.clone(),
             },
-            end(record),
+            end_reason(record),
         ]);
     }
     table
 }
 
-fn end(record: &ConnectionRecord) -> String {
+fn end_reason(record: &ConnectionRecord) -> String {
     let Some(successor) = &record.replaced_by else {
         return record.reason.clone().unwrap_or_default();
     };
@@ -118,7 +118,7 @@ fn end(record: &ConnectionRecord) -> String {
     format!("taken over by {peer} at node {}", successor.node)
 }
 
-/// A UTC time without its fraction of a second, to keep the table narrow.
+/// Strips the fractional seconds from a UTC time, to keep the table narrow.
 fn whole_seconds(time: &str) -> String {
     time.split_once('.')
         .map_or(time.to_owned(), |(whole, _)| format!("{whole}Z"))
@@ -149,25 +149,26 @@ mod tests {
         assert!(connection_line(&connection).ends_with("(password of the device)"));
         connection.session.as_mut().unwrap().expires_time = Some(AT.to_owned());
         assert!(connection_line(&connection).ends_with("(sas of the module)"));
-        assert_eq!(ending_line(&connection), "lost at node 3");
+        assert_eq!(disconnect_line(&connection), "lost at node 3");
         connection.connection_state = "Disconnected".to_owned();
         connection.connection_state_updated_time = "0001-01-01T00:00:00".to_owned();
         connection.session = None;
         connection.last_disconnect = None;
         assert_eq!(connection_line(&connection), "Disconnected");
-        assert_eq!(ending_line(&connection), "");
+        assert_eq!(disconnect_line(&connection), "");
     }
 
     #[test]
     fn connection_errors_are_described() {
-        let shared = |lately: u32| {
+        let takeover = |last_minute: u32| {
             json!({"kind": "takenOver", "errorCode": 400027, "reason": "another client",
-                "count": 1200, "countLastMinute": lately, "firstTime": AT, "lastTime": AT})
+                "count": 1200, "countLastMinute": last_minute, "firstTime": AT, "lastTime": AT})
         };
         let refused = json!({"kind": "messageRefused", "errorCode": 413001, "reason": "too large",
             "count": 1, "countLastMinute": 0, "firstTime": AT, "lastTime": AT, "trackingId": "t"});
         assert_eq!(
-            [shared(400), shared(0), refused].map(|one| trouble_line(&from_value(one).unwrap())),
+            [takeover(400), takeover(0), refused]
+                .map(|error| error_line(&from_value(error).unwrap())),
             [
                 "taken over 400 times in the last minute: two clients use this id".to_owned(),
                 format!("taken over 1200 times, last at {AT}: two clients used this id"),
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_history_names_who_took_over() {
+    fn the_history_shows_the_replacing_client() {
         let history: Vec<ConnectionRecord> = from_value(json!([
             {"connectedTime": AT, "node": 2, "protocol": "amqp", "peer": "10.0.0.9:2",
                 "authentication": {"type": "policy", "name": "device"}},

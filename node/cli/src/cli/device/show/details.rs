@@ -1,4 +1,4 @@
-//! The fields of an identity that only a terminal shows.
+//! The fields of an identity that are printed only to a terminal.
 
 use roost::output::value_text;
 use roost_model::{EdgeScope, Identity};

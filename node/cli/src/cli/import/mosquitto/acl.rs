@@ -17,7 +17,7 @@ use super::lines::{entries, parse_each};
 pub(super) struct Acl {
     users: BTreeMap<String, Section>,
     patterns: Vec<Rule>,
-    /// By line; `None` for those about a user without a line.
+    /// The warnings with their line numbers. The number is `None` if the user does not appear in the file.
     warnings: BTreeSet<(Option<usize>, String)>,
 }
 
@@ -117,7 +117,7 @@ impl Acl {
 
     /// Removes a user's rules, and returns them with the patterns as the JSON of a valid profile.
     pub(super) fn take_profile(&mut self, user: &str) -> anyhow::Result<Value> {
-        let own = self.users.remove(user).unwrap_or_default();
+        let user_acl = self.users.remove(user).unwrap_or_default();
         let mut profile = json!({
             "description": "Imported from a mosquitto ACL file",
             "connections": "many",
@@ -130,7 +130,7 @@ impl Acl {
             (Access::Write, "publish", "denyPublish"),
             (Access::Read, "subscribe", "denySubscribe"),
         ] {
-            let (granted, denied) = self.templates(user, &own.rules, direction);
+            let (granted, denied) = self.templates(user, &user_acl.rules, direction);
             for (field, templates) in [(grant_field, granted), (deny_field, denied)] {
                 if !templates.is_empty() {
                     profile[field] = json!(templates);
@@ -139,12 +139,12 @@ impl Acl {
         }
         if profile["publish"].is_null() && profile["subscribe"].is_null() {
             self.warnings.insert((
-                own.line,
+                user_acl.line,
                 format!("no rule grants a topic to the user {user:?}"),
             ));
         }
         Profile::from_json(profile.clone())
-            .with_context(|| at_line(own.line, &format!("the rules of the user {user:?}")))?;
+            .with_context(|| at_line(user_acl.line, &format!("the rules of the user {user:?}")))?;
         Ok(profile)
     }
 
@@ -152,11 +152,11 @@ impl Acl {
     fn templates(
         &mut self,
         user: &str,
-        own: &[Rule],
+        user_acl: &[Rule],
         direction: Access,
     ) -> (BTreeSet<String>, BTreeSet<String>) {
-        let grants = || own.iter().filter(|rule| rule.grants(direction));
-        let denials = own.iter().filter(|rule| rule.access == Access::Deny);
+        let grants = || user_acl.iter().filter(|rule| rule.grants(direction));
+        let denials = user_acl.iter().filter(|rule| rule.access == Access::Deny);
         let mut granted: BTreeSet<_> = grants().map(|rule| rule.generalized(user)).collect();
         let mut denied: BTreeSet<_> = denials.map(|rule| rule.generalized(user)).collect();
         for pattern in &self.patterns {
@@ -168,7 +168,7 @@ impl Acl {
             } else if pattern.grants(direction) {
                 granted.insert(pattern.filter.to_string());
             } else if pattern.access == Access::Deny {
-                let filter = pattern.filled(user);
+                let filter = pattern.expanded(user);
                 if grants().any(|rule| rule.filter.covers(&filter)) {
                     continue;
                 }
@@ -185,7 +185,7 @@ impl Acl {
         (granted, denied)
     }
 
-    /// Returns all warnings, including one for each user whose profile was not taken.
+    /// Returns all warnings, including one for each user that was never passed to [`Self::take_profile`].
     pub(super) fn into_warnings(self) -> Vec<String> {
         let mut warnings = self.warnings;
         for (user, section) in self.users {
@@ -202,7 +202,7 @@ impl Acl {
 }
 
 impl Rule {
-    /// Parses `[ACCESS] TOPIC`. A topic with spaces needs the access.
+    /// Parses `[ACCESS] TOPIC`. `ACCESS` is required if the topic contains spaces.
     fn parse(line: usize, text: &str) -> anyhow::Result<Self> {
         let (access, topic) = match split_word(text) {
             (topic, "") | ("readwrite", topic) => (Access::ReadWrite, topic),
@@ -248,7 +248,7 @@ impl Rule {
     }
 
     /// Returns the filter of a pattern for a user with any client id.
-    fn filled(&self, user: &str) -> Filter {
+    fn expanded(&self, user: &str) -> Filter {
         let levels = self.filter.as_str().split('/');
         let levels = levels.map(|level| if level.contains("%c") { "+" } else { level });
         let text = levels.collect::<Vec<_>>().join("/").replace("%u", user);

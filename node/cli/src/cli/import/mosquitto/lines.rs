@@ -18,14 +18,14 @@ pub(super) fn parse_each(
     text: &str,
     mut parse: impl FnMut(usize, &str) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for (number, line) in entries(text) {
         if let Err(error) = parse(number, line) {
-            faults.push(format!("\n  line {number}: {error:#}"));
+            errors.push(format!("\n  line {number}: {error:#}"));
         }
     }
-    let count = faults.len();
-    faults.truncate(MAX_LISTED);
-    anyhow::ensure!(count == 0, "faulty lines: {count}{}", faults.concat());
+    let count = errors.len();
+    errors.truncate(MAX_LISTED);
+    anyhow::ensure!(count == 0, "faulty lines: {count}{}", errors.concat());
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(super) fn parse(
     check: impl Fn(&DeviceId) -> anyhow::Result<()>,
 ) -> anyhow::Result<Vec<User>> {
     // `mosquitto_passwd -U` hashes every line in place, which destroys existing hashes.
-    let advice = if entries(text).any(|(_, line)| has_hash(line)) {
+    let hint = if entries(text).any(|(_, line)| has_hash(line)) {
         "set this user's password with mosquitto_passwd FILE USER"
     } else {
         "for passwords in clear text, run mosquitto_passwd -U FILE first"
@@ -31,7 +31,7 @@ pub(super) fn parse(
     let mut users = Vec::new();
     let mut devices = BTreeSet::new();
     parse_each(text, |_, line| {
-        let user = parse_line(line, advice)?;
+        let user = parse_line(line, hint)?;
         check(&user.device)?;
         let is_new = devices.insert(user.device.clone());
         ensure!(is_new, "the user {} is listed twice", user.device);
@@ -48,7 +48,7 @@ fn has_hash(line: &str) -> bool {
         .is_some_and(|(_, secret)| secret.matches('$').count() >= 3)
 }
 
-fn parse_line(line: &str, advice: &str) -> anyhow::Result<User> {
+fn parse_line(line: &str, hint: &str) -> anyhow::Result<User> {
     let (name, hash) = line.split_once(':').context("expected USER:HASH")?;
     let name = name.trim_end();
     let device = device_of_user(name).with_context(|| {
@@ -58,7 +58,7 @@ fn parse_line(line: &str, advice: &str) -> anyhow::Result<User> {
     let hash = hash
         .trim_start()
         .parse::<PasswordHash>()
-        .map_err(|error| anyhow!("{error}; {advice}"))?;
+        .map_err(|error| anyhow!("{error}; {hint}"))?;
     Ok(User {
         name: name.to_owned(),
         device,
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn every_faulty_line_is_named_and_no_password_is_repeated() {
+    fn every_invalid_line_is_reported_without_its_password() {
         let hash = PasswordHash::of_generated(b"x", [1; 12]);
         let error = error_of(&format!(
             "# users\na:{hash}\nb:hunter2\n:{hash}\na:{hash}\nc d:{hash}"

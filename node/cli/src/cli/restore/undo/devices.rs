@@ -16,10 +16,10 @@ use crate::style;
 use crate::transfer::Import;
 
 /// The file that lists the writes that the hub rejected.
-const ERRORS: &str = "roost-restore.errors";
+const ERROR_FILE: &str = "roost-restore.errors";
 const INCOMPLETE: &str = "the restore is incomplete; run the command again to finish";
 
-/// Lines to import, in a temporary file without a name, because they contain keys.
+/// The lines to import. They are kept in an unnamed temporary file, because they contain keys.
 struct Batch {
     file: BufWriter<File>,
     is_empty: bool,
@@ -133,9 +133,10 @@ impl Batch {
     async fn import(self, client: &ServiceClient, totals: &mut Totals) -> anyhow::Result<()> {
         let mut file = self.file.into_inner()?;
         file.rewind()?;
-        let import = Import::of_temporary(client.clone(), file, Path::new(ERRORS), totals.sent)?;
+        let import =
+            Import::from_temporary(client.clone(), file, Path::new(ERROR_FILE), totals.sent)?;
         let imported = Box::pin(import.run()).await.context(INCOMPLETE)?;
-        totals.sent += imported.all;
+        totals.sent += imported.total;
         totals.failed += imported.failed + imported.unlisted;
         totals.causes.push_str(&imported.causes.to_string());
         Ok(())
@@ -166,7 +167,7 @@ impl Totals {
     fn report(&self, saved: &Saved, policy: Policy) -> anyhow::Result<()> {
         ensure!(
             self.failed == 0,
-            "{} of {} failed; {ERRORS} says which and why, and --dry-run shows what remains{}",
+            "{} of {} failed; {ERROR_FILE} says which and why, and --dry-run shows what remains{}",
             self.failed,
             self.sent,
             self.causes

@@ -18,7 +18,7 @@ use crate::service::ServiceClient;
 
 const CHUNK_BYTES: u64 = 256 << 10;
 
-/// The files of a backup, and the contents of those that were asked for.
+/// The files of a backup, and the contents of those that were requested.
 #[derive(Default)]
 struct SavedFiles {
     rows: BTreeMap<FileName, (PartitionId, StoredFile)>,
@@ -34,24 +34,24 @@ struct Extracted {
 pub(super) fn list(input: &InputArgs) -> anyhow::Result<()> {
     let mut saved = SavedFiles::default();
     let backup = saved.read(input, None)?;
-    let left_out = BTreeSet::from_iter(
+    let omitted = BTreeSet::from_iter(
         backup
             .partitions
             .iter()
-            .flat_map(|one| one.files().missing_names()),
+            .flat_map(|partition| partition.files().missing_names()),
     );
     let mut table = Table::new(["NAME", "SIZE", "MODIFIED", "CONTENT"]);
     for (name, (_, file)) in &saved.rows {
-        let place = match file.object {
+        let location = match file.object {
             Some(_) => "in an object store",
-            None if left_out.contains(name) => "left out",
+            None if omitted.contains(name) => "left out",
             None => "in the backup",
         };
         table.row([
             name.to_string(),
             HumanBytes(file.content.size).to_string(),
             clock::to_the_second(file.modified_at),
-            place.to_owned(),
+            location.to_owned(),
         ]);
     }
     tell!("{table}");
@@ -70,13 +70,13 @@ pub(super) async fn restore(
     let mut uploads = Vec::new();
     for name in BTreeSet::from_iter(names) {
         let (stored, file) = saved.open(name)?;
-        let wanted = roost_admin::File::new(stored.clone(), client.host());
+        let expected = roost_admin::File::new(stored.clone(), client.host());
         let page = client.list_files(name.as_str(), None).await?;
-        let current = page.value.first().filter(|found| found.name == wanted.name);
+        let current = page.value.first().filter(|item| item.name == expected.name);
         if let Some(current) = current {
             let is_untouched =
-                current.etag == wanted.etag && current.last_modified == wanted.last_modified;
-            if is_untouched || current.sha256 == wanted.sha256 {
+                current.etag == expected.etag && current.last_modified == expected.last_modified;
+            if is_untouched || current.sha256 == expected.sha256 {
                 say!("{name} is unchanged");
                 continue;
             }
@@ -85,7 +85,7 @@ pub(super) async fn restore(
                 "the hub has another version of {name}: give --force to replace it; nothing was restored"
             );
         }
-        uploads.push((stored, file, current.map(|found| found.etag.clone())));
+        uploads.push((stored, file, current.map(|item| item.etag.clone())));
     }
     for (stored, file, etag) in uploads {
         let name = &stored.name;
@@ -123,8 +123,8 @@ fn body(mut file: File) -> io::Result<Body> {
 impl SavedFiles {
     /// Reads the named files with their contents, or the rows of all files.
     fn read(&mut self, input: &InputArgs, names: Option<&[FileName]>) -> anyhow::Result<Backup> {
-        input.read(|found| {
-            match found {
+        input.read(|item| {
+            match item {
                 Found::Discard(id) => self.rows.retain(|_, (partition, _)| *partition != id),
                 Found::Rows(id, rows) => {
                     for row in rows {

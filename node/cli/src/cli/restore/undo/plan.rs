@@ -50,7 +50,7 @@ pub(super) enum Scope {
 pub(super) enum Step {
     Devices,
     Modules,
-    /// Gives the devices that are now complete their status.
+    /// Restores the status of the devices that are now complete.
     Finish,
 }
 
@@ -62,7 +62,7 @@ pub(super) struct Change {
     pub(super) line: Option<Value>,
     /// The parts that change in an existing identity.
     pub(super) parts: Vec<&'static str>,
-    /// Each continues a sentence that begins with the name.
+    /// The warnings, each of which is printed after `name`.
     pub(super) warnings: Vec<&'static str>,
 }
 
@@ -74,7 +74,7 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
     let find = |line: &Value| {
         current
             .iter()
-            .find(|one| one["moduleId"] == line["moduleId"])
+            .find(|candidate| candidate["moduleId"] == line["moduleId"])
     };
     let may_create = policy.force || policy.scope == Scope::Missing;
     let Some(existing) = find(device) else {
@@ -91,7 +91,7 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
         may_create && existing["status"] == "disabled" && existing["statusReason"] == UNFINISHED;
     let plan_module = |module: &Value| match find(module) {
         // The hub creates the modules of the Edge runtime itself, with new keys.
-        Some(found) if is_unfinished => {
+        Some(in_hub) if is_unfinished => {
             let policy = Policy {
                 scope: Scope::Everything,
                 force: true,
@@ -99,12 +99,12 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
             };
             Change {
                 warnings: Vec::new(),
-                ..update(policy, module, found)
+                ..update(policy, module, in_hub)
             }
         }
-        Some(found) => update(policy, module, found),
+        Some(in_hub) => update(policy, module, in_hub),
         None if !may_create => Change::deleted(module),
-        None if policy.force || is_unfinished || has_credentials(device, existing) => {
+        None if policy.force || is_unfinished || credentials_match(device, existing) => {
             Change::create(module)
         }
         None => Change::skip(
@@ -113,14 +113,16 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
         ),
     };
     match step {
-        Step::Devices if is_unfinished && has_login(device, existing) => Vec::new(),
+        Step::Devices if is_unfinished && login_matches(device, existing) => Vec::new(),
         Step::Devices if is_unfinished => vec![Change::copy(device, existing, "login", &["mqtt"])],
         Step::Devices => vec![update(policy, device, existing)],
         Step::Modules => modules.iter().map(plan_module).collect(),
         Step::Finish if is_unfinished => {
-            let is_restored =
-                |module: &Value| find(module).is_some_and(|found| has_credentials(module, found));
-            if policy.is_dry_run || (has_login(device, existing) && modules.iter().all(is_restored))
+            let is_restored = |module: &Value| {
+                find(module).is_some_and(|in_hub| credentials_match(module, in_hub))
+            };
+            if policy.is_dry_run
+                || (login_matches(device, existing) && modules.iter().all(is_restored))
             {
                 vec![Change::copy(
                     device,
@@ -158,7 +160,7 @@ pub(super) fn overwrite(saved: &Value, current: Option<&Value>) -> Change {
         change
             .warnings
             .push("gets the keys of the backup, even if they were replaced");
-    } else if !has_credentials(saved, current) {
+    } else if !credentials_match(saved, current) {
         change.warnings.push(OLD_CREDENTIALS);
     }
     if !saved["mqtt"].is_null() {
@@ -293,7 +295,7 @@ impl Change {
         if (force || !enables) && status.iter().any(|&field| saved[field] != current[field]) {
             self.copy_fields(saved, current, "status", &status);
         }
-        if has_credentials(saved, current) && has_login(saved, current) {
+        if credentials_match(saved, current) && login_matches(saved, current) {
             return;
         }
         if force {
@@ -306,12 +308,12 @@ impl Change {
     }
 }
 
-fn has_credentials(saved: &Value, current: &Value) -> bool {
+fn credentials_match(saved: &Value, current: &Value) -> bool {
     saved["authentication"] == current["authentication"]
 }
 
 /// Returns whether the hub has every field of the saved login. An import cannot remove fields.
-fn has_login(saved: &Value, current: &Value) -> bool {
+fn login_matches(saved: &Value, current: &Value) -> bool {
     let mut fields = saved["mqtt"].as_object().into_iter().flatten();
     fields.all(|(name, value)| value.is_null() || current["mqtt"][name] == *value)
 }
@@ -323,10 +325,10 @@ fn parent(line: &Value) -> Option<String> {
 }
 
 fn without_metadata(section: &Value) -> Value {
-    let members = section.as_object().into_iter().flatten();
-    let members = members.filter(|(name, _)| !matches!(name.as_str(), "$metadata" | "$version"));
+    let fields = section.as_object().into_iter().flatten();
+    let fields = fields.filter(|(name, _)| !matches!(name.as_str(), "$metadata" | "$version"));
     Value::Object(
-        members
+        fields
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect(),
     )

@@ -76,10 +76,10 @@ struct Selection<'a> {
 
 impl Selection<'_> {
     fn matches(&self, device: &SavedDevice) -> bool {
-        let own = device.identities.first();
-        own.is_some_and(|own| {
+        let identity = device.identities.first();
+        identity.is_some_and(|identity| {
             self.condition
-                .is_none_or(|condition| condition.matches(own))
+                .is_none_or(|condition| condition.matches(identity))
         })
     }
 
@@ -89,10 +89,10 @@ impl Selection<'_> {
         row: &BackupRow,
         devices: &mut BTreeMap<DeviceId, SavedDevice>,
     ) -> anyhow::Result<()> {
-        let is_wanted = |id: &DeviceId| self.ids.is_empty() || self.ids.contains(id);
+        let is_selected = |id: &DeviceId| self.ids.is_empty() || self.ids.contains(id);
         if let Some(record) = row.identity()? {
             let is_connection = record.managed_by.as_deref() == Some(CLIENT_MODULE_OWNER);
-            if is_wanted(&record.identity.device) && !is_connection {
+            if is_selected(&record.identity.device) && !is_connection {
                 let device = devices.entry(record.identity.device.clone()).or_default();
                 let twin = Twin::default();
                 device.identities.reserve_exact(1);
@@ -105,7 +105,7 @@ impl Selection<'_> {
                     devices.remove(&identity.device);
                 }
             }
-        } else if let Some((id, login)) = row.login()?.filter(|(id, _)| is_wanted(id)) {
+        } else if let Some((id, login)) = row.login()?.filter(|(id, _)| is_selected(id)) {
             devices.entry(id).or_default().login = Some(login);
         }
         Ok(())
@@ -116,11 +116,11 @@ impl Saved {
     pub(super) fn print(&self) {
         let mut table = Table::new(["DEVICE", "STATUS", "AUTHENTICATION", "MODULES"]);
         for (id, device) in &self.devices {
-            if let Some((own, modules)) = device.identities.split_first() {
+            if let Some((identity, modules)) = device.identities.split_first() {
                 table.row([
                     id.to_string(),
-                    own.record.status.name().to_owned(),
-                    own.record.authentication.type_name().to_owned(),
+                    identity.record.status.name().to_owned(),
+                    identity.record.authentication.type_name().to_owned(),
                     modules.len().to_string(),
                 ]);
             }
@@ -135,7 +135,7 @@ impl SavedDevice {
         let found = self
             .identities
             .iter_mut()
-            .find(|one| one.record.identity == *identity);
+            .find(|entry| entry.record.identity == *identity);
         if let (Some(found), Some(bytes)) = (found, twin.bytes()) {
             found.twin = Twin::new(bytes.to_vec().into())?;
         }
@@ -150,7 +150,7 @@ impl SavedDevice {
     pub(super) fn names(&self) -> impl Iterator<Item = String> {
         self.identities
             .iter()
-            .map(|one| one.record.identity.to_string())
+            .map(|entry| entry.record.identity.to_string())
     }
 
     /// Returns the export lines of the device and its modules. Twin versions are advanced, because the device may have
@@ -158,8 +158,8 @@ impl SavedDevice {
     pub(super) fn lines(&self, id: &DeviceId) -> anyhow::Result<Vec<Value>> {
         let now = clock::after(Duration::ZERO);
         let mut identities = self.identities.clone();
-        for one in &mut identities {
-            one.twin = Twin::new(fork_twin(&one.twin, now).into())?;
+        for entry in &mut identities {
+            entry.twin = Twin::new(fork_twin(&entry.twin, now).into())?;
         }
         let logins = BTreeMap::from_iter(self.login.clone().map(|login| (id.clone(), login)));
         let text = roost_http::export_lines_with_logins(identities, logins)?;
