@@ -27,10 +27,10 @@ pub struct Broker {
 impl Broker {
     /// Starts the broker. Its background work ends with `shutdown`.
     pub fn start(edge: Edge, shutdown: CancellationToken) -> Self {
-        let sweeping = shutdown
+        let sweep_task = shutdown
             .clone()
             .run_until_cancelled_owned(sweep::run(edge.clone()));
-        edge.runtime().spawn(sweeping);
+        edge.runtime().spawn(sweep_task);
         Self {
             edge,
             hubs: Arc::default(),
@@ -61,7 +61,7 @@ impl Broker {
         for next in others {
             match Box::pin(self.open(candidate, request.clone(), will_expiry)).await {
                 Err(refusal) if refusal.code() == ErrorCode::IotHubUnauthorized => candidate = next,
-                opened => return opened,
+                result => return result,
             }
         }
         Box::pin(self.open(candidate, request, will_expiry)).await

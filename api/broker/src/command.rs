@@ -18,7 +18,7 @@ use crate::message::to_publish;
 use crate::profile::{Rights, get_profile};
 
 /// Checks a cloud-to-device message with the property `mqtt-topic` against the profile of its device. Other messages,
-/// and those to devices without a profile, pass.
+/// and messages to devices without a profile, are always accepted.
 ///
 /// # Errors
 /// 400004 for an invalid topic, or one that the device cannot subscribe to.
@@ -74,7 +74,7 @@ fn topic_of(message: &Event) -> Option<&str> {
     Some(topic.as_deref().unwrap_or_default())
 }
 
-/// A queued message as a publish; none if it has no valid topic.
+/// Converts a queued message to a publish. Returns `None` if it has no valid topic.
 pub(crate) fn command_message(mut message: Event) -> Option<Publish> {
     let topic = topic_of(&message)
         .filter(|topic| check_topic(topic).is_ok())?
@@ -90,7 +90,7 @@ pub(crate) fn command_message(mut message: Event) -> Option<Publish> {
 
 /// Returns the (profile, device id) pairs whose command templates match `topic`. The caller must check that the device
 /// has that profile.
-pub(crate) fn queueing_devices<'a>(
+pub(crate) fn command_targets<'a>(
     settings: &'a Settings,
     topic: &'a str,
 ) -> impl Iterator<Item = (&'a str, &'a str)> {

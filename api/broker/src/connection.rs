@@ -31,7 +31,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::children::Children;
-use self::mapping::OpenMethods;
+use self::mapping::PendingMethods;
 pub use self::outgoing::{Acknowledgement, Handshake, Outgoing};
 pub use self::publish::Receipt;
 use self::replay::Replay;
@@ -49,7 +49,7 @@ use crate::shared::{Membership, SharedMessage};
 use crate::subscription::{Subscription, SubscriptionOptions};
 use crate::tail::Subscriber;
 
-/// The session of a plain MQTT client. Its protocol calls it from one task.
+/// The session of a plain MQTT client. The protocol layer calls it from one task.
 ///
 /// Dropping it without [`Connection::close`] counts as a lost connection.
 #[derive(Debug)]
@@ -76,21 +76,21 @@ pub struct Connection {
     subscription_bytes: usize,
     /// Sorted by filter.
     subscriptions: Vec<Subscription>,
-    /// None before the first subscription.
+    /// `None` before the first subscription.
     subscriber: Option<Subscriber>,
     shared: Option<Box<SharedSubscriptions>>,
     /// The channels that the session is subscribed to.
     channels: Channels,
 
-    /// Messages that go out before all others.
+    /// Messages that are sent before all others.
     ready: VecDeque<Outgoing>,
-    /// The retained messages of new subscriptions, which go out before live ones.
+    /// The retained messages of new subscriptions, which are sent before live ones.
     replays: VecDeque<Replay>,
     /// Whether the last call of [`Connection::try_next`] may have left messages.
     may_have_more: bool,
     window: Window,
     commands: Commands,
-    methods: OpenMethods,
+    methods: PendingMethods,
     /// The version of the desired properties that was sent last.
     desired_version: u64,
     children: Option<Box<Children>>,
@@ -111,7 +111,7 @@ struct SharedSubscription {
 }
 
 impl Connection {
-    /// Returns the device, or the module that stands for this connection.
+    /// Returns the device, or the module that represents this connection.
     pub fn identity(&self) -> &Identity {
         self.session.identity()
     }
@@ -131,7 +131,7 @@ impl Connection {
         self.is_resumed
     }
 
-    /// How long the session outlives the connection.
+    /// Returns how long the session outlives the connection.
     pub fn session_expiry(&self) -> Duration {
         self.saver
             .as_ref()
@@ -140,11 +140,11 @@ impl Connection {
 
     /// Changes the expiry of a kept session, as a DISCONNECT packet may.
     pub fn set_session_expiry(&mut self, expiry: Duration) {
-        let longest = self.hub.settings().mqtt.max_session_expiry_seconds;
+        let max_expiry = self.hub.settings().mqtt.max_session_expiry_seconds;
         if self.is_kept()
             && let Some(saver) = &mut self.saver
         {
-            saver.kept.expiry = expiry.min(Duration::from_secs(longest.into()));
+            saver.kept.expiry = expiry.min(Duration::from_secs(max_expiry.into()));
         }
     }
 
@@ -158,8 +158,8 @@ impl Connection {
         self.session.max_message_bytes()
     }
 
-    /// Returns whether the profile wants refused publishes acknowledged and dropped, where the protocol has no other
-    /// response than to close the connection.
+    /// Returns whether the profile requires a refused publish to be acknowledged and dropped. This applies if the
+    /// protocol could otherwise only close the connection.
     pub fn drops_refused(&self) -> bool {
         self.profile.drops_denied()
     }
@@ -178,7 +178,7 @@ impl Connection {
         note_refusal(&self.session, kind, refusal);
     }
 
-    /// Sets why the connection ends, also for its children. See [`Session::set_close_cause`].
+    /// Sets the close cause of the connection and its children. See [`Session::set_close_cause`].
     pub fn set_close_cause(&self, cause: impl std::fmt::Display) {
         self.session.set_close_cause(&cause);
         for child in self
@@ -194,16 +194,17 @@ impl Connection {
 
     /// Updates the list of subscriptions that operators see.
     fn show_subscriptions(&self) {
-        let own = self
+        let unshared = self
             .subscriptions
             .iter()
-            .map(|one| (one.filter.as_str(), one.options.qos));
+            .map(|subscription| (subscription.filter.as_str(), subscription.options.qos));
         let members = self.shared.iter().flat_map(|shared| &shared.members);
-        let shared = members.map(|one| (&*one.name, one.options.qos));
-        self.session.show_subscriptions(shared.chain(own).collect());
+        let shared = members.map(|subscription| (&*subscription.name, subscription.options.qos));
+        self.session
+            .show_subscriptions(shared.chain(unshared).collect());
     }
 
-    /// Makes [`Self::close`] publish the will at once, if this node would have to wait out its delay.
+    /// Makes [`Self::close`] publish the will at once, if this node would otherwise have to wait for the will delay.
     pub fn cancel_will_delay(&mut self) {
         self.will_delay = Duration::ZERO;
     }
@@ -259,12 +260,12 @@ impl Connection {
             .take()
             .into_iter()
             .flat_map(|shared| shared.members);
-        let left = join_all(
+        let leave_all = join_all(
             members
                 .map(|member| member.membership.leave(expiry))
                 .collect::<Vec<_>>(),
         );
-        left.await;
+        leave_all.await;
         if let Err(error) = saved {
             let hub = self.hub_label();
             let id = self.identity();

@@ -23,7 +23,7 @@ pub(crate) struct StoredEntry {
 }
 
 impl StoredEntry {
-    /// An entry in the partition that `name` hashes to.
+    /// Returns an entry in the partition that `name` hashes to.
     pub(crate) fn named(client: &HubClient, name: &str, key: Key) -> Self {
         debug_assert_eq!(key.partition_name().as_deref(), Some(name));
         Self {
@@ -50,7 +50,7 @@ impl StoredEntry {
             .transpose()
     }
 
-    /// Replaces the value with the result of `change`; `None` stands for no entry. `change` runs again after a
+    /// Replaces the value with the result of `change`; `None` means no entry. `change` runs again after a
     /// conflict. An unchanged value is not written.
     pub(crate) async fn update<T: Encode + Decode<()>, R>(
         &self,
@@ -116,7 +116,7 @@ impl StoredEntry {
     }
 }
 
-/// Returns whether the cluster is at level 7, where sessions keep their messages in flight.
+/// Returns whether the cluster is at level 7, where sessions store their in-flight messages.
 pub(crate) fn is_upgraded(client: &HubClient) -> bool {
     client.level() >= Level::V0_4
 }

@@ -54,7 +54,7 @@ impl Filter {
     /// Parses a filter.
     ///
     /// # Errors
-    /// The first rule that it breaks.
+    /// Returns the first syntax rule that the filter violates.
     pub fn parse(text: &str) -> Result<Self, InvalidTopic> {
         if text.is_empty() {
             return Err(InvalidTopic::Empty);
@@ -111,7 +111,7 @@ impl Filter {
                     break;
                 }
                 (Some("+"), Some(level)) | (Some(level), Some("+")) => levels.push(level),
-                (Some(one), Some(another)) if one == another => levels.push(one),
+                (Some(first), Some(second)) if first == second => levels.push(first),
                 _ => return None,
             }
         }
@@ -223,7 +223,7 @@ pub(crate) mod tests {
         all
     }
 
-    /// Every filter of up to three levels over a small alphabet.
+    /// Returns every filter of up to three levels over a small alphabet.
     pub(crate) fn all_filters() -> Vec<Filter> {
         let texts = paths(&["a", "$s", "", "+", "#"]);
         texts
@@ -239,7 +239,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn filters_match_as_the_standard_says() {
+    fn filters_match_according_to_the_mqtt_standard() {
         for (filter, topic, expected) in [
             ("a/#", "a", true),
             ("a/#", "a/b/c", true),
@@ -257,17 +257,17 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_intersection_matches_what_both_filters_match() {
+    fn an_intersection_matches_the_topics_common_to_both_filters() {
         let filters = all_filters();
         let topics = all_topics();
-        for one in &filters {
-            for another in &filters {
-                let both = one.intersect(another);
+        for first in &filters {
+            for second in &filters {
+                let both = first.intersect(second);
                 for topic in &topics {
                     assert_eq!(
                         both.as_ref().is_some_and(|both| both.matches(topic)),
-                        one.matches(topic) && another.matches(topic),
-                        "{one} {another} {topic}"
+                        first.matches(topic) && second.matches(topic),
+                        "{first} {second} {topic}"
                     );
                 }
             }

@@ -1,4 +1,4 @@
-//! When a device's rights last changed. A kept session uses new rights only for later messages.
+//! Records when a device's rights last changed. A kept session uses new rights only for later messages.
 
 use roost_actors::HubClient;
 use roost_edge::Refusal;

@@ -72,29 +72,29 @@ impl Hub {
         let mqtt = client.mqtt_settings();
         let retention = client.configuration()?.0.retention.age;
         let mut profiles = BTreeMap::new();
-        let mut before = current.profiles.clone();
+        let mut stale = current.profiles.clone();
         for (name, etag) in profile_versions(client) {
-            let mut active = match before.get(&name) {
+            let mut active = match stale.get(&name) {
                 Some(old) if old.etag == etag => old.clone(),
                 old => {
                     let Some(named) = get_profile(client, &name)? else {
                         continue;
                     };
-                    let kept = old
+                    let unchanged = old
                         .filter(|old| old.profile.has_same_rules(&named.profile))
                         .cloned();
-                    let active = kept.unwrap_or_else(|| ActiveProfile::new(named.profile));
+                    let active = unchanged.unwrap_or_else(|| ActiveProfile::new(named.profile));
                     ActiveProfile {
                         etag: named.etag,
                         ..active
                     }
                 }
             };
-            if before
+            if stale
                 .get(&name)
                 .is_some_and(|old| Arc::ptr_eq(&old.profile, &active.profile))
             {
-                before.remove(&name);
+                stale.remove(&name);
             }
             if !mqtt.plaintext {
                 active.plaintext_revoked.cancel();
@@ -103,7 +103,7 @@ impl Hub {
             }
             profiles.insert(name, active);
         }
-        for changed in before.values() {
+        for changed in stale.values() {
             changed.revoked.cancel();
         }
         let queueing = profiles

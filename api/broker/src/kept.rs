@@ -18,12 +18,13 @@ pub(crate) use self::rights::KeptRights;
 pub(crate) use self::rows::ReceiptRow;
 use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
-    KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, Stored,
+    KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, StoredSession,
 };
 use crate::entry::{StoredEntry, is_upgraded};
 use crate::{shared, task};
 
-/// A connected session is saved this often at least, so that the entry of one whose node has died expires.
+/// Maximum interval between saves of a connected session. Each save extends the expiry, so the entry expires if the
+/// node crashes.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// How long a connection waits for its predecessor's last save, which never comes after a crash.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -68,7 +69,7 @@ impl KeptSession {
         self.fence.1
     }
 
-    /// Takes the stored session over, or discards it. Returns it if it is resumed.
+    /// Takes over or discards the stored session. Returns the session if it is resumed.
     ///
     /// # Errors
     /// 403002 when the hub has reached its limit of `stream` sessions, 400027 if a later connection has the session.
@@ -77,7 +78,7 @@ impl KeptSession {
         session: &Session,
         clean_start: bool,
         max_streams: usize,
-    ) -> Result<Option<Stored>, Refusal> {
+    ) -> Result<Option<StoredSession>, Refusal> {
         let is_kept = !self.expiry.is_zero();
         if is_kept && self.is_stream {
             Box::pin(quota::acquire(&self.edge, &self.identity, max_streams)).await?;
@@ -90,8 +91,8 @@ impl KeptSession {
             if let Some(reason) = session.closed().now_or_never() {
                 return Err(Refusal::from(reason));
             }
-            let before = before.map(Stored::from_bytes).transpose()?;
-            // This node may have stalled since the attach, and not know of the takeover yet.
+            let before = before.map(StoredSession::from_bytes).transpose()?;
+            // This node may have stalled since the attach, and may not have detected the takeover yet.
             if before
                 .as_ref()
                 .is_some_and(|stored| stored.fence.0 > self.fence.0)
@@ -133,7 +134,7 @@ impl KeptSession {
         Ok(Some(before))
     }
 
-    fn can_resume(&self, stored: &Stored) -> bool {
+    fn can_resume(&self, stored: &StoredSession) -> bool {
         // A claim whose response was lost finds the session that it has created.
         let is_new = stored.id() == Some(self.fence.0) && stored.subscriptions.is_empty();
         !is_new && stored.is_persistent() && stored.expires_at > self.edge.now()
@@ -143,7 +144,7 @@ impl KeptSession {
     async fn await_handover(&self) -> Result<(), Refusal> {
         let started_at = Instant::now();
         loop {
-            let stored = Stored::read(self.edge.client(), &self.identity).await?;
+            let stored = StoredSession::read(self.edge.client(), &self.identity).await?;
             let is_in_use = stored.is_some_and(|stored| {
                 let is_idle =
                     stored.subscriptions.is_empty() && stored.progress.deliveries.is_empty();
@@ -157,7 +158,7 @@ impl KeptSession {
         }
     }
 
-    fn claimed(&self, mut stored: Stored) -> Stored {
+    fn claimed(&self, mut stored: StoredSession) -> StoredSession {
         stored.fence = self.fence;
         stored.expires_at = self.expires_at(true);
         match &mut stored.extension {
@@ -198,8 +199,8 @@ impl KeptSession {
         let identity = self.identity.clone();
         let fence = self.fence;
         let has_ended = self.expiry.is_zero() && !is_connected;
-        let releases = has_ended && self.is_stream;
-        let stored = Stored {
+        let releases_slot = has_ended && self.is_stream;
+        let stored = StoredSession {
             fence,
             expires_at: self.expires_at(is_connected),
             subscriptions,
@@ -209,7 +210,7 @@ impl KeptSession {
         async move {
             let entry = StoredEntry::of_session(edge.client(), &identity);
             let saved = entry.update_bytes(|bytes| {
-                let before = bytes.map(Stored::from_bytes).transpose()?;
+                let before = bytes.map(StoredSession::from_bytes).transpose()?;
                 match before.filter(|before| before.fence.0 == fence.0) {
                     Some(before) if before.fence < fence => {
                         Ok(((!has_ended).then(|| stored.to_bytes()), ()))
@@ -219,7 +220,7 @@ impl KeptSession {
                 }
             });
             let (etag, ()) = saved.await?;
-            if releases {
+            if releases_slot {
                 quota::release(&edge, &identity).await?;
             }
             Ok(etag)
@@ -265,7 +266,7 @@ fn taken_over() -> Refusal {
 
 /// Returns `true` if `value` encodes an expired session.
 pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
-    Stored::from_bytes(value).is_ok_and(|stored| stored.expires_at <= now)
+    StoredSession::from_bytes(value).is_ok_and(|stored| stored.expires_at <= now)
 }
 
 /// Deletes the remaining entries of sessions that have ended.

@@ -1,6 +1,6 @@
-//! The broker behind plain MQTT: devices with their own topics. It is independent of packets and sockets.
+//! The broker for plain MQTT devices, which use their own topics. It is independent of packets and sockets.
 //!
-//! The log is the broker: a publish is an event, and subscribers read the log.
+//! Each publish is stored as an event, and subscribers read the log.
 //!
 //! ```text
 //!  Connection::publish ─► Session::send ─► the publisher's partition

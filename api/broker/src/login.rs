@@ -73,11 +73,11 @@ pub fn hash_password(password: &str) -> Result<PasswordHash, Refusal> {
     }
     let mut salt = [0; 12];
     let filled = SystemRandom::new().fill(&mut salt);
-    filled.map_err(|_| Refusal::new(ErrorCode::ServerError, "the system gives no random bytes"))?;
+    filled.map_err(|_| Refusal::new(ErrorCode::ServerError, "cannot generate random bytes"))?;
     Ok(PasswordHash::of_chosen(password.as_bytes(), salt))
 }
 
-/// Changes a device's login, and returns it. Connections that it no longer admits are cut when this returns.
+/// Changes a device's login, and returns it. Connections that it no longer allows are closed when this returns.
 ///
 /// # Errors
 /// As [`LoginChange::check`]; 404001 when there is no such device.
@@ -105,9 +105,12 @@ pub async fn change_login(
     };
     let mut attempts = 1;
     loop {
-        let read = client.login(device).await?;
-        let login = apply(read.login.clone());
-        if read.login.is_some_and(|old| old.profile != login.profile) {
+        let current = client.login(device).await?;
+        let login = apply(current.login.clone());
+        if current
+            .login
+            .is_some_and(|old| old.profile != login.profile)
+        {
             record_for_device(client, device).await?;
             if let Some(profile) = &login.profile {
                 Box::pin(copy_rules_for(client, device, profile)).await?;
@@ -116,7 +119,7 @@ pub async fn change_login(
         let write = (
             device.clone(),
             login.clone(),
-            Precondition::Matches(read.etag),
+            Precondition::Matches(current.etag),
         );
         match client.set_logins(vec![write]).await.pop() {
             Some(Err(error))
@@ -156,7 +159,7 @@ pub(crate) async fn make_gateway(client: &HubClient, device: &DeviceId) -> Resul
     Ok(())
 }
 
-/// Returns the logins of those devices that have one. They must be of one partition.
+/// Returns the logins of those devices that have one. They must all belong to the same partition.
 ///
 /// # Errors
 /// 503001 when the partition has no leader.
@@ -177,13 +180,13 @@ pub async fn read_logins(
     let mut logins = BTreeMap::new();
     for (device, entry) in devices.into_iter().zip(entries) {
         if let Some(entry) = entry {
-            let damaged = |error| {
+            let decode_error = |error| {
                 Refusal::new(
                     ErrorCode::ServerError,
                     format!("cannot read the login of {device}: {error}"),
                 )
             };
-            let (_, login) = codec::decode(plain::VERSION, &entry.value).map_err(damaged)?;
+            let (_, login) = codec::decode(plain::VERSION, &entry.value).map_err(decode_error)?;
             logins.insert(device, login);
         }
     }

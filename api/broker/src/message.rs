@@ -1,4 +1,4 @@
-//! An event as a subscriber sees it.
+//! Converts events to messages for subscribers.
 
 use bytes::Bytes;
 use roost_actors::StoredEvent;
@@ -10,9 +10,9 @@ use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 
 /// The property that links the event of a command to its queued copy. Clients can neither set nor see it.
 pub(crate) const COMMAND_PROPERTY: &str = "mqtt-command";
-/// Bytes that a queued message takes beside its content.
+/// The memory that a queued message uses in addition to its content.
 const OVERHEAD_BYTES: usize = 256;
-/// Bytes of the longest string in a packet (MQTT 5.0, 1.5.4).
+/// Maximum length of a string in a packet (MQTT 5.0, 1.5.4).
 const MAX_STRING_BYTES: usize = 65_535;
 
 /// A message in the log.
@@ -107,7 +107,7 @@ pub(crate) fn topic_level(name: &str) -> String {
         .fold(name.to_owned(), |name, (from, to)| name.replace(from, to))
 }
 
-/// An event as a message of QoS 1. Properties that MQTT cannot carry are left out.
+/// Converts an event to a QoS 1 message. Properties that MQTT cannot carry are left out.
 pub(crate) fn to_publish(topic: String, event: Event) -> Publish {
     let fits = |text: &str| text.len() <= MAX_STRING_BYTES && !text.contains('\0');
     let content_type = event.system_property(SystemProperty::ContentType);

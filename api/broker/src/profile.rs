@@ -43,14 +43,14 @@ pub struct Profile {
     pub(crate) create_children: bool,
 }
 
-/// What the hub keeps of a session while its client is offline.
+/// The session state that the hub keeps while a client is offline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Offline {
     #[default]
     None,
-    /// Its filters; commands wait in the device's queue.
+    /// The session's filters; commands wait in the device's queue.
     Queue,
-    /// Its filters, and a cursor in each partition.
+    /// The session's filters, and a cursor in each partition.
     Stream,
 }
 
@@ -97,7 +97,7 @@ impl Profile {
     }
 
     /// Returns whether two profiles differ at most in their description, the order of their permissions, and the
-    /// defaults that they spell out.
+    /// defaults that they set explicitly.
     pub(crate) fn has_same_rules(&self, other: &Self) -> bool {
         self == other || self.normalized() == other.normalized()
     }
@@ -117,13 +117,13 @@ impl Profile {
         rules
     }
 
-    /// Describes what a device's topic is mapped to.
+    /// Describes the mappings that apply to a device's topic.
     pub fn mappings(&self, device: &DeviceId, topic: &str) -> Vec<String> {
         let mut mappings = Vec::new();
-        let mut describe = |template: &Template, what: &str| {
+        let mut describe = |template: &Template, target: &str| {
             if let Some(captures) = template.capture_for(device.as_str(), topic) {
                 mappings.push(format!(
-                    "{what} of {}",
+                    "{target} of {}",
                     captures.child.unwrap_or(device.as_str())
                 ));
             }

@@ -15,7 +15,7 @@ use crate::metrics;
 
 /// A tombstone stays this long, so that it outlives every older row that was still being written.
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
-/// Topics whose rows are removed together.
+/// The number of rows that are removed in one batch.
 const REMOVAL_BATCH: usize = 256;
 /// The size at which a batch is removed early, because its rows are held in memory.
 const REMOVAL_BYTES: usize = 4 << 20;
@@ -61,7 +61,7 @@ struct Page {
 }
 
 impl RetainedScan {
-    /// A scan of the topics after `after` that match a filter.
+    /// Creates a scan of the topics after `after` that match a filter.
     pub fn new(edge: Edge, filter: Filter, after: Option<String>) -> Self {
         Self::of_filters(edge, vec![filter], after)
     }
@@ -179,11 +179,11 @@ pub async fn delete_retained(edge: &Edge, topic: &str) -> Result<bool, Refusal> 
     let mut rows = Merge::new(client, topic.to_owned(), None)
         .next_topic(client)
         .await?;
-    let Some(winner) = rows.pop().filter(|(_, row)| row.topic == topic) else {
+    let Some(newest) = rows.pop().filter(|(_, row)| row.topic == topic) else {
         return Ok(false);
     };
-    let existed = live_message(&winner.1, edge.now()).is_some();
-    remove_in_order(client, &mut rows, &mut vec![winner]).await?;
+    let existed = live_message(&newest.1, edge.now()).is_some();
+    remove_in_order(client, &mut rows, &mut vec![newest]).await?;
     Ok(existed)
 }
 
@@ -192,42 +192,44 @@ pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
     let client = edge.client();
     let started_at = edge.now();
     let mut merge = Merge::new(client, String::new(), None);
-    let mut losers: Vec<Row> = Vec::new();
-    let mut winners: Vec<Row> = Vec::new();
+    let mut superseded: Vec<Row> = Vec::new();
+    let mut newest_rows: Vec<Row> = Vec::new();
     loop {
         let mut rows = merge.next_topic(client).await?;
-        let Some((partition, winner)) = rows.pop() else {
-            return remove_in_order(client, &mut losers, &mut winners).await;
+        let Some((partition, newest)) = rows.pop() else {
+            return remove_in_order(client, &mut superseded, &mut newest_rows).await;
         };
-        losers.append(&mut rows);
-        if started_at.since(winner.enqueued_at) > TOMBSTONE_GRACE
-            && live_message(&winner, started_at).is_none()
+        superseded.append(&mut rows);
+        if started_at.since(newest.enqueued_at) > TOMBSTONE_GRACE
+            && live_message(&newest, started_at).is_none()
         {
-            winners.push((partition, winner));
+            newest_rows.push((partition, newest));
         }
-        let batch = losers.iter().chain(&winners);
+        let batch = superseded.iter().chain(&newest_rows);
         let bytes: usize = batch.map(|(_, row)| row.record.raw().len()).sum();
-        if losers.len() + winners.len() >= REMOVAL_BATCH || bytes >= REMOVAL_BYTES {
-            remove_in_order(client, &mut losers, &mut winners).await?;
+        if superseded.len() + newest_rows.len() >= REMOVAL_BATCH || bytes >= REMOVAL_BYTES {
+            remove_in_order(client, &mut superseded, &mut newest_rows).await?;
         }
     }
 }
 
-/// Deletes the rows of both lists. Superseded rows (`losers`) go first, because one that outlived the newest row would
+/// Deletes the rows of both lists. Superseded rows are deleted first, because one that outlived the newest row would
 /// be delivered.
 async fn remove_in_order(
     client: &HubClient,
-    losers: &mut Vec<Row>,
-    winners: &mut Vec<Row>,
+    superseded: &mut Vec<Row>,
+    newest_rows: &mut Vec<Row>,
 ) -> Result<(), Refusal> {
-    for rows in [std::mem::take(losers), std::mem::take(winners)] {
+    for rows in [std::mem::take(superseded), std::mem::take(newest_rows)] {
         for partition in client.partitions() {
-            let own = rows.iter().filter(|(home, _)| *home == partition);
-            let own: Vec<_> = own
+            let partition_rows = rows
+                .iter()
+                .filter(|(row_partition, _)| *row_partition == partition);
+            let partition_rows: Vec<_> = partition_rows
                 .map(|(_, row)| (row.topic.clone(), row.sequence))
                 .collect();
-            if !own.is_empty() {
-                client.remove_retained(partition, own).await?;
+            if !partition_rows.is_empty() {
+                client.remove_retained(partition, partition_rows).await?;
             }
         }
         metrics::swept("retained", rows.len());

@@ -27,7 +27,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The first byte of a group's key.
 pub(crate) const GROUP_TAG: u8 = roost_model::quota::SHARED_GROUP_TAG;
 
-/// A connection's part in a shared subscription. Dropping it ends the membership.
+/// A connection's membership in a shared subscription. Dropping it ends the membership.
 #[derive(Debug)]
 pub(crate) struct Membership {
     /// Signals the member to leave, with its session expiry.
@@ -53,7 +53,7 @@ struct Participant {
     member: Member,
     entry: StoredEntry,
     /// The ends of the partitions when the member joined.
-    began_at: Vec<u64>,
+    start_offsets: Vec<u64>,
     readers: BTreeMap<usize, PartitionReader>,
 }
 
@@ -77,11 +77,11 @@ impl Membership {
             join: Arc::new(join),
             member,
             entry,
-            began_at: ends.to_vec(),
+            start_offsets: ends.to_vec(),
             readers: BTreeMap::new(),
         };
-        let (leave, leaving) = oneshot::channel();
-        let task = tokio::spawn(participant.run(leaving));
+        let (leave, leave_rx) = oneshot::channel();
+        let task = tokio::spawn(participant.run(leave_rx));
         Ok(Self { leave, task })
     }
 
@@ -93,7 +93,7 @@ impl Membership {
 }
 
 impl Participant {
-    async fn run(mut self, mut leaving: oneshot::Receiver<Duration>) {
+    async fn run(mut self, mut leave_rx: oneshot::Receiver<Duration>) {
         let mut renewed_at = Instant::now();
         let expiry = loop {
             let started_at = Instant::now();
@@ -105,7 +105,7 @@ impl Participant {
             }
             tokio::select! {
                 biased;
-                expiry = &mut leaving => break expiry.unwrap_or(self.member.session_expiry),
+                expiry = &mut leave_rx => break expiry.unwrap_or(self.member.session_expiry),
                 () = sleep(RENEWAL_INTERVAL) => {}
             }
         };
@@ -126,8 +126,8 @@ impl Participant {
         let renewed = self.entry.update(|group: Option<Group>| {
             let mut group = group.unwrap_or_default();
             if group.has_no_cursors() {
-                // The group was removed while this member was cut off.
-                group.join(&self.member, &self.began_at, self.edge.now());
+                // The group was removed while this member could not reach the partition.
+                group.join(&self.member, &self.start_offsets, self.edge.now());
             }
             let assignments = group.renew(&self.member, &reports, self.edge.now());
             Ok((Some(group), assignments))
@@ -136,14 +136,17 @@ impl Participant {
         for released in reports.iter().filter(|report| report.releases) {
             self.readers.remove(&released.partition);
         }
-        self.readers
-            .retain(|partition, _| assignments.iter().any(|held| held.partition == *partition));
-        for held in assignments {
-            let reader = self.readers.entry(held.partition).or_insert_with(|| {
-                let partition = PartitionId(held.partition as u16);
-                PartitionReader::start(self.edge.client(), &self.join, partition, held.cursor)
+        self.readers.retain(|partition, _| {
+            assignments
+                .iter()
+                .any(|assignment| assignment.partition == *partition)
+        });
+        for assignment in assignments {
+            let reader = self.readers.entry(assignment.partition).or_insert_with(|| {
+                let partition = PartitionId(assignment.partition as u16);
+                PartitionReader::start(self.edge.client(), &self.join, partition, assignment.cursor)
             });
-            if held.is_surplus {
+            if assignment.is_surplus {
                 reader.stop();
             }
         }
@@ -172,14 +175,14 @@ async fn leave(
     member: &Member,
     reports: &[Report],
 ) -> Result<(), Refusal> {
-    let left = entry.update(|mut group: Option<Group>| {
+    let update = entry.update(|mut group: Option<Group>| {
         let now = edge.now();
         if let Some(group) = &mut group {
             group.leave(member, reports, now);
         }
         Ok((group.filter(|group| !group.is_expired(now)), ()))
     });
-    left.await
+    update.await
 }
 
 /// Returns `true` if `value` encodes a group whose sessions have all expired.

@@ -47,7 +47,7 @@ pub(crate) struct Subscription {
 
 impl Subscription {
     /// Returns whether an event was stored after the subscription began.
-    pub(crate) fn precedes(&self, partition: PartitionId, sequence: u64) -> bool {
+    pub(crate) fn started_before_event(&self, partition: PartitionId, sequence: u64) -> bool {
         let from = self.from.get(usize::from(partition.get()));
         from.is_none_or(|from| *from <= sequence)
     }
@@ -59,7 +59,7 @@ impl AsRef<str> for Subscription {
     }
 }
 
-/// Returns whether an event lies before `ends`. Every event lies before an empty slice.
+/// Returns whether an event lies before `ends`. Always `true` if `ends` is empty.
 pub(crate) fn is_before(ends: &[u64], partition: PartitionId, sequence: u64) -> bool {
     ends.get(usize::from(partition.get()))
         .is_none_or(|end| sequence < *end)
@@ -91,7 +91,7 @@ pub(crate) fn merge_by_identifier(matching: &mut Vec<SubscriptionOptions>) {
     matching.sort_by_key(|options| options.qos);
 }
 
-/// Splits what a client wrote into a share name, if it has one, and a filter.
+/// Splits a subscription string into a share name, if it has one, and a filter.
 pub(crate) fn parse_filter(text: &str) -> Result<(Option<&str>, Filter), Refusal> {
     let invalid = |problem: String| {
         let reason = format!("invalid filter {:?}: {problem}", excerpt(text));

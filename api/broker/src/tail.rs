@@ -1,4 +1,5 @@
-//! The tails of a hub's partitions at this node, which fill the feeds of its subscribers.
+//! Tails: one task per partition that reads new events and adds them to the queue (feed) of each matching subscriber on
+//! this node.
 //!
 //! A tail reads applied events only, so its position never passes a later read barrier. A subscriber that enters the
 //! trie first and takes a barrier afterwards therefore gets every event from that barrier on.
@@ -32,7 +33,7 @@ use crate::trie::Trie;
 
 /// Maximum number of events per read.
 const PAGE_EVENTS: usize = 512;
-/// Events that are dispatched under one lock.
+/// The number of events that are dispatched under one lock.
 const DISPATCH_EVENTS: usize = 32;
 /// How long one read waits for events.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,8 +71,8 @@ impl Tails {
         })
     }
 
-    /// Returns the ends of all partitions at a moment after this call began. Concurrent callers share one barrier. The
-    /// tails run when it returns, if there are subscribers.
+    /// Returns the ends of all partitions at a moment after this call began. Concurrent callers share one barrier. If
+    /// there are subscribers, the tails are running when this returns.
     pub(crate) async fn barrier(self: &Arc<Self>) -> Result<Cursors, Refusal> {
         let started_before = self.barriers_started.load(Ordering::SeqCst);
         let tails = Arc::clone(self);
@@ -128,18 +129,18 @@ impl Tails {
         !state.feeds.is_empty()
     }
 
-    /// Hands the events of a page to the matching feeds. Returns the tail's new position.
+    /// Passes the events of a page to the matching feeds. Returns the tail's new position.
     fn dispatch(self: &Arc<Self>, partition: PartitionId, from: u64, page: &EventPage) -> u64 {
         if has_gap(page, from) {
             // Each feed finds the gap by itself, and handles it as its session requires.
             for feed in self.state.lock().feeds.values() {
-                if feed.fall_behind(partition, from) {
+                if feed.mark_lagging(partition, from) {
                     catch_up::start(self, feed);
                 }
             }
         }
         let next = page.next.get().max(from);
-        if self.skip_if_all_behind(partition, next) {
+        if self.skip_if_all_lagging(partition, next) {
             return next;
         }
         for events in page.events.chunks(DISPATCH_EVENTS) {
@@ -161,22 +162,22 @@ impl Tails {
 
     /// Advances a tail to `next` if every feed reads the partition by itself. A feed rejoins under the same lock, and
     /// only at the tail's position, so it misses nothing.
-    fn skip_if_all_behind(&self, partition: PartitionId, next: u64) -> bool {
+    fn skip_if_all_lagging(&self, partition: PartitionId, next: u64) -> bool {
         let mut state = self.state.lock();
-        let are_behind = state
+        let all_lagging = state
             .feeds
             .values()
-            .all(|feed| feed.state.lock().behind.contains_key(&partition));
-        if are_behind {
+            .all(|feed| feed.state.lock().lagging.contains_key(&partition));
+        if all_lagging {
             state.positions.insert(partition, next);
         }
-        are_behind
+        all_lagging
     }
 
     fn offer(self: &Arc<Self>, trie: &Trie<Arc<Feed>>, message: Message) {
-        let mut is_wanted = false;
-        trie.visit(&message.publish.topic, &mut |_| is_wanted = true);
-        if !is_wanted {
+        let mut has_subscriber = false;
+        trie.visit(&message.publish.topic, &mut |_| has_subscriber = true);
+        if !has_subscriber {
             return;
         }
         let message = Arc::new(message.detached());
@@ -206,7 +207,7 @@ pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
     page.start().min(page.info.begin_sequence).get() > from
 }
 
-/// Returns whether `cursor` stands for the beginning of a partition that a restore has added. Its first offset is
+/// Returns whether `cursor` refers to the beginning of a partition that a restore has added. Its first offset is
 /// unknown, so a gap does not show that events expired.
 pub(crate) fn starts_added_partition(client: &HubClient, cursor: u64) -> bool {
     cursor == 0 && client.former_partitions() != FormerPartitions::default()

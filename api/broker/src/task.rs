@@ -1,4 +1,4 @@
-//! Work on the hub's runtime, for callers on the threads of a protocol.
+//! Runs futures on the hub's runtime for callers on protocol threads.
 
 use roost_actors::HubClient;
 use roost_edge::Refusal;
@@ -15,7 +15,7 @@ pub(crate) fn spawn<T: Send + 'static>(
     AbortOnDropHandle::new(client.spawn(work))
 }
 
-/// Runs `work` to its end, whether the caller waits or not.
+/// Runs `work` to completion, even if the returned future is dropped.
 pub(crate) fn run<T, F>(
     client: &HubClient,
     work: F,

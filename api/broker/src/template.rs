@@ -79,7 +79,7 @@ impl Template {
         Filter::parse(&self.render(values)).ok()
     }
 
-    /// Matches a topic, and returns the levels that stand for the placeholders.
+    /// Matches a topic, and returns the levels that match the placeholders.
     pub(crate) fn capture<'t>(&self, topic: &'t str) -> Option<Captures<'t>> {
         if topic.starts_with('$') && !self.as_str().starts_with('$') {
             return None;

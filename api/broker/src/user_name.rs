@@ -15,7 +15,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'.')
     .remove(b'_')
     .remove(b'@');
-/// Valid in the ids of existing devices, but not of new ones.
+/// These characters are valid in the ids of existing devices, but not of new ones.
 const WILDCARDS: [char; 2] = ['+', '#'];
 
 /// Returns the id of a user's device: the name itself if a new device can have that id, and otherwise the
@@ -46,8 +46,8 @@ pub(crate) async fn resolve_wildcards(
     if !name.as_str().contains(WILDCARDS) {
         return Ok(name);
     }
-    let found = Box::pin(client.login(&name)).await;
-    match found {
+    let result = Box::pin(client.login(&name)).await;
+    match result {
         Ok(view) if view.login.is_some() => Ok(name),
         Err(error) if error.code() != ErrorCode::DeviceNotFound => Err(error.into()),
         _ => Ok(device_of_user(name.as_str()).unwrap_or(name)),
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_encoded_only_if_necessary_and_reads_back() {
+    fn a_name_is_encoded_only_if_necessary_and_round_trips() {
         for (name, id) in [
             ("lamp:1", "lamp:1"),
             ("%41", "%41"),

@@ -1,4 +1,4 @@
-//! Operators' changes, kept in the hub for 90 days.
+//! Audit records of operators' changes. The hub keeps them for 90 days.
 //!
 //! ```text
 //!  a request ─► Change ─┬─► this node's feed in memory ─► OpenTelemetry
@@ -17,7 +17,7 @@ use roost_model::feed::{Category, Operation, Severity};
 pub(crate) use log::{AuditLog, LogKind};
 pub(crate) use writer::AuditWriter;
 
-/// Bytes of a change's details that the audit log keeps.
+/// Maximum size of a change's details in the audit log.
 const MAX_DETAILS_BYTES: usize = 2048;
 
 /// A request that changes a hub or the cluster, or shows secrets.
@@ -25,16 +25,16 @@ const MAX_DETAILS_BYTES: usize = 2048;
 pub struct Change {
     /// For example `put policy`.
     pub action: &'static str,
-    /// The name of what is changed; may be empty.
+    /// The name of the changed resource; may be empty.
     pub name: String,
     /// The new values; never a secret.
     pub details: Option<String>,
     /// `done`, `done in part`, `refused`, `broken off` or `unknown`.
     pub result: &'static str,
-    /// `policy NAME` or `device ID`; none if no credential was accepted.
+    /// The caller, as `policy NAME` or `device ID`. `None` if no credential was accepted.
     pub by: Option<String>,
     pub peer: String,
-    /// The parts that succeeded and those that failed.
+    /// The number of items that succeeded and the number that failed.
     pub counts: Option<(u64, u64)>,
     pub code: Option<u32>,
     pub tracking_id: Option<String>,
@@ -81,7 +81,8 @@ impl Change {
         self.by.is_some() && !self.is_by_device() && self.result != "refused"
     }
 
-    /// Selects the log. Frequent changes have their own, so that they cannot evict changes to permissions and settings.
+    /// Selects the log. Frequent changes have a separate log, so that they cannot evict changes to permissions and
+    /// settings.
     fn log_kind(&self) -> LogKind {
         const FREQUENT: &[&str] = &[
             "device",
@@ -156,7 +157,7 @@ impl Change {
         operation
     }
 
-    /// The device and module that the action is about, from a name such as `lamp-7/filter`.
+    /// Returns the device and module that the action affects, parsed from a name such as `lamp-7/filter`.
     fn identity(&self) -> (Option<String>, Option<String>) {
         let mut parts = self
             .name
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn only_unrefused_operator_changes_are_durable_and_others_stay_in_the_feed() {
+    fn only_accepted_operator_changes_are_stored_in_the_audit_log() {
         for (by, result, is_durable) in [
             (Some("policy iothubowner"), "done", true),
             (Some("policy clusteroperator"), "unknown", true),
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_of_identities_name_them_and_have_their_own_log() {
+    fn identity_changes_record_the_identity_and_use_the_frequent_log() {
         let module = change("delete module", None, "done");
         assert_eq!(
             module.identity(),

@@ -17,12 +17,13 @@ const LAG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often expired changes are deleted.
 const TRIM_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Does a node's background work for all its hubs, until it is dropped. Call it once.
+/// Runs a node's background work for all hubs until the future is dropped. Call it once.
 pub async fn run(edge: Edge) {
     tokio::join!(measure_lag(&edge), trim_audit_logs(&edge));
 }
 
-/// Each node publishes the partitions that it leads, so that a sum over the nodes counts each once.
+/// Updates the lag gauges of the partitions that this node leads, so that a sum over all nodes counts each partition
+/// once.
 async fn measure_lag(edge: &Edge) {
     let mut published = BTreeSet::<LagSeries>::new();
     loop {
@@ -32,8 +33,8 @@ async fn measure_lag(edge: &Edge) {
             publish_lag(&hub, &mut current).await;
         }
         // The recorder cannot remove a series.
-        for gone in published.difference(&current) {
-            gone.set(0, Some(0.0));
+        for stale in published.difference(&current) {
+            stale.set(0, Some(0.0));
         }
         published = current;
     }

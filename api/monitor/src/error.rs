@@ -1,4 +1,4 @@
-//! The error of all readers of this crate.
+//! The error type of this crate.
 
 use roost_actors::HubError;
 use roost_model::ErrorCode;
@@ -25,7 +25,7 @@ impl MonitorError {
         MonitorError::new(ErrorCode::ServiceUnavailable, reason)
     }
 
-    /// The service's error code.
+    /// Returns the service's error code.
     pub fn code(&self) -> ErrorCode {
         self.code
     }

@@ -16,14 +16,14 @@ use tokio::time::timeout;
 
 use crate::audit::{AuditLog, LogKind};
 use crate::error::MonitorError;
-use crate::merge::{Batch, Cursor, Entry, Merge, Opening, Source as _, Start, Tails};
-use crate::viewers::Viewer;
+use crate::merge::{Batch, Cursor, Entry, Merge, Source as _, SourceStart, Start, Tails};
+use crate::viewers::ReaderPermit;
 pub use filter::FeedFilter;
 pub(crate) use source::FeedSource;
 
 /// The memory limit of each source's tail buffer.
 const TAIL_BYTES: usize = 1 << 20;
-/// How long a new reader waits for a source before it begins without it.
+/// How long a new reader waits for a source before treating it as unavailable.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One reader of the feed.
@@ -31,13 +31,13 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct FeedReader {
     hub: HubClient,
     merge: Merge<FeedSource>,
-    viewer: Viewer,
+    permit: ReaderPermit,
 }
 
 impl FeedReader {
     pub(crate) async fn open(
         hub: &HubClient,
-        (tails, viewer): (Arc<Tails<FeedSource>>, Viewer),
+        (tails, permit): (Arc<Tails<FeedSource>>, ReaderPermit),
         (filter, permissions): (FeedFilter, Permissions),
         start: &Start,
         rate: Option<NonZeroU32>,
@@ -60,41 +60,47 @@ impl FeedReader {
             );
         }
         let now = hub.unit().cluster().clock().now();
-        let openings = join_all(sources.into_iter().map(|source| opening(source, start))).await;
+        let source_starts = join_all(
+            sources
+                .into_iter()
+                .map(|source| source_start(source, start)),
+        )
+        .await;
         let after = match start {
             Start::After(time) => Some(*time),
             Start::Cursor(cursor) => cursor.position(Cursor::TIME_KEY).map(Timestamp),
             // An unavailable source is later read from its start, so filter out its older entries by time.
-            Start::Latest | Start::Last(_) => {
-                openings.iter().any(|one| one.end.is_err()).then_some(now)
-            }
+            Start::Latest | Start::Last(_) => source_starts
+                .iter()
+                .any(|candidate| candidate.end.is_err())
+                .then_some(now),
             Start::Earliest => None,
         };
         let filter = Box::new(move |entry: &Entry<Operation>| filter.matches(&entry.item));
         let mut merge = Merge::new(tails, TAIL_BYTES, filter, rate);
-        merge.open(openings, start).await;
+        merge.open(source_starts, start).await;
         if let Some(time) = after {
             merge.begin_after(time);
         }
         let hub = hub.clone();
-        Ok(FeedReader { hub, merge, viewer })
+        Ok(FeedReader { hub, merge, permit })
     }
 
-    /// The position before the first batch.
+    /// Returns the position before the first batch.
     pub fn position(&mut self) -> StreamPosition {
         self.merge.take_position()
     }
 
     /// Reads up to `max` records, and waits up to `wait` for the first. Not cancel-safe.
     pub async fn next(&mut self, max: usize, wait: Duration) -> Batch<monitor::Operation> {
-        self.follow_membership();
+        self.sync_nodes();
         let batch = self.merge.next(max, wait).await;
-        self.viewer.count_skipped(batch.position.skipped);
+        self.permit.count_skipped(batch.position.skipped);
         batch.map(|entry| monitor::Operation::from(&entry.item))
     }
 
     /// Adds newly joined nodes, reading them from the start, and drops removed ones.
-    fn follow_membership(&mut self) {
+    fn sync_nodes(&mut self) {
         let nodes = self.hub.nodes();
         self.merge.retain(|source| match source {
             FeedSource::Node(_, node) => nodes.contains(node),
@@ -102,9 +108,9 @@ impl FeedReader {
         });
         for node in nodes {
             let is_node =
-                |source: &FeedSource| matches!(source, FeedSource::Node(_, read) if *read == node);
+                |source: &FeedSource| matches!(source, FeedSource::Node(_, id) if *id == node);
             if !self.merge.sources().any(is_node) {
-                self.merge.add(Opening {
+                self.merge.add(SourceStart {
                     source: FeedSource::Node(self.hub.clone(), node),
                     position: 0,
                     floor: 0,
@@ -115,9 +121,9 @@ impl FeedReader {
     }
 }
 
-async fn opening(source: FeedSource, start: &Start) -> Opening<FeedSource> {
+async fn source_start(source: FeedSource, start: &Start) -> SourceStart<FeedSource> {
     let bounds = timeout(OPEN_TIMEOUT, source.bounds()).await;
-    let bounds = bounds.unwrap_or_else(|_| Err(MonitorError::unavailable("no answer in time")));
+    let bounds = bounds.unwrap_or_else(|_| Err(MonitorError::unavailable("the request timed out")));
     let (floor, end) = *bounds.as_ref().unwrap_or(&(0, 0));
     let position = match start {
         Start::Latest | Start::Last(_) => end,
@@ -129,7 +135,7 @@ async fn opening(source: FeedSource, start: &Start) -> Opening<FeedSource> {
             .unwrap_or(floor),
     };
     let end = bounds.map(|(_, end)| end);
-    Opening {
+    SourceStart {
         source,
         position,
         floor,

@@ -1,7 +1,7 @@
 //! Consumer lag: how far each consumer group is behind the end of each partition.
 //!
-//! A group's position is its checkpoint in the hub. Without one it is what the hub has sent to the group's slowest
-//! attached reader, or else to the reader that left last.
+//! A group's position is its checkpoint in the hub. Without a checkpoint, it is the last event sent to the group's
+//! slowest attached reader, or else to the reader that detached last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -22,8 +22,8 @@ const CONCURRENT_READS: usize = 8;
 /// The times of the oldest unread events, kept from one computation to the next.
 pub(crate) type EventTimes = BTreeMap<(PartitionId, u64), Timestamp>;
 
-/// Surveys the nodes, and then finds the gaps ahead of the consumer groups. Each step may take `timeout`. Gaps that are
-/// not found by then count as events.
+/// Collects the nodes' reports, and then finds the gaps ahead of the consumer groups. Each step may take `timeout`.
+/// Gaps that are not found by then count as events.
 pub(crate) async fn survey_with_gaps(hub: &HubClient, timeout: Duration) -> Survey {
     let mut survey = Survey::of(hub, timeout).await;
     let deadline = Instant::now() + timeout;
@@ -53,29 +53,29 @@ fn unread_ranges(hub: &HubClient, survey: &Survey) -> Vec<(PartitionId, Range<u6
     ranges
 }
 
-/// Computes all groups' lag in the partitions selected by `wants`. Ages not read by `deadline` stay unknown.
+/// Computes all groups' lag in the partitions selected by `include`. Ages not read by `deadline` stay unknown.
 pub(crate) async fn consumer_lag(
     hub: &HubClient,
     survey: &Survey,
-    wants: impl Fn(PartitionId) -> bool,
+    include: impl Fn(PartitionId) -> bool,
     times: &mut EventTimes,
     deadline: Instant,
 ) -> Vec<ConsumerGroupLag> {
     let replicas: Vec<_> = survey
         .partitions()
-        .filter(|replica| wants(replica.partition))
+        .filter(|replica| include(replica.partition))
         .collect();
     let mut groups: Vec<(String, Vec<PartitionLag>)> = Vec::new();
     for group in hub.consumer_groups() {
-        let known = replicas
+        let lags = replicas
             .iter()
             .filter_map(|replica| partition_lag(survey, replica, &group));
-        let known = known.collect();
-        groups.push((group, known));
+        let lags = lags.collect();
+        groups.push((group, lags));
     }
     let key = |lag: &PartitionLag| (PartitionId(lag.partition), lag.next_sequence_number);
-    let behind = groups.iter().flat_map(|(_, partitions)| partitions);
-    let oldest = behind.filter(|lag| lag.events > 0).map(key).collect();
+    let all_lags = groups.iter().flat_map(|(_, partitions)| partitions);
+    let oldest = all_lags.filter(|lag| lag.events > 0).map(key).collect();
     update_times(hub, oldest, times, deadline).await;
     for lag in groups.iter_mut().flat_map(|(_, partitions)| partitions) {
         if lag.events > 0 {
@@ -90,7 +90,7 @@ pub(crate) async fn consumer_lag(
         .collect()
 }
 
-/// Returns the unread events of all groups whose position is known.
+/// Counts the unread events of all groups whose position is known.
 pub(crate) fn unread_events(hub: &HubClient, survey: &Survey) -> u64 {
     let mut events = 0;
     for group in hub.consumer_groups() {
@@ -121,17 +121,17 @@ fn partition_lag(survey: &Survey, replica: &ReplicaReport, group: &str) -> Optio
         let last = departed.iter().max_by_key(|reader| reader.left_at)?;
         (LagBasis::Departed, last.next, last.left_at)
     };
-    let kept = next.max(replica.begin_sequence).get();
+    let first_unread = next.max(replica.begin_sequence).get();
     let skipped = survey.gaps.get(&replica.partition);
     let skipped = skipped.map(Vec::as_slice).unwrap_or_default();
     Some(PartitionLag {
         partition: replica.partition.get(),
         basis,
-        next_sequence_number: kept,
-        events: gaps::count_events(kept..replica.next_sequence.get(), skipped),
+        next_sequence_number: first_unread,
+        events: gaps::count_events(first_unread..replica.next_sequence.get(), skipped),
         age_seconds: Some(0.0),
         expired_events: if basis == LagBasis::Checkpoint {
-            kept - next.get()
+            first_unread - next.get()
         } else {
             0
         },

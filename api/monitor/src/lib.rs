@@ -1,4 +1,4 @@
-//! Monitoring of a hub over all its nodes and partitions, whatever the protocol that shows it.
+//! Monitoring of a hub over all its nodes and partitions, independent of any protocol.
 //!
 //! | module | content |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | `audit`, `request` | operators' changes and back ends' requests as records |
 //! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
 //! | `gaps` | the sequence numbers that a restore skipped, which are not lag |
-//! | `problems` | the list of what needs attention |
+//! | `problems` | the problems that need an operator's attention |
 //! | `duties` | background work: gauges and expiry |
 
 mod audit;

@@ -39,23 +39,23 @@ const CATCH_UP_SLICE: Duration = Duration::from_secs(1);
 /// The minimum interval between scans of the tails.
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 /// The minimum interval between scans for a rate-limited reader.
-const RATED_SCAN_INTERVAL: Duration = Duration::from_millis(250);
+const RATE_LIMITED_SCAN_INTERVAL: Duration = Duration::from_millis(250);
 /// The read budget of [`Start::Last`], over all sources.
 const MAX_LOOK_BACK_BYTES: usize = 64 << 20;
 
 /// Where a merged stream begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Start {
-    /// With new entries only.
+    /// Starts with new entries only.
     #[default]
     Latest,
-    /// With the oldest entry that is kept.
+    /// Starts at the oldest retained entry.
     Earliest,
-    /// With the entries after this time.
+    /// Starts with the entries after this time.
     After(Timestamp),
-    /// With this many of the newest entries that match.
+    /// Starts with this many of the newest entries that match.
     Last(usize),
-    /// Where an earlier reader stopped.
+    /// Resumes where an earlier reader stopped.
     Cursor(Cursor),
 }
 
@@ -69,7 +69,7 @@ pub struct Batch<T> {
 
 /// A source and its bounds at the time that a reader opens it.
 #[derive(Debug)]
-pub(crate) struct Opening<S> {
+pub(crate) struct SourceStart<S> {
     pub(crate) source: S,
     /// Where the reader begins.
     pub(crate) position: u64,
@@ -82,7 +82,7 @@ pub(crate) struct Opening<S> {
 pub(crate) struct Merge<S: Source> {
     tails: Arc<Tails<S>>,
     tail_bytes: usize,
-    news: watch::Receiver<()>,
+    updates: watch::Receiver<()>,
     inputs: Vec<Input<S>>,
     filter: Box<Filter<S::Item>>,
     rate: Option<TokenBucket>,
@@ -90,10 +90,10 @@ pub(crate) struct Merge<S: Source> {
     exempt: usize,
     after: Option<Timestamp>,
     /// The input that is filled first, so that none starves when the buffers are full.
-    turn: usize,
+    first_input: usize,
     next_scan: Instant,
     skipped: u64,
-    /// The unavailable sources that the last batch named.
+    /// The unavailable sources that the last batch reported.
     unavailable: Vec<String>,
 }
 
@@ -114,7 +114,7 @@ impl<S: Source> Merge<S> {
     ) -> Self {
         let rate = rate.map(|rate| f64::from(rate.get()));
         Merge {
-            news: tails.subscribe(),
+            updates: tails.subscribe(),
             tails,
             tail_bytes,
             inputs: Vec::new(),
@@ -122,7 +122,7 @@ impl<S: Source> Merge<S> {
             rate: rate.map(|rate| TokenBucket::new(rate, rate, Instant::now().into_std())),
             exempt: 0,
             after: None,
-            turn: 0,
+            first_input: 0,
             next_scan: Instant::now(),
             skipped: 0,
             unavailable: Vec::new(),
@@ -130,15 +130,15 @@ impl<S: Source> Merge<S> {
     }
 
     /// Adds the initial sources. For [`Start::Last`], also loads their newest matching entries.
-    pub(crate) async fn open(&mut self, openings: Vec<Opening<S>>, start: &Start) {
-        let max_bytes = MAX_LOOK_BACK_BYTES / openings.len().max(1);
-        for opening in openings {
-            let limits = (opening.floor, max_bytes);
-            self.add(opening);
+    pub(crate) async fn open(&mut self, source_starts: Vec<SourceStart<S>>, start: &Start) {
+        let max_bytes = MAX_LOOK_BACK_BYTES / source_starts.len().max(1);
+        for source_start in source_starts {
+            let limits = (source_start.floor, max_bytes);
+            self.add(source_start);
             if let (Start::Last(count), Some(input)) = (start, self.inputs.last_mut()) {
                 let catch_up = &self.tails.catch_up;
                 self.skipped += input
-                    .look_back(*count, limits, &*self.filter, catch_up)
+                    .load_last(*count, limits, &*self.filter, catch_up)
                     .await;
                 self.keep_newest(*count);
             }
@@ -146,15 +146,17 @@ impl<S: Source> Merge<S> {
         self.exempt = self.buffered();
     }
 
-    pub(crate) fn add(&mut self, opening: Opening<S>) {
-        let tail = self
-            .tails
-            .open(opening.source.clone(), opening.end.clone(), self.tail_bytes);
+    pub(crate) fn add(&mut self, source_start: SourceStart<S>) {
+        let tail = self.tails.open(
+            source_start.source.clone(),
+            source_start.end.clone(),
+            self.tail_bytes,
+        );
         self.inputs.push(Input::new(
-            opening.source,
+            source_start.source,
             tail,
-            opening.position,
-            opening.end,
+            source_start.position,
+            source_start.end,
         ));
     }
 
@@ -189,7 +191,7 @@ impl<S: Source> Merge<S> {
         let mut bytes = 0;
         loop {
             sleep_until(self.next_scan).await;
-            self.news.mark_unchanged();
+            self.updates.mark_unchanged();
             let has_advanced = self.fill().await;
             while entries.len() < max
                 && bytes < MAX_BATCH_BYTES
@@ -200,22 +202,22 @@ impl<S: Source> Merge<S> {
             }
             let is_full = entries.len() >= max || bytes >= MAX_BATCH_BYTES;
             let is_behind = self.inputs.iter().any(Input::is_behind);
-            let has_news =
+            let has_updates =
                 !entries.is_empty() || self.skipped > 0 || self.unavailable != self.failing();
-            let mut time_limit = if has_news { Duration::ZERO } else { wait };
+            let mut time_limit = if has_updates { Duration::ZERO } else { wait };
             if is_behind {
                 time_limit = time_limit.max(CATCH_UP_SLICE);
             }
-            let is_hurried = (is_behind && has_advanced) || (is_full && self.buffered() > 0);
-            self.next_scan = Instant::now() + self.scan_interval(is_hurried);
+            let should_rescan = (is_behind && has_advanced) || (is_full && self.buffered() > 0);
+            self.next_scan = Instant::now() + self.scan_interval(should_rescan);
             if is_full || started.elapsed() >= time_limit {
                 let position = self.take_position();
                 return Batch { entries, position };
             }
-            if !is_hurried && self.buffered() == 0 {
+            if !should_rescan && self.buffered() == 0 {
                 // Wake periodically even without a notification, to retry failed sources.
                 let until = (started + time_limit).min(Instant::now() + CATCH_UP_SLICE);
-                let _ = timeout_at(until, self.news.changed()).await;
+                let _ = timeout_at(until, self.updates.changed()).await;
             }
         }
     }
@@ -231,10 +233,10 @@ impl<S: Source> Merge<S> {
         }
     }
 
-    fn scan_interval(&self, is_hurried: bool) -> Duration {
-        match (is_hurried, &self.rate) {
+    fn scan_interval(&self, should_rescan: bool) -> Duration {
+        match (should_rescan, &self.rate) {
             (true, _) => Duration::ZERO,
-            (false, Some(_)) => RATED_SCAN_INTERVAL,
+            (false, Some(_)) => RATE_LIMITED_SCAN_INTERVAL,
             (false, None) => SCAN_INTERVAL,
         }
     }
@@ -244,12 +246,12 @@ impl<S: Source> Merge<S> {
         let count = self.inputs.len();
         let may_skip = self.rate.is_some();
         let mut has_advanced = false;
-        self.turn = self.turn.wrapping_add(1);
+        self.first_input = self.first_input.wrapping_add(1);
         for index in (0..count)
-            .map(|step| (self.turn % count + step) % count)
+            .map(|step| (self.first_input % count + step) % count)
             .collect::<Vec<_>>()
         {
-            let has_room = self.inputs[index].buffer.is_empty() && !self.is_crowded();
+            let has_room = self.inputs[index].buffer.is_empty() && !self.is_over_capacity();
             if has_room || may_skip {
                 let input = &mut self.inputs[index];
                 let before = input.scanned;
@@ -266,10 +268,11 @@ impl<S: Source> Merge<S> {
         has_advanced
     }
 
-    /// The oldest buffered entry, unless a source that is still to be scanned may have an older one.
+    /// Removes and returns the oldest buffered entry, unless a source that is still to be scanned may have an older
+    /// one.
     fn pop_in_order(&mut self) -> Option<Shared<S>> {
-        let is_awaited = |input: &Input<S>| input.buffer.is_empty() && input.is_behind();
-        let must_wait = self.inputs.iter().any(is_awaited) && !self.is_crowded();
+        let needs_scan = |input: &Input<S>| input.buffer.is_empty() && input.is_behind();
+        let must_wait = self.inputs.iter().any(needs_scan) && !self.is_over_capacity();
         if must_wait || self.buffered() == 0 {
             return None;
         }
@@ -284,21 +287,21 @@ impl<S: Source> Merge<S> {
     }
 
     fn pop_oldest(&mut self) -> Option<Shared<S>> {
-        let waiting = self
+        let non_empty = self
             .inputs
             .iter_mut()
             .filter(|input| !input.buffer.is_empty());
-        waiting
+        non_empty
             .min_by_key(|input| input.buffer.front().map(|entry| entry.time))?
             .pop()
     }
 
     /// Drops the oldest entries until at most `count` remain and they fit the byte limit. Returns the number dropped.
     fn keep_newest(&mut self, count: usize) -> u64 {
-        let mut left = self.buffered();
+        let mut remaining = self.buffered();
         let mut dropped = 0;
-        while (left > count || self.is_crowded()) && self.pop_oldest().is_some() {
-            left -= 1;
+        while (remaining > count || self.is_over_capacity()) && self.pop_oldest().is_some() {
+            remaining -= 1;
             dropped += 1;
         }
         dropped
@@ -308,7 +311,7 @@ impl<S: Source> Merge<S> {
         self.inputs.iter().map(|input| input.buffer.len()).sum()
     }
 
-    fn is_crowded(&self) -> bool {
+    fn is_over_capacity(&self) -> bool {
         let bytes = self.inputs.iter().map(|input| input.buffered_bytes);
         bytes.sum::<usize>() > MAX_BUFFERED_BYTES
     }

@@ -9,7 +9,7 @@ const STREAM_SKIPPED: &str = "roost_merged_stream_skipped_total";
 const CHANGES: &str = "roost_audit_changes_total";
 const EXPORTED: &str = "roost_otlp_records_total";
 
-/// Registers the names, units and meanings, for the endpoint's HELP lines.
+/// Registers the metric descriptions.
 pub fn describe() {
     describe_gauge!(
         LAG_EVENTS,
@@ -69,7 +69,7 @@ impl StreamMetrics {
 }
 
 impl LagSeries {
-    /// Without `seconds` the age keeps its last value.
+    /// Sets the gauges. If `seconds` is `None`, the age keeps its last value.
     pub(crate) fn set(&self, events: u64, seconds: Option<f64>) {
         let labels = [
             ("hub", self.hub.clone()),
@@ -86,7 +86,7 @@ impl LagSeries {
 
 pub(crate) fn changes_stored(hub: &str, count: usize) {
     counter!(CHANGES, "hub" => hub.to_owned(), "result" => "stored").increment(count as u64);
-    // So that the first loss shows as an increase.
+    // Initialize the counter, so that the first loss shows as an increase.
     changes_lost(hub, 0);
 }
 

@@ -14,10 +14,10 @@ use crate::audit::{AuditWriter, Change};
 use crate::error::MonitorError;
 use crate::feed::{FeedFilter, FeedReader, FeedSource};
 use crate::merge::{Start, Tails};
-use crate::overview::{self, Overviews};
-use crate::problems::Problems;
+use crate::overview::{self, OverviewCache};
+use crate::problems::ProblemCache;
 use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
-use crate::viewers::Viewers;
+use crate::viewers::ReaderLimit;
 
 /// The entry point to monitoring. Cheap to clone. Every method takes a pinned [`Edge`] and sees only that hub.
 #[derive(Debug, Clone, Default)]
@@ -25,15 +25,15 @@ pub struct Monitor {
     hubs: Arc<Mutex<BTreeMap<UnitId, Arc<HubMonitor>>>>,
 }
 
-/// Made on first use, and dropped when the hub is deleted.
+/// The state of one hub. It is created on first use, and dropped when the hub is deleted.
 #[derive(Debug)]
 struct HubMonitor {
     partitions: Arc<Tails<Partition>>,
-    telemetry_viewers: Viewers,
+    telemetry_limit: ReaderLimit,
     feeds: Arc<Tails<FeedSource>>,
-    feed_viewers: Viewers,
-    overviews: Overviews,
-    problems: Problems,
+    feed_limit: ReaderLimit,
+    overviews: OverviewCache,
+    problems: ProblemCache,
     audit: AuditWriter,
 }
 
@@ -68,7 +68,10 @@ impl Monitor {
         rate: Option<NonZeroU32>,
     ) -> Result<TelemetryReader, MonitorError> {
         let hub = self.hub(edge);
-        let shared = (Arc::clone(&hub.partitions), hub.telemetry_viewers.admit()?);
+        let shared = (
+            Arc::clone(&hub.partitions),
+            hub.telemetry_limit.try_acquire()?,
+        );
         TelemetryReader::open(edge.client(), shared, filter, kinds, start, rate).await
     }
 
@@ -85,7 +88,7 @@ impl Monitor {
         rate: Option<NonZeroU32>,
     ) -> Result<FeedReader, MonitorError> {
         let hub = self.hub(edge);
-        let shared = (Arc::clone(&hub.feeds), hub.feed_viewers.admit()?);
+        let shared = (Arc::clone(&hub.feeds), hub.feed_limit.try_acquire()?);
         FeedReader::open(edge.client(), shared, (filter, permissions), start, rate).await
     }
 
@@ -99,14 +102,14 @@ impl Monitor {
         Arc::new(overview)
     }
 
-    /// Returns all of the hub's problems, whatever the caller may see. Needs no quorum.
+    /// Returns all of the hub's problems, without filtering by the caller's permissions. Needs no quorum.
     pub async fn problems(&self, edge: &Edge) -> HubProblems {
         let hub = self.hub(edge);
         let overview = hub.overviews.get(edge.client()).await;
         Box::pin(hub.problems.get(edge.client(), &overview)).await
     }
 
-    /// The lag of all consumer groups.
+    /// Returns the lag of all consumer groups.
     pub async fn lag(&self, edge: &Edge) -> ConsumerLag {
         overview::lag(edge.client()).await
     }
@@ -121,21 +124,21 @@ impl Monitor {
     fn hub(&self, edge: &Edge) -> Arc<HubMonitor> {
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(edge.unit().id()).or_insert_with(|| {
-            let all = Arc::downgrade(&self.hubs);
+            let weak_hubs = Arc::downgrade(&self.hubs);
             let unit = edge.unit().clone();
             edge.runtime().spawn(async move {
                 unit.deleted().await;
-                if let Some(all) = all.upgrade() {
-                    all.lock().remove(&unit.id());
+                if let Some(weak_hubs) = weak_hubs.upgrade() {
+                    weak_hubs.lock().remove(&unit.id());
                 }
             });
             Arc::new(HubMonitor {
                 partitions: Arc::new(Tails::new(edge.runtime().clone())),
-                telemetry_viewers: Viewers::new(edge.hub_label(), "telemetry"),
+                telemetry_limit: ReaderLimit::new(edge.hub_label(), "telemetry"),
                 feeds: Arc::new(Tails::new(edge.runtime().clone())),
-                feed_viewers: Viewers::new(edge.hub_label(), "feed"),
-                overviews: Overviews::default(),
-                problems: Problems::default(),
+                feed_limit: ReaderLimit::new(edge.hub_label(), "feed"),
+                overviews: OverviewCache::default(),
+                problems: ProblemCache::default(),
                 audit: AuditWriter::start(edge.client()),
             })
         });

@@ -28,7 +28,7 @@ pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A hub's cached overview, and the state reused to compute the next.
 #[derive(Debug, Default)]
-pub(crate) struct Overviews(Mutex<State>);
+pub(crate) struct OverviewCache(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -37,11 +37,11 @@ struct State {
     refusals: RecentRefusals,
 }
 
-impl Overviews {
+impl OverviewCache {
     pub(crate) async fn get(&self, hub: &HubClient) -> Arc<Overview> {
         let mut state = self.0.lock().await;
-        if let Some((made_at, overview)) = &state.latest
-            && made_at.elapsed() < OVERVIEW_LIFETIME
+        if let Some((computed_at, overview)) = &state.latest
+            && computed_at.elapsed() < OVERVIEW_LIFETIME
         {
             return Arc::clone(overview);
         }
@@ -63,7 +63,7 @@ impl Overviews {
     }
 }
 
-/// The lag of all consumer groups, as of now.
+/// Computes the current lag of all consumer groups.
 pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
     let survey = survey_with_gaps(hub, LAG_TIMEOUT).await;
     let mut times = EventTimes::new();
@@ -71,7 +71,7 @@ pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
     ConsumerLag {
         time: survey.time.to_iso(),
         consumer_groups: consumer_lag(hub, &survey, |_| true, &mut times, deadline).await,
-        unavailable_nodes: survey.silent_nodes(),
+        unavailable_nodes: survey.unresponsive_nodes(),
     }
 }
 
@@ -126,14 +126,14 @@ pub(crate) fn sample(hub: &HubClient, survey: &Survey) -> HubSample {
     sample
 }
 
-/// Each limit with the demand of all nodes.
+/// Returns each rate limit with its demand, summed over all nodes.
 fn throttles(survey: &Survey) -> Vec<ThrottleOverview> {
     let mut all: Vec<ThrottleOverview> = Vec::new();
     for (class, limit, enforced, demand) in
         survey.reports().flat_map(|report| report.throttles.clone())
     {
-        match all.iter_mut().find(|known| known.class == class) {
-            Some(known) => known.demand += demand,
+        match all.iter_mut().find(|existing| existing.class == class) {
+            Some(existing) => existing.demand += demand,
             None => all.push(ThrottleOverview {
                 class,
                 limit,
@@ -163,7 +163,8 @@ fn node(id: NodeId, report: Option<&NodeReport>, status: &ClusterStatus) -> Node
     }
 }
 
-/// Returns each partition's leader if a majority is reachable. A leader takes time to notice that it has lost one.
+/// Returns each partition's leader if a majority is reachable. A leader takes time to detect that it has lost its
+/// quorum.
 fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
     let is_up = |id: u64| {
         status
@@ -171,7 +172,7 @@ fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
             .iter()
             .any(|node| node.id == id && node.reachable)
     };
-    let silent = survey.silent_nodes();
+    let unresponsive = survey.unresponsive_nodes();
     let leaders = status.partitions.iter().filter_map(|partition| {
         let report = survey.partition(PartitionId(partition.id));
         let voters: Vec<u64> = match report {
@@ -182,7 +183,7 @@ fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
         // A node that is slow or of an older release sends no report, but may still be the leader.
         let unreported = partition
             .leader
-            .filter(|id| is_up(*id) && silent.contains(id));
+            .filter(|id| is_up(*id) && unresponsive.contains(id));
         let reported = report.and_then(|(node, replica)| replica.leads.then_some(node.get()));
         let leader = reported.or(unreported)?;
         has_majority.then_some((partition.id, leader))
@@ -216,7 +217,7 @@ fn replicas(report: &ReplicaReport) -> Vec<ReplicaOverview> {
             .entries_behind
             .iter()
             .find(|(other, _)| other == node)
-            .and_then(|(_, behind)| *behind),
+            .and_then(|(_, lag)| *lag),
     };
     nodes.into_iter().map(replica).collect()
 }

@@ -1,4 +1,4 @@
-//! The list of what needs attention in a hub.
+//! Lists the problems of a hub that need an operator's attention.
 
 use std::time::Duration;
 
@@ -14,21 +14,21 @@ use roost_model::{Level, Timestamp};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// How long the leaders' answers are cached, and how long they are awaited.
+/// How long the leaders' responses are cached.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A consumer group is behind when its oldest unread event has this age.
 const LAG_SECONDS: f64 = 300.0;
 /// An archive is behind when its newest restorable time has this age.
 const SLOT_LAG: Duration = Duration::from_secs(300);
-/// The number of jobs that are checked until the cluster's upgrade is finished, from the newest.
+/// The number of most recent jobs to check while the cluster's upgrade is unfinished.
 const CHECKED_JOBS: u32 = 100;
 /// How long an aborted rollout is listed.
 const ABORTED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
-/// The problems that only leaders know. They stay listed while a leader does not answer.
+/// Caches the problems that must be read from leaders. They stay listed while a leader does not answer.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Mutex<Cached>);
+pub(crate) struct ProblemCache(Mutex<Cached>);
 
 #[derive(Debug, Default)]
 struct Cached {
@@ -39,7 +39,7 @@ struct Cached {
     slots: Vec<Problem>,
 }
 
-impl Problems {
+impl ProblemCache {
     pub(crate) async fn get(&self, hub: &HubClient, overview: &Overview) -> HubProblems {
         let nodes = node_health(hub, overview);
         let mut problems = Vec::from_iter(partition_problem(&overview.partitions, &nodes));
@@ -107,14 +107,15 @@ fn slot_problem(slot: &SlotStatus) -> Option<Problem> {
     Some(problem.with_subject(&slot.name))
 }
 
-/// A node is down only if its link is, as in the cluster's status.
+/// Returns each node's health. A node counts as down only if it is unreachable, as in the cluster's status.
 fn node_health(hub: &HubClient, overview: &Overview) -> Vec<NodeHealth> {
     let status = hub.unit().status();
     let nodes = status.nodes.iter().map(|node| {
         let mut reports = overview.nodes.iter();
         let state = if !node.reachable {
             NodeState::Down
-        } else if reports.any(|one| one.id == node.id && !one.answers && !one.is_older) {
+        } else if reports.any(|report| report.id == node.id && !report.answers && !report.is_older)
+        {
             NodeState::Slow
         } else {
             NodeState::Up
@@ -125,11 +126,11 @@ fn node_health(hub: &HubClient, overview: &Overview) -> Vec<NodeHealth> {
 }
 
 fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> Option<Problem> {
-    let stalled: Vec<_> = partitions
+    let leaderless: Vec<_> = partitions
         .iter()
-        .filter(|one| one.leader.is_none())
+        .filter(|partition| partition.leader.is_none())
         .collect();
-    if stalled.is_empty() {
+    if leaderless.is_empty() {
         return None;
     }
     let is_up = |id: u64| {
@@ -137,7 +138,7 @@ fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> 
             .iter()
             .any(|node| node.id == id && node.state != NodeState::Down)
     };
-    let has_quorum = stalled.iter().all(|partition| {
+    let has_quorum = leaderless.iter().all(|partition| {
         let voters = partition.replicas.iter().filter(|replica| replica.votes);
         2 * voters.clone().filter(|voter| is_up(voter.node)).count() > voters.count()
     });
@@ -147,7 +148,7 @@ fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> 
         ("quorum", "a majority of their nodes is back")
     };
     let all = plural(partitions.len() as u64, "partition");
-    let title = format!("No {missing} for {} of {all}", stalled.len());
+    let title = format!("No {missing} for {} of {all}", leaderless.len());
     Some(
         Problem::error(ProblemKind::Partition, title)
             .with_detail(format!("Their devices wait until {remedy}.")),
@@ -158,7 +159,7 @@ fn node_problem(node: &NodeHealth, is_serving: bool) -> Option<Problem> {
     let id = node.id;
     let problem = match node.state {
         NodeState::Down => {
-            let detail = "The other nodes lead all partitions, and the hub serves.";
+            let detail = "The other nodes lead all partitions, and the hub remains available.";
             Problem::error(ProblemKind::Node, format!("Node {id} does not answer"))
                 .with_detail(is_serving.then(|| detail.to_owned()))
         }
@@ -172,10 +173,13 @@ fn refusal_problem(refusals: &[RefusalCount]) -> Option<Problem> {
     if refusals.is_empty() {
         return None;
     }
-    let count = plural(refusals.iter().map(|one| one.count).sum(), "refusal");
+    let count = plural(
+        refusals.iter().map(|refusal| refusal.count).sum(),
+        "refusal",
+    );
     let causes: Vec<_> = refusals
         .iter()
-        .map(|one| format!("{} ({})", one.name, plural(one.devices, "device")))
+        .map(|refusal| format!("{} ({})", refusal.name, plural(refusal.devices, "device")))
         .collect();
     let title = format!("{count} in the last 5 minutes");
     Some(Problem::warning(ProblemKind::Refusals, title).with_detail(causes.join(", ")))
@@ -199,7 +203,7 @@ fn throttle_problem(throttle: &ThrottleOverview) -> Option<Problem> {
             format!("Over the limit {class}: {effect}"),
         )
         .with_subject(class)
-        .with_detail(format!("The demand is {demand}, and the limit {limit}."))
+        .with_detail(format!("The demand is {demand}, and the limit is {limit}."))
     })
 }
 
@@ -261,14 +265,14 @@ fn job_problem(job: &Job, now: Timestamp) -> Option<Problem> {
     let is_recent = job
         .ended_at
         .is_none_or(|at| now.since(at) < ABORTED_RETENTION);
-    let what = match job.rollout_state() {
+    let outcome = match job.rollout_state() {
         RolloutState::Aborted if is_recent => "was aborted",
         RolloutState::Paused if job.reason.as_deref() != Some(Job::PAUSED_ON_REQUEST) => {
             "has halted"
         }
         _ => return None,
     };
-    let problem = Problem::error(ProblemKind::Job, format!("Rollout {} {what}", job.id));
+    let problem = Problem::error(ProblemKind::Job, format!("Rollout {} {outcome}", job.id));
     Some(
         problem
             .with_subject(&job.id)
@@ -298,7 +302,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_departed_reader_of_the_default_group_is_no_problem() {
+    fn a_departed_reader_of_the_default_group_is_not_reported() {
         for (name, basis, is_problem) in [
             ("$Default", LagBasis::Departed, false),
             ("$Default", LagBasis::Checkpoint, true),

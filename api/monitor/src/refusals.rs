@@ -1,4 +1,4 @@
-//! The refusals of devices in the last five minutes, counted from the nodes' feeds.
+//! Counts the device requests refused in the last five minutes, using the nodes' feeds.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl RecentRefusals {
         let reads: Vec<_> = self
             .0
             .iter_mut()
-            .map(|(node, refusals)| refusals.read_on(hub, *node, deadline))
+            .map(|(node, refusals)| refusals.read_new(hub, *node, deadline))
             .collect();
         join_all(reads).await;
         let since = hub
@@ -77,7 +77,7 @@ impl RecentRefusals {
 }
 
 impl NodeRefusals {
-    async fn read_on(&mut self, hub: &HubClient, node: NodeId, deadline: Instant) {
+    async fn read_new(&mut self, hub: &HubClient, node: NodeId, deadline: Instant) {
         while let Ok(Ok(page)) =
             timeout_at(deadline, hub.read_feed(node, self.position, Duration::ZERO)).await
         {
@@ -95,7 +95,7 @@ impl NodeRefusals {
 }
 
 fn refusal(operation: Operation) -> Option<Refusal> {
-    let is_of_device = matches!(
+    let is_device_request = matches!(
         operation.category,
         Category::Connections | Category::DeviceTelemetry
     );
@@ -104,10 +104,10 @@ fn refusal(operation: Operation) -> Option<Refusal> {
         .properties
         .get("mode")
         .is_some_and(|mode| mode == "count");
-    let is_of_device = is_of_device && !is_served;
+    let is_device_refusal = is_device_request && !is_served;
     let code = operation
         .code
-        .filter(|_| is_of_device && operation.level == Severity::Error)?;
+        .filter(|_| is_device_refusal && operation.level == Severity::Error)?;
     Some(Refusal {
         time: operation.time,
         code,

@@ -1,4 +1,4 @@
-//! Back ends' requests as records of the feed, under IoT Hub's names.
+//! Records back-end requests in the feed, using IoT Hub's category and operation names.
 //!
 //! Source: "Monitoring Azure IoT Hub data reference", resource logs.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 use roost_edge::Edge;
 use roost_model::feed::{Category, Operation, Severity};
 
-/// Bytes of an id that are recorded; a longer one was refused for its length.
+/// Maximum length of a recorded id. Longer ids are invalid, and are truncated.
 const MAX_ID_BYTES: usize = 128;
 
 /// A completed back-end request, other than an audited change.
@@ -71,7 +71,7 @@ impl Request<'_> {
     }
 }
 
-/// The category, the operation's name, and whether successes are recorded.
+/// Returns the category, the operation's name, and whether successes are recorded.
 fn classify(method: &str, template: &str) -> Option<(Category, &'static str, bool)> {
     let mut segments = template.split('/').skip(1);
     let first = segments.next()?;
@@ -116,23 +116,23 @@ mod tests {
         };
         request
             .operation()
-            .map(|one| (one.category, one.operation, one.device_id))
+            .map(|record| (record.category, record.operation, record.device_id))
     }
 
     #[test]
     fn requests_have_the_categories_of_iot_hub() {
-        let of_device =
+        let expected =
             |category, name: &str| Some((category, name.to_owned(), Some("x".to_owned())));
         let method = recorded("POST", "/twins/{id}/modules/{mid}/methods", 200);
-        assert_eq!(method, of_device(Category::DirectMethods, "send"));
+        assert_eq!(method, expected(Category::DirectMethods, "send"));
         assert_eq!(
             recorded("PATCH", "/twins/{id}", 200),
-            of_device(Category::C2DTwinOperations, "update")
+            expected(Category::C2DTwinOperations, "update")
         );
         assert_eq!(recorded("GET", "/devices/{id}", 200), None);
         assert_eq!(
             recorded("GET", "/devices/{id}", 404),
-            of_device(Category::DeviceIdentityOperations, "get")
+            expected(Category::DeviceIdentityOperations, "get")
         );
         assert_eq!(
             recorded("GET", "/jobs/v2/{id}", 404),

@@ -11,7 +11,7 @@ use roost_model::{NodeId, PartitionId, Timestamp};
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) time: Timestamp,
-    /// None for a node that did not answer.
+    /// The report of each node, or `None` if it did not respond.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
     /// The skipped sequence numbers ahead of the consumer groups. Empty until they are searched for.
     pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
@@ -22,11 +22,11 @@ pub(crate) struct Survey {
 impl Survey {
     pub(crate) async fn of(hub: &HubClient, timeout: Duration) -> Survey {
         let time = hub.unit().cluster().clock().now();
-        let asked = hub
+        let requests = hub
             .nodes()
             .into_iter()
             .map(|node| async move { (node, hub.node_report(node, timeout).await.ok()) });
-        let nodes: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
+        let nodes: BTreeMap<_, _> = join_all(requests).await.into_iter().collect();
         let mut replicas = Vec::new();
         for (node, report) in &nodes {
             for (index, replica) in report
@@ -43,7 +43,7 @@ impl Survey {
         // The best replica of a partition comes last, and replaces the others.
         let best_replicas = replicas
             .into_iter()
-            .map(|(_, partition, at)| (partition, at))
+            .map(|(_, partition, location)| (partition, location))
             .collect();
         Survey {
             time,
@@ -53,7 +53,7 @@ impl Survey {
         }
     }
 
-    /// The leader's replica of a partition, or else the most advanced one, and its node.
+    /// Returns the leader's replica of a partition, or else the most advanced one, and its node.
     pub(crate) fn partition(&self, partition: PartitionId) -> Option<(NodeId, &ReplicaReport)> {
         let (node, index) = *self.best_replicas.get(&partition)?;
         Some((node, self.nodes.get(&node)?.as_ref()?.replicas.get(index)?))
@@ -73,8 +73,8 @@ impl Survey {
         self.reports().flat_map(|report| &report.readers)
     }
 
-    pub(crate) fn silent_nodes(&self) -> Vec<u64> {
-        let silent = self.nodes.iter().filter(|(_, report)| report.is_none());
-        silent.map(|(node, _)| node.get()).collect()
+    pub(crate) fn unresponsive_nodes(&self) -> Vec<u64> {
+        let unresponsive = self.nodes.iter().filter(|(_, report)| report.is_none());
+        unresponsive.map(|(node, _)| node.get()).collect()
     }
 }

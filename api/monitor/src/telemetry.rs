@@ -16,23 +16,23 @@ use roost_model::{ByteSize, DeviceId, MessageSource, PartitionId, RecordError, S
 
 use crate::error::MonitorError;
 use crate::merge::{
-    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Opening, Search, Source, Start, Tails,
+    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Search, Source, SourceStart, Start, Tails,
 };
-use crate::viewers::Viewer;
+use crate::viewers::ReaderPermit;
 
 /// The memory limit for the tail buffers of all partitions of a hub.
 const TAILS_BYTES: usize = 16 << 20;
-/// Events of each partition that [`Start::Last`] looks through without an index.
+/// The number of events per partition that [`Start::Last`] scans without an index.
 const LOOK_BACK_EVENTS: u64 = 5000;
-/// The stored batches that one search reads, so that it ends well within its timeout.
+/// Maximum size of the stored batches that one search reads, so that it ends well within its timeout.
 const SEARCH_BYTES: ByteSize = ByteSize::mebibytes(16);
 /// The estimated memory use of an event, excluding its record.
 const EVENT_OVERHEAD_BYTES: usize = 256;
 
-/// Which events a reader wants. An empty set means all.
+/// Selects events. An empty set matches everything.
 #[derive(Debug, Clone, Default)]
 pub struct TelemetryFilter {
-    /// Devices, each with its modules.
+    /// The devices to match, including their modules.
     pub devices: BTreeSet<DeviceId>,
     pub sources: BTreeSet<MessageSource>,
     pub partitions: BTreeSet<PartitionId>,
@@ -44,7 +44,7 @@ pub struct TelemetryFilter {
 #[derive(Debug)]
 pub struct TelemetryReader {
     merge: Merge<Partition>,
-    viewer: Viewer,
+    permit: ReaderPermit,
 }
 
 /// An event that all readers at this node share.
@@ -74,7 +74,7 @@ pub(crate) struct Event {
 impl TelemetryReader {
     pub(crate) async fn open(
         hub: &HubClient,
-        (tails, viewer): (Arc<Tails<Partition>>, Viewer),
+        (tails, permit): (Arc<Tails<Partition>>, ReaderPermit),
         mut filter: TelemetryFilter,
         mut kinds: BTreeSet<EventKind>,
         start: &Start,
@@ -84,7 +84,7 @@ impl TelemetryReader {
         let count = hub.partition_count();
         let former = hub.former_partitions();
         let partitions = filter.partitions_to_read(count, &former)?;
-        let openings = partitions.into_iter().map(|id| {
+        let source_starts = partitions.into_iter().map(|id| {
             let hub = hub.clone();
             let is_indexed = hub.has_history_index();
             let devices = filter
@@ -95,21 +95,21 @@ impl TelemetryReader {
                         && former
                             .ranges_of(device, count)
                             .iter()
-                            .any(|(home, _)| *home == id)
+                            .any(|(partition, _)| *partition == id)
                 })
                 .cloned()
                 .collect();
-            Partition { hub, id, devices }.opening(start)
+            Partition { hub, id, devices }.source_start(start)
         });
-        let openings = try_join_all(openings).await?;
+        let source_starts = try_join_all(source_starts).await?;
         filter.text = filter.text.map(|text| text.to_lowercase());
         let filter = Box::new(move |entry: &Entry<Event>| filter.matches(&kinds, &entry.item));
         let mut merge = Merge::new(tails, TAILS_BYTES / usize::from(count.max(1)), filter, rate);
-        merge.open(openings, start).await;
-        Ok(TelemetryReader { merge, viewer })
+        merge.open(source_starts, start).await;
+        Ok(TelemetryReader { merge, permit })
     }
 
-    /// The position before the first batch.
+    /// Returns the position before the first batch.
     pub fn position(&mut self) -> StreamPosition {
         self.merge.take_position()
     }
@@ -127,7 +127,7 @@ impl TelemetryReader {
             return Err(failure.clone());
         }
         let batch = self.merge.next(max, wait).await;
-        self.viewer.count_skipped(batch.position.skipped);
+        self.permit.count_skipped(batch.position.skipped);
         Ok(batch.map(SharedEvent))
     }
 }
@@ -154,7 +154,7 @@ impl SharedEvent {
 // === impl TelemetryFilter ===
 
 impl TelemetryFilter {
-    /// Returns the partitions that can match the filter. A device's events are in its present and former ones.
+    /// Returns the partitions that can match the filter. A device's events are in its current and former partitions.
     fn partitions_to_read(
         &self,
         count: u16,
@@ -167,16 +167,17 @@ impl TelemetryFilter {
             let reason = format!("there is no partition {unknown}, the hub has {count}");
             return Err(MonitorError::invalid(reason));
         }
-        let homes: BTreeSet<_> = self
+        let device_partitions: BTreeSet<_> = self
             .devices
             .iter()
             .flat_map(|device| former.ranges_of(device, count))
-            .map(|(home, _)| home)
+            .map(|(partition, _)| partition)
             .collect();
-        let named = (0..count)
+        let requested = (0..count)
             .map(PartitionId)
-            .filter(|id| admits(&self.partitions, id));
-        let (read, without_device): (Vec<_>, Vec<_>) = named.partition(|id| admits(&homes, id));
+            .filter(|id| is_selected(&self.partitions, id));
+        let (read, without_device): (Vec<_>, Vec<_>) =
+            requested.partition(|id| is_selected(&device_partitions, id));
         // Even a filter that can match nothing needs sources for its cursor.
         Ok(if read.is_empty() {
             without_device
@@ -189,8 +190,8 @@ impl TelemetryFilter {
         let record = &event.stored.record;
         // The key is the device's id, and for a module a zero byte and the module's id.
         let device = record.identity_key().split(|byte| *byte == 0).next();
-        let is_device = |wanted: &DeviceId| Some(wanted.as_str().as_bytes()) == device;
-        admits(kinds, &record.kind())
+        let is_device = |id: &DeviceId| Some(id.as_str().as_bytes()) == device;
+        is_selected(kinds, &record.kind())
             && (self.devices.is_empty() || self.devices.iter().any(is_device))
             && self
                 .text
@@ -199,12 +200,12 @@ impl TelemetryFilter {
     }
 }
 
-fn admits<T: Ord>(set: &BTreeSet<T>, value: &T) -> bool {
+fn is_selected<T: Ord>(set: &BTreeSet<T>, value: &T) -> bool {
     set.is_empty() || set.contains(value)
 }
 
 impl Event {
-    /// The body and a line for each application property, in lower case.
+    /// Returns the body and a line for each application property, in lower case.
     fn searchable(&self) -> &str {
         self.searchable.get_or_init(|| {
             let Ok(event) = self.stored.record.event() else {
@@ -227,14 +228,15 @@ impl Event {
 // === impl Partition ===
 
 impl Partition {
-    /// Asks the leader where the stream ends, so that a reader sees everything that was acknowledged before.
-    async fn opening(self, start: &Start) -> Result<Opening<Partition>, MonitorError> {
+    /// Resolves the start position. The end offset is read from the leader, so that the reader gets every event
+    /// acknowledged so far.
+    async fn source_start(self, start: &Start) -> Result<SourceStart<Partition>, MonitorError> {
         let info = match (self.hub.partition_info(self.id).await, start) {
             (Ok(info), _) => info,
             // Resuming needs no leader, so one leaderless partition does not block the others.
             (Err(error), Start::Cursor(cursor)) if error.is_transient() => {
                 let position = self.position_in(cursor, u64::MAX)?;
-                return Ok(Opening {
+                return Ok(SourceStart {
                     source: self,
                     position,
                     floor: position,
@@ -258,7 +260,7 @@ impl Partition {
             }
             Start::Cursor(cursor) => self.position_in(cursor, end)?,
         };
-        Ok(Opening {
+        Ok(SourceStart {
             source: self,
             position,
             floor: begin.max(end.saturating_sub(LOOK_BACK_EVENTS)),

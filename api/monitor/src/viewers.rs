@@ -9,52 +9,52 @@ use crate::error::MonitorError;
 use crate::metrics::StreamMetrics;
 
 /// The limit on open streams and long polls of one kind, per hub and listener.
-const MAX_VIEWERS: usize = 64;
+const MAX_READERS: usize = 64;
 
 /// The readers of one kind of stream of a hub.
 #[derive(Debug)]
-pub(crate) struct Viewers {
+pub(crate) struct ReaderLimit {
     permits: Arc<Semaphore>,
     metrics: StreamMetrics,
 }
 
 /// One reader's permit, released on drop.
 #[derive(Debug)]
-pub(crate) struct Viewer {
+pub(crate) struct ReaderPermit {
     _permit: OwnedSemaphorePermit,
     metrics: StreamMetrics,
 }
 
-impl Viewers {
+impl ReaderLimit {
     pub(crate) fn new(hub: &str, stream: &'static str) -> Self {
-        Viewers {
-            permits: Arc::new(Semaphore::new(MAX_VIEWERS)),
+        ReaderLimit {
+            permits: Arc::new(Semaphore::new(MAX_READERS)),
             metrics: StreamMetrics::new(hub, stream),
         }
     }
 
-    pub(crate) fn admit(&self) -> Result<Viewer, MonitorError> {
+    pub(crate) fn try_acquire(&self) -> Result<ReaderPermit, MonitorError> {
         let permit = Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let reason = format!(
-                "this node serves {MAX_VIEWERS} readers of this stream already: close one, or use another node"
+                "this node serves {MAX_READERS} readers of this stream already: close one, or use another node"
             );
             MonitorError::new(ErrorCode::ThrottlingException, reason)
         })?;
         self.metrics.readers.increment(1);
-        Ok(Viewer {
+        Ok(ReaderPermit {
             _permit: permit,
             metrics: self.metrics.clone(),
         })
     }
 }
 
-impl Viewer {
+impl ReaderPermit {
     pub(crate) fn count_skipped(&self, entries: u64) {
         self.metrics.skipped.increment(entries);
     }
 }
 
-impl Drop for Viewer {
+impl Drop for ReaderPermit {
     fn drop(&mut self) {
         self.metrics.readers.decrement(1);
     }

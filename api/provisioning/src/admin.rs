@@ -19,8 +19,8 @@ use roost_model::{Action, DeviceId, ETag, ErrorCode, Permissions, Precondition};
 use crate::enrollment::Detail;
 use crate::error::Error;
 
-/// The provisioning service of one hub, as a caller with certain permissions sees it. The caller has checked the
-/// permission that a request needs as a whole; those for twins, keys and webhooks are checked here.
+/// The provisioning API of one hub, limited to a client's permissions. The calling code must check the permission for
+/// the request itself. This type checks the additional permissions for twins, keys and webhooks.
 #[derive(Debug, Clone)]
 pub struct Administration {
     edge: Edge,
@@ -29,7 +29,7 @@ pub struct Administration {
     protected_logins: Option<LoginFilter>,
 }
 
-/// Of some devices with the named plain MQTT profile, returns those whose logins the caller is denied.
+/// Given a plain MQTT profile and devices that have it, returns the devices whose logins the caller may not use.
 type LoginFilter = fn(&HubClient, &str, Vec<DeviceId>) -> Vec<DeviceId>;
 
 /// A page of a list.
@@ -51,7 +51,8 @@ impl Administration {
         }
     }
 
-    /// Omits keys, whole certificates and the queries of webhooks from every response, whatever the caller may read.
+    /// Omits keys, full certificates and webhook query strings from every response, regardless of the caller's
+    /// permissions.
     pub fn without_secrets(self) -> Administration {
         Administration {
             shows_secrets: false,
@@ -67,20 +68,21 @@ impl Administration {
         }
     }
 
-    /// Replaces or deletes a document that has the version `read`. Returns `false` if another change came first.
+    /// Replaces or deletes a document that has the version `expected_etag`. Returns `false` if another change came
+    /// first.
     async fn swap_document<D: Document + Clone + Send + Sync>(
         &self,
         id: &str,
-        read: Option<ETag>,
+        expected_etag: Option<ETag>,
         after: Option<&D>,
     ) -> Result<bool, Error> {
         let was_created = AtomicBool::new(false);
         let change = |before: Option<D>| {
-            let is_created = read.is_none() && before.is_some();
+            let is_created = expected_etag.is_none() && before.is_some();
             was_created.store(is_created, Ordering::Relaxed);
             Ok(if is_created { before } else { after.cloned() })
         };
-        let precondition = read.map_or(Precondition::None, Precondition::Matches);
+        let precondition = expected_etag.map_or(Precondition::None, Precondition::Matches);
         match self
             .edge
             .client()
@@ -93,7 +95,7 @@ impl Administration {
         }
     }
 
-    fn has_twins(&self) -> bool {
+    fn may_read_twin(&self) -> bool {
         self.permissions.allows(Action::ReadTwins)
     }
 
@@ -109,8 +111,8 @@ impl Administration {
         let with_secrets = with_secrets && self.shows_secrets;
         Detail {
             credentials: with_secrets,
-            twin: self.has_twins(),
-            whole_url: with_secrets && self.is_owner(),
+            twin: self.may_read_twin(),
+            full_url: with_secrets && self.is_owner(),
         }
     }
 }

@@ -12,27 +12,27 @@ use crate::settings::{HubRef, Settings};
 
 /// Returns the hubs to which a device may be assigned; never empty.
 pub(crate) fn candidates(
-    own: &Edge,
+    own_hub: &Edge,
     settings: &Settings,
     enrollment: &Enrollment,
     current: Option<&Assignment>,
 ) -> Result<Vec<HubRef>, Error> {
-    let current = current.filter(|current| settings.has_hub(own, &current.hub));
+    let current = current.filter(|current| settings.has_hub(own_hub, &current.hub));
     if let Some(current) = current.filter(|_| !enrollment.may_change_hub) {
         return Ok(vec![current.hub.clone()]);
     }
-    let named = match enrollment.hubs.as_slice() {
+    let configured = match enrollment.hubs.as_slice() {
         [] => enrollment.only_hub.as_slice(),
-        named => named,
+        configured => configured,
     };
-    let mut hubs = match named {
+    let mut hubs = match configured {
         [] if enrollment.policy == AllocationPolicy::Static => vec![HubRef::Own],
         [] => settings.hubs(),
-        named => named.to_vec(),
+        configured => configured.to_vec(),
     };
-    hubs.retain(|hub| settings.has_hub(own, hub));
+    hubs.retain(|hub| settings.has_hub(own_hub, hub));
     if hubs.is_empty() {
-        let names: Vec<String> = named.iter().map(|hub| hub.name(own)).collect();
+        let names: Vec<String> = configured.iter().map(|hub| hub.name(own_hub)).collect();
         let cause = format!(
             "none of the enrollment's hubs is linked: {}",
             names.join(", ")
@@ -45,7 +45,7 @@ pub(crate) fn candidates(
     Ok(hubs)
 }
 
-/// Rendezvous hashing: a new hub takes its share from each of the others, and no other device moves.
+/// Selects a hub by rendezvous hashing: a new hub takes its share from each of the others, and no other device moves.
 pub(crate) fn by_hash(id: &Id, hubs: Vec<HubRef>) -> HubRef {
     let weight = |hub: &HubRef| {
         let name = match hub {
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_hub_takes_a_share_and_moves_nobody_else() {
+    fn adding_a_hub_moves_devices_only_to_that_hub() {
         let linked = |name: &str| HubRef::Linked(name.to_owned());
         let mut moved = 0;
         for number in 0..3000 {

@@ -17,7 +17,7 @@ use crate::attest::{Attested, Attester};
 use crate::catalog::{self, Catalog};
 use crate::enrollment::AllocationPolicy;
 use crate::error::Error;
-use crate::id::{DeviceAddress, Id, shortened};
+use crate::id::{DeviceAddress, Id, excerpt};
 use crate::operation::{self, Placement, RETRY_BACKOFF};
 use crate::registration::{Operation, Progress, Registration, Step};
 use crate::reply::{Reply, operation_number};
@@ -28,11 +28,11 @@ use crate::{allocation, metrics, random};
 
 /// Maximum body size of a registration request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
-/// The time after which a device is told to poll, or to try again.
+/// The time after which a device should poll or retry.
 pub const RETRY_AFTER_SECONDS: u16 = 1;
 /// The idle timeout of a provisioning connection.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a request waits for a leader. Some clients never try again; Python waits 30 s for a response.
+/// How long a request waits for a leader. Some clients never try again; the Python SDK waits 30 s for a response.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// A device that claims a registration id. Each of its requests checks the credential again. Cheap to clone.
@@ -49,7 +49,7 @@ struct Claim {
 }
 
 /// A device whose credential was accepted, and its registration.
-struct Known {
+struct AuthenticatedDevice {
     catalog: Arc<Catalog>,
     attested: Attested,
     row: Option<Row<Registration>>,
@@ -72,7 +72,7 @@ impl Applicant {
             let unknown = || {
                 Error::unauthorized(format!(
                     "no hub has the id scope {:?}",
-                    shortened(address.scope)
+                    excerpt(address.scope)
                 ))
             };
             Ok(Claim {
@@ -109,39 +109,39 @@ impl Applicant {
     ) -> Result<Applicant, Error> {
         let node = node.clone().for_peer(peer_address(peer));
         let applicant = Applicant::new(&node, address, credential).inspect_err(|error| {
-            log_refusal(None, peer, &shortened(address.registration_id), error);
+            log_refusal(None, peer, &excerpt(address.registration_id), error);
         })?;
-        let checked = applicant.authenticate().await;
-        checked.inspect_err(|error| drop(applicant.report(peer, error)))?;
+        let result = applicant.authenticate().await;
+        result.inspect_err(|error| drop(applicant.report(peer, error)))?;
         Ok(applicant)
     }
 
     /// Checks the credential, and writes nothing.
     ///
     /// # Errors
-    /// 401002 for a credential that fits no enrollment, 503001 without a leader.
+    /// 401002 for a credential that matches no enrollment, 503001 without a leader.
     pub async fn authenticate(&self) -> Result<(), Error> {
         self.serve(|claim| async move { claim.attest().await.map(drop) })
             .await
     }
 
-    /// Registers the device, or joins the operation that is in progress. The response is always `assigning`, for the
-    /// status 202: several clients accept nothing else.
+    /// Registers the device, or joins the operation that is in progress. The response is always `assigning`, with
+    /// status 202, because several clients accept nothing else.
     ///
     /// # Errors
     /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 past the hub's rate of connections.
     pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
-        let payload = Arc::new(self.0.payload_of(body));
+        let payload = Arc::new(self.0.parse_payload(body));
         let number = self.serve(move |claim| {
             let payload = Arc::clone(&payload);
             async move {
-                let known = claim.attest().await?;
+                let caller = claim.attest().await?;
                 let payload = Result::as_ref(&payload).map_err(Error::clone)?;
                 claim.edge.throttle(OperationClass::Connect)?;
-                claim.register(known, payload.as_ref()).await
+                claim.register(caller, payload.as_ref()).await
             }
         });
-        Ok(Reply::new(number.await?, self.0.bare_state("assigning")))
+        Ok(Reply::new(number.await?, self.0.minimal_state("assigning")))
     }
 
     /// Returns the state of an operation, or of a later one that has replaced it.
@@ -149,14 +149,14 @@ impl Applicant {
     /// # Errors
     /// As [`Applicant::authenticate`]; 404201 for an unknown operation.
     pub async fn poll(&self, operation_id: &str) -> Result<Reply, Error> {
-        let asked = operation_number(operation_id);
-        let id = shortened(operation_id);
+        let requested = operation_number(operation_id);
+        let id = excerpt(operation_id);
         self.serve(move |claim| {
             let id = id.clone();
             async move {
-                match (claim.state().await?, asked) {
-                    (Some((number, state)), Some(asked)) if asked <= number => {
-                        Ok(Reply::new(asked, state))
+                match (claim.state().await?, requested) {
+                    (Some((number, state)), Some(requested)) if requested <= number => {
+                        Ok(Reply::new(requested, state))
                     }
                     _ => Err(Error::not_found("operation", &id)),
                 }
@@ -198,7 +198,7 @@ impl Applicant {
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
         let claim = Arc::clone(&self.0);
-        let served = self.0.edge.runtime().spawn(async move {
+        let task = self.0.edge.runtime().spawn(async move {
             let deadline = Instant::now() + LEADER_TIMEOUT;
             loop {
                 let attempt = Box::pin(request(Arc::clone(&claim)));
@@ -212,7 +212,7 @@ impl Applicant {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
         });
-        let result = served
+        let result = task
             .await
             .unwrap_or_else(|_| Err(Error::unavailable("the node is stopping")));
         result.inspect_err(|error| metrics::refused(self.0.edge.hub_label(), error.code()))
@@ -220,7 +220,7 @@ impl Applicant {
 }
 
 impl Claim {
-    async fn attest(&self) -> Result<Known, Error> {
+    async fn attest(&self) -> Result<AuthenticatedDevice, Error> {
         self.edge
             .check_peer(ClientKind::Device)
             .map_err(Error::unauthorized)?;
@@ -242,7 +242,7 @@ impl Claim {
         };
         let last_group = row.as_ref().and_then(|row| row.value.group.as_ref());
         let attested = attester.attest(&self.credential, individual, last_group)?;
-        Ok(Known {
+        Ok(AuthenticatedDevice {
             catalog,
             attested,
             row,
@@ -251,13 +251,13 @@ impl Claim {
 
     /// Returns the number of the last operation and its state. Resumes the operation if it has stalled.
     async fn state(&self) -> Result<Option<(u64, RegistrationState)>, Error> {
-        let known = self.attest().await?;
-        let Some(registration) = known.own_registration() else {
-            if !known.attested.enrollment.is_enabled {
-                return Ok(Some((0, self.bare_state("disabled"))));
+        let caller = self.attest().await?;
+        let Some(registration) = caller.own_registration() else {
+            if !caller.attested.enrollment.is_enabled {
+                return Ok(Some((0, self.minimal_state("disabled"))));
             }
-            return Ok(known.takeover_refusal(&self.edge).await?.map(|error| {
-                let mut state = self.bare_state("failed");
+            return Ok(caller.takeover_refusal(&self.edge).await?.map(|error| {
+                let mut state = self.minimal_state("failed");
                 state.error_code = Some(error.code().number());
                 state.error_message = Some(error.to_string());
                 (0, state)
@@ -269,7 +269,7 @@ impl Claim {
         Ok(Some((registration.number, state)))
     }
 
-    fn bare_state(&self, status: &str) -> RegistrationState {
+    fn minimal_state(&self, status: &str) -> RegistrationState {
         RegistrationState {
             registration_id: self.id.as_str().to_owned(),
             status: status.to_owned(),
@@ -278,7 +278,7 @@ impl Claim {
     }
 
     /// Checks the body of a request to register, which may be empty, and returns its payload.
-    fn payload_of(&self, body: &[u8]) -> Result<Option<Value>, Error> {
+    fn parse_payload(&self, body: &[u8]) -> Result<Option<Value>, Error> {
         if body.len() > MAX_REQUEST_BYTES {
             return Err(Error::field(
                 "body",
@@ -311,7 +311,7 @@ impl Claim {
                 "registrationId",
                 format!(
                     "the body has {:?}; it must be {:?}, as in the address",
-                    shortened(&id),
+                    excerpt(&id),
                     self.id.as_str()
                 ),
             )),
@@ -320,23 +320,28 @@ impl Claim {
     }
 
     /// Starts or joins a registration and returns the number of the operation to poll.
-    async fn register(&self, known: Known, payload: Option<&Value>) -> Result<u64, Error> {
+    async fn register(
+        &self,
+        caller: AuthenticatedDevice,
+        payload: Option<&Value>,
+    ) -> Result<u64, Error> {
         let edge = &self.edge;
-        let row = known.row.as_ref();
+        let row = caller.row.as_ref();
         let before = row.map(|row| &row.value);
-        let enrollment = &known.attested.enrollment;
-        let is_own = known.own_registration().is_some();
+        let enrollment = &caller.attested.enrollment;
+        let is_own = caller.own_registration().is_some();
         if !is_own && !enrollment.is_enabled && enrollment.group().is_some() {
-            // A group is disabled when its key has leaked, and that key must neither add rows nor change others'.
+            // A group is disabled when its key has leaked, and that key must neither add rows nor change those of other
+            // enrollments.
             metrics::finished(edge, Progress::Disabled.name());
             return Ok(0);
         }
-        if let Some(open) = before.filter(|before| before.operation().is_some()) {
-            operation::resume_if_stalled(edge, open);
+        if let Some(pending) = before.filter(|before| before.operation().is_some()) {
+            operation::resume_if_stalled(edge, pending);
             let busy = || Error::unavailable("another enrollment is registering this id");
-            return is_own.then_some(open.number).ok_or_else(busy);
+            return is_own.then_some(pending.number).ok_or_else(busy);
         }
-        if let Some(error) = known.takeover_refusal(edge).await? {
+        if let Some(error) = caller.takeover_refusal(edge).await? {
             log_refusal(Some(edge.hub_label()), "", self.id.as_str(), &error);
             metrics::finished(edge, Progress::Failed(error).name());
             return Ok(0);
@@ -350,7 +355,7 @@ impl Claim {
         );
         let mut has_written = false;
         if enrollment.is_enabled {
-            match self.assign(&known, payload, &mut after).await {
+            match self.assign(&caller, payload, &mut after).await {
                 Ok(written) => has_written = written,
                 Err(error) if error.is_transient() || error.is_conflict() => return Err(error),
                 Err(error) => after.progress = Progress::Failed(error),
@@ -380,21 +385,21 @@ impl Claim {
     /// Assigns the device at once, or puts the operation into `after`. Returns whether an identity was written.
     async fn assign(
         &self,
-        known: &Known,
+        caller: &AuthenticatedDevice,
         payload: Option<&Value>,
         after: &mut Registration,
     ) -> Result<bool, Error> {
-        let settings = known.catalog.settings()?;
-        let mut operation = self.plan(settings, &known.attested, after, payload)?;
+        let settings = caller.catalog.settings()?;
+        let mut operation = self.plan(settings, &caller.attested, after, payload)?;
         if !matches!(operation.step, Step::Allocate(_)) {
             let placement = Placement {
-                own: &self.edge,
+                own_hub: &self.edge,
                 settings,
                 id: &self.id,
-                row: known.row.as_ref(),
+                row: caller.row.as_ref(),
                 operation: &operation,
             };
-            if let Some((placed, has_written)) = Box::pin(placement.place_at_once()).await? {
+            if let Some((placed, has_written)) = Box::pin(placement.try_assign_directly()).await? {
                 after.assignment = Some(placement.assignment(placed));
                 after.progress = Progress::Assigned {
                     substatus: placed.substatus,
@@ -428,7 +433,7 @@ impl Claim {
             Some(call) => (HubRef::Own, Step::Allocate(call)),
             None => (allocation::by_hash(&self.id, hubs), Step::Create),
         };
-        // A device that writes its id in another case keeps its identity.
+        // A device that sends its id in a different letter case keeps its identity.
         let is_same = |device: &&roost_model::DeviceId| {
             enrollment.device_id.is_none()
                 && device

@@ -9,6 +9,6 @@ use crate::settings::HubRef;
 pub(crate) struct Assignment {
     pub(crate) hub: HubRef,
     pub(crate) device: DeviceId,
-    /// Distinguishes the identity from one that somebody else has created with the same id.
+    /// Distinguishes the identity from one that was created separately with the same id.
     pub(crate) generation: Generation,
 }

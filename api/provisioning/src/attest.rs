@@ -18,10 +18,10 @@ use roost_model::{
 use crate::catalog::Catalog;
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
-use crate::id::{Id, shortened};
+use crate::id::{Id, excerpt};
 use crate::settings::GroupOptions;
 
-/// A device whose credential fits an enrollment.
+/// A device whose credential matches an enrollment.
 #[derive(Debug)]
 pub(crate) struct Attested {
     pub(crate) enrollment: Arc<Enrollment>,
@@ -51,7 +51,7 @@ pub fn derive_key(group_key: &SymmetricKey, registration_id: &str) -> SymmetricK
     group_key.sign(registration_id.as_bytes()).into()
 }
 
-/// One check of a credential.
+/// The context for verifying one credential.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Attester<'a> {
     pub(crate) catalog: &'a Catalog,
@@ -96,7 +96,7 @@ impl Attester<'_> {
         token: &str,
         individual: Option<Arc<Enrollment>>,
         last_group: Option<&Id>,
-    ) -> Result<Found, String> {
+    ) -> Result<EnrollmentMatch, String> {
         let token = self.read_token(token)?;
         let name = self.id.as_str();
         let signed_by = |keys: SymmetricKeys| {
@@ -132,13 +132,14 @@ impl Attester<'_> {
         })
     }
 
-    /// Checks all but the signature. Some clients write the whole resource in lower case.
+    /// Parses a token and validates everything except its signature. Some clients write the whole resource in lower
+    /// case.
     fn read_token(&self, text: &str) -> Result<SasToken, String> {
         let token = SasToken::parse(text).map_err(|error| error.to_string())?;
-        let is_own = matches!(token.path(), [word, _] if word.eq_ignore_ascii_case("registrations"))
+        let matches_resource = matches!(token.path(), [segment, _] if segment.eq_ignore_ascii_case("registrations"))
             && token.host().eq_ignore_ascii_case(self.scope)
             && self.id.matches(&token.id_at(1));
-        if !is_own {
+        if !matches_resource {
             let scope = self.scope;
             let id = self.id.as_str();
             return Err(format!(
@@ -148,7 +149,7 @@ impl Attester<'_> {
         if let Some(name) = token.policy().filter(|name| *name != "registration") {
             return Err(format!(
                 "the token's skn is {:?}; it must be \"registration\" or absent",
-                shortened(name)
+                excerpt(name)
             ));
         }
         if token.is_expired(self.now.saturating_sub(self.clock_skew)) {
@@ -165,7 +166,7 @@ impl Attester<'_> {
         &self,
         chain: &CertificateChain,
         individual: Option<Arc<Enrollment>>,
-    ) -> Result<Found, String> {
+    ) -> Result<EnrollmentMatch, String> {
         let facts = CertificateFacts::read(chain.leaf()).map_err(|error| error.to_string())?;
         facts
             .check_validity(self.now)
@@ -174,7 +175,7 @@ impl Attester<'_> {
         if !self.id.matches(&name) {
             return Err(format!(
                 "the certificate's common name is {:?}; it must be the registration id",
-                shortened(&name)
+                excerpt(&name)
             ));
         }
         let (enrollment, enrolled) = match individual {
@@ -241,12 +242,12 @@ impl Attester<'_> {
     }
 }
 
-/// An enrollment, the proof, and the registration id as the credential has it.
-type Found = (Arc<Enrollment>, Proof, String);
+/// An enrollment, the proof, and the registration id as written in the credential.
+type EnrollmentMatch = (Arc<Enrollment>, Proof, String);
 
 impl Proof {
     /// Returns the authentication of the identity. A device of a group relies on the CA where the hub trusts its chain,
-    /// so that revocation lists reach it, unless `options` asks for thumbprints.
+    /// so that revocation lists apply to it, unless `options` asks for thumbprints.
     pub(crate) fn authentication(
         &self,
         device: &DeviceId,
@@ -273,7 +274,7 @@ impl Proof {
     }
 
     /// Returns whether the device could already connect as an identity with this authentication.
-    pub(crate) fn opens(
+    pub(crate) fn authenticates(
         &self,
         device: &DeviceId,
         authentication: &Authentication,
@@ -282,8 +283,8 @@ impl Proof {
     ) -> bool {
         match (self, authentication) {
             (Proof::Key { used, .. }, Authentication::Sas(keys)) => keys.have(*used),
-            (Proof::Certificate { chain, .. }, Authentication::SelfSigned(known)) => {
-                known.check(chain.leaf(), now).is_ok()
+            (Proof::Certificate { chain, .. }, Authentication::SelfSigned(stored)) => {
+                stored.check(chain.leaf(), now).is_ok()
             }
             (Proof::Certificate { chain, .. }, Authentication::CertificateAuthority) => {
                 trust.verify(chain, device.as_str(), now).is_ok()

@@ -1,4 +1,4 @@
-//! A hub's provisioning settings, groups and CAs, decoded once for each change of them.
+//! A hub's provisioning settings, groups and CAs, decoded and cached per revision.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) struct Catalog {
     revision: u64,
     settings: Option<Settings>,
     pub(crate) group_options: GroupOptions,
-    /// By their ids in lower case.
+    /// Keyed by lowercase id.
     pub(crate) groups: BTreeMap<String, Arc<Enrollment>>,
     pub(crate) trust: TrustStore,
     pub(crate) authorities: BTreeMap<String, Certificate>,
@@ -29,7 +29,7 @@ pub(crate) struct Catalog {
 pub(crate) struct Cache(Mutex<BTreeMap<UnitId, Arc<Catalog>>>);
 
 impl Catalog {
-    /// Returns the catalog as this node knows it; 401001 once the hub is deleted.
+    /// Returns this node's copy of the catalog. Fails with 401001 once the hub is deleted.
     pub(crate) fn of(edge: &Edge) -> Result<Arc<Catalog>, Error> {
         let id = edge.unit().id();
         let meta = edge.unit().cluster().meta().borrow().clone();
@@ -40,7 +40,7 @@ impl Catalog {
             .0
             .lock()
             .get(&id)
-            .filter(|one| one.revision == hub.revision)
+            .filter(|entry| entry.revision == hub.revision)
         {
             return Ok(Arc::clone(cached));
         }
@@ -85,12 +85,12 @@ impl Catalog {
         &'a self,
         group: &'a Enrollment,
     ) -> impl Iterator<Item = &'a Certificate> {
-        let (given, named): (&[Certificate], &[String]) = match &group.attestation {
+        let (inline, named): (&[Certificate], &[String]) = match &group.attestation {
             Attestation::SigningCertificates(list) => (list, &[]),
             Attestation::Authorities(names) => (&[], names),
             _ => (&[], &[]),
         };
-        given
+        inline
             .iter()
             .chain(named.iter().filter_map(|name| self.authorities.get(name)))
     }

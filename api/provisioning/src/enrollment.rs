@@ -11,7 +11,7 @@ use roost_model::{DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinU
 use serde_json::{Map, Value};
 
 pub(crate) use self::certificate::Certificate;
-use self::certificate::KnownCertificate;
+use self::certificate::CertificateRecord;
 pub(crate) use self::parse::Parser;
 pub(crate) use self::show::Detail;
 use crate::error::Error;
@@ -23,7 +23,7 @@ use crate::settings::HubRef;
 pub enum EnrollmentKind {
     /// For one device.
     Individual,
-    /// For all devices with a derived key, or with a certificate below a CA.
+    /// For all devices with a derived key, or with a certificate issued under a CA.
     Group,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct Enrollment {
     /// A JSON object.
     pub(crate) device_information: Option<String>,
     pub(crate) created_at: Timestamp,
-    /// Grows with every change, and is the entity tag.
+    /// Increases with every change, and serves as the entity tag.
     pub(crate) updated_at: Timestamp,
 }
 
@@ -60,7 +60,7 @@ pub(crate) enum Attestation {
     /// Names of the hub's CAs.
     Authorities(Vec<String>),
     /// Client certificates of which at least one is known only by its `info`. Written only from level 7.
-    ClientThumbprints(Vec<KnownCertificate>),
+    ClientThumbprints(Vec<CertificateRecord>),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -132,15 +132,15 @@ impl Attestation {
         .then(|| {
             self.certificates()
                 .into_iter()
-                .map(|one| one.sha256)
+                .map(|certificate| certificate.sha256)
                 .collect()
         })
     }
 
-    fn certificates(&self) -> Vec<KnownCertificate> {
+    fn certificates(&self) -> Vec<CertificateRecord> {
         match self {
             Self::ClientCertificates(list) | Self::SigningCertificates(list) => {
-                list.iter().map(KnownCertificate::from).collect()
+                list.iter().map(CertificateRecord::from).collect()
             }
             Self::ClientThumbprints(list) => list.clone(),
             Self::Keys(_) | Self::Authorities(_) => Vec::new(),
@@ -185,7 +185,7 @@ impl std::fmt::Debug for WebhookDefinition {
 }
 
 impl InitialTwin {
-    /// Checks a twin against the rules and sizes of a hub.
+    /// Checks a twin against the rules and size limits of a hub.
     pub(crate) fn parse(
         twin: roost_admin::provisioning::InitialTwin,
         limits: &Limits,

@@ -1,4 +1,4 @@
-//! The error of the provisioning service.
+//! The error type of the provisioning service.
 
 use roost_actors::client::HubError;
 use roost_edge::Refusal;
@@ -37,7 +37,7 @@ impl Error {
     /// scopes and ids.
     pub fn unauthorized(cause: impl std::fmt::Display) -> Error {
         Error::new(ErrorCode::IotHubUnauthorizedAccess, cause.to_string())
-            .shown_as("the credentials were not accepted")
+            .with_public_message("the credentials were not accepted")
     }
 
     /// Creates an error (401002) for a policy that lacks a permission.
@@ -45,13 +45,13 @@ impl Error {
         Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
     }
 
-    pub(crate) fn not_found(what: &str, id: &str) -> Error {
-        let cause = format!("there is no {what} {id:?}");
+    pub(crate) fn not_found(resource: &str, id: &str) -> Error {
+        let cause = format!("there is no {resource} {id:?}");
         Error::new(ErrorCode::EnrollmentNotFound, cause)
     }
 
-    pub(crate) fn changed(what: &str, id: &str) -> Error {
-        let cause = format!("the {what} {id:?} has changed since it was read");
+    pub(crate) fn changed(resource: &str, id: &str) -> Error {
+        let cause = format!("the {resource} {id:?} has changed since it was read");
         Error::new(ErrorCode::PreconditionFailed, cause)
     }
 
@@ -59,7 +59,7 @@ impl Error {
         Error::new(ErrorCode::ServiceUnavailable, cause)
     }
 
-    pub(crate) fn shown_as(mut self, message: &str) -> Error {
+    pub(crate) fn with_public_message(mut self, message: &str) -> Error {
         self.public = Some(message.to_owned());
         self
     }
@@ -79,7 +79,7 @@ impl Error {
         self.code.is_transient()
     }
 
-    /// Returns whether a concurrent write came first, so that the caller reads again.
+    /// Returns whether a concurrent write came first, in which case the caller should read again and retry.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(
             self.code,
@@ -117,7 +117,7 @@ impl From<Refusal> for Error {
 
 impl From<CodecError> for Error {
     fn from(error: CodecError) -> Error {
-        let cause = format!("a stored row of provisioning cannot be read: {error}");
+        let cause = format!("cannot read a stored provisioning row: {error}");
         Error::new(ErrorCode::ServerError, cause)
     }
 }

@@ -5,7 +5,7 @@ use crate::error::Error;
 const MAX_ID_CHARS: usize = 128;
 const MAX_SCOPE_CHARS: usize = 32;
 
-/// The id of a registration, an enrollment or a group. Ids that differ in case are the same.
+/// The id of a registration, an enrollment or a group. Ids are case-insensitive.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct Id(String);
 
@@ -25,7 +25,7 @@ impl Id {
         }
         Err(Error::invalid(format!(
             "invalid {field} {:?}: must be 1 to {MAX_ID_CHARS} characters of A-Z, a-z, 0-9, `-._:`",
-            shortened(text)
+            excerpt(text)
         )))
     }
 
@@ -53,11 +53,11 @@ impl<'a> DeviceAddress<'a> {
         };
         let mut segments = path.splitn(4, '/');
         let scope = segments.next()?;
-        let word = segments.next()?;
+        let segment = segments.next()?;
         let id = segments.next()?;
         // A hub name may look like a scope, with a device named `registrations`. Do not mistake its query for an id.
         let is_query = id.is_empty() || id.contains(['?', '=']);
-        (is_scope(scope) && word.eq_ignore_ascii_case("registrations") && !is_query).then_some(
+        (is_scope(scope) && segment.eq_ignore_ascii_case("registrations") && !is_query).then_some(
             DeviceAddress {
                 scope,
                 registration_id: id,
@@ -91,12 +91,12 @@ pub(crate) fn check_scope(text: &str) -> Result<(), Error> {
     }
     Err(Error::invalid(format!(
         "invalid idScope {:?}: must be a digit, then letters and digits, at most {MAX_SCOPE_CHARS} in all",
-        shortened(text)
+        excerpt(text)
     )))
 }
 
 /// Truncates client input for error messages.
-pub(crate) fn shortened(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     text.chars().take(MAX_ID_CHARS + 1).collect()
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_addresses_of_all_sdks_are_read() {
+    fn the_address_formats_of_all_sdks_are_parsed() {
         for text in [
             "0ne0099C5CB/registrations/Pump-7",
             "0ne0099C5CB/registrations/Pump-7/api-version=2019-03-31&ClientVersion=a%2F1",
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_user_names_of_a_hubs_devices_are_no_addresses() {
+    fn hub_device_user_names_are_not_provisioning_addresses() {
         for text in [
             "hub.example/registrations/?api-version=1",
             "127.0.0.1/registrations/module/?api-version=1",

@@ -5,7 +5,7 @@ use roost_model::{ErrorCode, Level};
 
 use crate::error::Error;
 
-/// Returns whether all nodes know stored intermediates, enrollments by thumbprint and the options for groups.
+/// Returns whether all nodes support stored intermediates, enrollments by thumbprint and the options for groups.
 pub(crate) fn is_upgraded(edge: &Edge) -> bool {
     edge.unit().cluster().meta().borrow().level >= Level::V0_4
 }

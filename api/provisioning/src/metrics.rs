@@ -46,7 +46,7 @@ pub(crate) fn resumed(edge: &Edge) {
     counter!(RESUMED, "hub" => edge.hub_label().to_owned()).increment(1);
 }
 
-pub(crate) fn webhook_called(edge: &Edge, is_answered: bool) {
-    let result = if is_answered { "answered" } else { "failed" };
+pub(crate) fn webhook_called(edge: &Edge, is_success: bool) {
+    let result = if is_success { "answered" } else { "failed" };
     counter!(WEBHOOK_CALLS, "hub" => edge.hub_label().to_owned(), "result" => result).increment(1);
 }

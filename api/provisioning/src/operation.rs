@@ -6,9 +6,9 @@
 //!      └───────────┴───────────┴─────────┴─► RollBack ─► failed
 //! ```
 //!
-//! The row names the next step. Any node may run it, and two may at once: a step is idempotent, and its result counts
-//! only if the row is unchanged (compare-and-swap). A stale node is harmless too. It changes an identity only with the
-//! entity tag that it read before it confirmed the row, and creates identities disabled.
+//! The row names the next step. Any node may run it, even two nodes concurrently: a step is idempotent, and its result
+//! counts only if the row is unchanged (compare-and-swap). A stale node is harmless too. It changes an identity only
+//! with the entity tag that it read before it confirmed the row, and creates identities disabled.
 
 mod credential;
 mod identity;
@@ -43,11 +43,11 @@ pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     let Some(running) = service.claim(edge, &registration.id) else {
         return false;
     };
-    let own = edge.clone();
+    let own_hub = edge.clone();
     let id = registration.id.clone();
     let number = registration.number;
     edge.runtime().spawn(async move {
-        Box::pin(run(&own, &id, number)).await;
+        Box::pin(run(&own_hub, &id, number)).await;
         drop(running);
     });
     true
@@ -69,7 +69,7 @@ async fn run(edge: &Edge, id: &Id, number: u64) {
             Err(error) => {
                 let hub = edge.hub_label();
                 let id = id.as_str();
-                tracing::debug!(hub, id, "a step of a registration is tried again: {error}");
+                tracing::debug!(hub, id, "a registration step failed: {error}");
                 if !error.is_transient() && !error.is_conflict() {
                     return;
                 }
@@ -90,7 +90,7 @@ async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
     };
     let catalog = Catalog::of(edge)?;
     let placement = Placement {
-        own: edge,
+        own_hub: edge,
         settings: catalog.settings()?,
         id,
         row: Some(&row),

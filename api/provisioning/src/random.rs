@@ -10,7 +10,8 @@ pub(crate) fn key() -> SymmetricKey {
     bytes.into()
 }
 
-/// Generates an id scope as long as Azure's. Those begin with `0ne`, so they never collide with it.
+/// Generates an id scope of the same length as Azure's. Azure's scopes begin with `0ne`, so they cannot collide with
+/// this one.
 pub(crate) fn id_scope() -> String {
     format!("0rs{:08X}", rand::rng().next_u32())
 }

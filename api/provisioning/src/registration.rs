@@ -53,7 +53,7 @@ pub(crate) enum Substatus {
     SameHub,
 }
 
-/// All that any node needs to finish a registration without the device or its enrollment.
+/// The state that any node needs to finish a registration without the device or its enrollment.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Operation {
     pub(crate) device: DeviceId,
@@ -70,7 +70,7 @@ pub(crate) struct Operation {
 /// The next step of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Step {
-    /// Asks the webhook for the hub.
+    /// Calls the webhook to select the hub.
     Allocate(WebhookCall),
     /// Disables the identity in the former hub, so that its twin is final.
     DisableOld,
@@ -150,8 +150,8 @@ impl Registration {
     }
 
     /// Returns the state for the service API, with the group and the cause of a failure.
-    pub(crate) fn state(&self, own: &Edge) -> RegistrationState {
-        let mut state = self.state_for_device(own);
+    pub(crate) fn state(&self, own_hub: &Edge) -> RegistrationState {
+        let mut state = self.state_for_device(own_hub);
         state.enrollment_group_id = self.group.as_ref().map(|id| id.as_str().to_owned());
         if let Progress::Failed(error) = &self.progress {
             state.error_message = Some(error.to_string());
@@ -159,7 +159,7 @@ impl Registration {
         state
     }
 
-    pub(crate) fn state_for_device(&self, own: &Edge) -> RegistrationState {
+    pub(crate) fn state_for_device(&self, own_hub: &Edge) -> RegistrationState {
         let mut state = RegistrationState {
             registration_id: self.id.as_str().to_owned(),
             status: self.progress.name().to_owned(),
@@ -171,7 +171,7 @@ impl Registration {
         match (&self.progress, &self.assignment) {
             (Progress::Assigned { substatus, payload }, Some(assignment)) => {
                 state.substatus = Some(substatus.name().to_owned());
-                state.assigned_hub = Some(assignment.hub.name(own));
+                state.assigned_hub = Some(assignment.hub.name(own_hub));
                 state.device_id = Some(assignment.device.to_string());
                 state.payload = payload
                     .as_deref()

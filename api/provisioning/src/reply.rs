@@ -15,7 +15,7 @@ impl Reply {
         })
     }
 
-    /// 202 while the device is to poll, else 200.
+    /// Returns 202 while the device should keep polling, and 200 otherwise.
     pub fn status(&self) -> u16 {
         if self.0.status == "assigning" {
             202

@@ -55,8 +55,8 @@ impl Service {
         let hub = edge.unit().id();
         let key = id.key();
         let mut running = self.running.lock();
-        let of_hub = running.entry(hub).or_default();
-        let is_claimed = of_hub.len() < MAX_RUNNING && of_hub.insert(key.clone());
+        let ids = running.entry(hub).or_default();
+        let is_claimed = ids.len() < MAX_RUNNING && ids.insert(key.clone());
         drop(running);
         is_claimed.then(|| Running {
             service: self,
@@ -69,9 +69,9 @@ impl Service {
 impl Drop for Running {
     fn drop(&mut self) {
         let mut running = self.service.running.lock();
-        if let Some(of_hub) = running.get_mut(&self.hub) {
-            of_hub.remove(&self.key);
-            if of_hub.is_empty() {
+        if let Some(ids) = running.get_mut(&self.hub) {
+            ids.remove(&self.key);
+            if ids.is_empty() {
                 running.remove(&self.hub);
             }
         }

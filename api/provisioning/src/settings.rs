@@ -19,7 +19,8 @@ const LINK_ACTIONS: Actions = Actions::of(&[Action::WriteDevices, Action::WriteT
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Settings {
     pub(crate) scope: String,
-    /// When the scope was set. Of two hubs with one scope, such as a hub and its restored copy, the earlier has it.
+    /// When the scope was set. If two hubs have the same scope, such as a hub and its restored copy, the earlier one
+    /// takes precedence.
     pub(crate) scope_since: Timestamp,
     pub(crate) overwrite: bool,
     pub(crate) links: Vec<Link>,
@@ -51,7 +52,7 @@ pub(crate) struct Link {
     pub(crate) hub: String,
     pub(crate) policy: String,
     pub(crate) key: KeyFingerprint,
-    /// The hub that made the link. A copy of it that is restored under another name must not use it.
+    /// The hub that made the link. A copy of that hub restored under another name must not use the link.
     pub(crate) owner: String,
 }
 
@@ -74,11 +75,11 @@ impl Document for Settings {
 
 impl Settings {
     /// Resolves a name or alias to this hub or a linked one.
-    pub(crate) fn find_hub(&self, own: &Edge, name: &str) -> Option<HubRef> {
-        if own.is_hub(name) {
+    pub(crate) fn find_hub(&self, own_hub: &Edge, name: &str) -> Option<HubRef> {
+        if own_hub.is_hub(name) {
             return Some(HubRef::Own);
         }
-        let named = own.named(name).ok();
+        let named = own_hub.named(name).ok();
         let link = self.links.iter().find(|link| {
             link.hub.eq_ignore_ascii_case(name)
                 || named.as_ref().is_some_and(|edge| edge.is_hub(&link.hub))
@@ -96,21 +97,21 @@ impl Settings {
     }
 
     /// Returns whether a hub is still linked, and exists.
-    pub(crate) fn has_hub(&self, own: &Edge, hub: &HubRef) -> bool {
+    pub(crate) fn has_hub(&self, own_hub: &Edge, hub: &HubRef) -> bool {
         let HubRef::Linked(name) = hub else {
             return true;
         };
         let is_deleted = |code| code == ErrorCode::IotHubNotFound;
         self.links.iter().any(|link| link.hub == *name)
-            && !own
+            && !own_hub
                 .named(name)
                 .is_err_and(|refusal| is_deleted(refusal.code()))
     }
 
-    /// Returns the edge of a hub; 400208 if it is not linked, and as [`Link::open`].
-    pub(crate) fn open(&self, own: &Edge, hub: &HubRef) -> Result<Edge, Error> {
+    /// Returns the edge of a hub. Fails with 400208 if the hub is not linked, or with an error of [`Link::open`].
+    pub(crate) fn open(&self, own_hub: &Edge, hub: &HubRef) -> Result<Edge, Error> {
         let HubRef::Linked(name) = hub else {
-            return Ok(own.clone());
+            return Ok(own_hub.clone());
         };
         let link = self.links.iter().find(|link| link.hub == *name);
         let unlinked = || {
@@ -119,14 +120,14 @@ impl Settings {
                 format!("the hub {name} is not linked"),
             )
         };
-        link.ok_or_else(unlinked)?.open(own)
+        link.ok_or_else(unlinked)?.open(own_hub)
     }
 }
 
 impl Link {
-    /// Returns the edge of the other hub; 400209 once its policy lacks the key or a permission.
-    pub(crate) fn open(&self, own: &Edge) -> Result<Edge, Error> {
-        if own.hub().as_str() != self.owner {
+    /// Returns the edge of the other hub. Fails with 400209 if its policy lacks the key or a permission.
+    pub(crate) fn open(&self, own_hub: &Edge) -> Result<Edge, Error> {
+        if own_hub.hub().as_str() != self.owner {
             let cause = format!(
                 "the link to the hub {} has ended: it was made by {}, and a copy of that hub must link again",
                 self.hub, self.owner
@@ -145,7 +146,7 @@ impl Link {
                         .any(|key| key.fingerprint() == self.key)
             })
         };
-        match own.named(&self.hub) {
+        match own_hub.named(&self.hub) {
             Ok(edge) if is_valid(&edge) => Ok(edge),
             Err(refusal) if refusal.is_transient() => Err(refusal.into()),
             _ => Err(Error::new(
@@ -161,10 +162,10 @@ impl Link {
 
 impl HubRef {
     /// Returns the host that a device connects to.
-    pub(crate) fn name(&self, own: &Edge) -> String {
+    pub(crate) fn name(&self, own_hub: &Edge) -> String {
         match self {
-            HubRef::Own => host_name(own),
-            HubRef::Linked(name) if name == DEVELOPMENT_NAME => own
+            HubRef::Own => host_name(own_hub),
+            HubRef::Linked(name) if name == DEVELOPMENT_NAME => own_hub
                 .named(name)
                 .map_or_else(|_| name.clone(), |edge| host_name(&edge)),
             HubRef::Linked(name) => name.clone(),

@@ -1,11 +1,12 @@
-//! The rows of provisioning in a hub's partitions. All rows of an id are in one partition, that of a device of this id.
+//! Stores provisioning rows in a hub's partitions. All rows of an id are in the partition to which a device with that
+//! id would belong.
 //!
 //! | keyspace | key, in lower case | value |
 //! |---|---|---|
 //! | `Enrollment` | id | [`Enrollment`] |
 //! | `Registration` | id | [`Registration`] |
 //! | `GroupRegistration` | group, `/`, id | empty |
-//! | `PendingRegistration` | id, while its operation is open | empty |
+//! | `PendingRegistration` | id, while its operation is in progress | empty |
 
 use futures::future::try_join_all;
 use roost_edge::Edge;
@@ -17,7 +18,7 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::registration::Registration;
 
-/// The layout of the values.
+/// The format version of the values.
 const VERSION: u8 = 1;
 
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +69,7 @@ impl Store<'_> {
         Ok(self.rows(self.partition(id), keys).await?.pop().flatten())
     }
 
-    /// Returns the rows of keys of one partition, in their order.
+    /// Reads the rows for `keys` from one partition, in the same order.
     pub(crate) async fn rows<T: bincode::Decode<()>>(
         self,
         partition: PartitionId,
@@ -101,16 +102,16 @@ impl Store<'_> {
         Ok(())
     }
 
-    /// Replaces or deletes a registration with its index entries; 412001 unless `before` is the stored row.
+    /// Replaces or deletes a registration with its index entries. Fails with 412001 unless `before` is the stored row.
     pub(crate) async fn replace_registration(
         self,
         id: &Id,
         before: Option<&Row<Registration>>,
         after: Option<&Registration>,
     ) -> Result<(), Error> {
-        let own = key(Keyspace::Registration, id);
+        let row_key = key(Keyspace::Registration, id);
         let mut transaction =
-            Transaction::default().expect(own.clone(), before.map(|row| row.etag));
+            Transaction::default().expect(row_key.clone(), before.map(|row| row.etag));
         let old = index_keys(before.map(|row| &row.value));
         let new = index_keys(after);
         for key in old.iter().filter(|key| !new.contains(key)) {
@@ -120,14 +121,14 @@ impl Store<'_> {
             transaction = transaction.put(key.clone(), Vec::new());
         }
         let transaction = match after {
-            Some(after) => transaction.put(own, encode(after)),
-            None => transaction.delete(own),
+            Some(after) => transaction.put(row_key, encode(after)),
+            None => transaction.delete(row_key),
         };
         self.commit(self.partition(id), transaction).await
     }
 
-    /// Up to `max` registrations of a partition whose operations are open.
-    pub(crate) async fn open_registrations(
+    /// Returns up to `max` registrations of a partition whose operations are in progress.
+    pub(crate) async fn pending_registrations(
         self,
         partition: PartitionId,
         max: usize,
@@ -140,7 +141,8 @@ impl Store<'_> {
             .map(|all| all.into_iter().flatten().collect())
     }
 
-    /// Returns the registrations of entries whose keys are ids after `prefix_length` bytes.
+    /// Returns the registrations for a batch of entries. Each key is a prefix of `prefix_length` bytes followed by an
+    /// id.
     pub(crate) async fn registrations_of(
         self,
         batch: &Batch,
@@ -158,7 +160,7 @@ impl Store<'_> {
             .collect())
     }
 
-    /// Up to `max` entries from `cursor` on, and the cursor after them if there may be more.
+    /// Returns up to `max` entries from `cursor` on, and the cursor after them if there may be more.
     pub(crate) async fn list(
         self,
         keyspace: Keyspace,
@@ -221,7 +223,7 @@ impl Store<'_> {
 }
 
 impl Cursor {
-    /// Reads a continuation token; none is the start.
+    /// Parses a continuation token. `None` selects the first page.
     pub(crate) fn parse(token: Option<&str>) -> Result<Cursor, Error> {
         let Some(token) = token else {
             return Ok(Cursor::default());
@@ -232,7 +234,8 @@ impl Cursor {
                 after: Some(after.into()),
             })
         });
-        cursor.ok_or_else(|| Error::field("continuation", "must be the token of the page before"))
+        cursor
+            .ok_or_else(|| Error::field("continuation", "must be the token from the previous page"))
     }
 
     pub(crate) fn token(&self) -> String {
@@ -255,13 +258,13 @@ fn index_keys(registration: Option<&Registration>) -> Vec<Key> {
         return Vec::new();
     };
     let id = &registration.id;
-    let of_group = |group| Key::new(Keyspace::GroupRegistration, group_prefix(group) + &id.key());
+    let group_key = |group| Key::new(Keyspace::GroupRegistration, group_prefix(group) + &id.key());
     let pending = registration
         .operation()
         .map(|_| key(Keyspace::PendingRegistration, id));
     pending
         .into_iter()
-        .chain(registration.group.as_ref().map(of_group))
+        .chain(registration.group.as_ref().map(group_key))
         .collect()
 }
 

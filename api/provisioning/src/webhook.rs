@@ -20,19 +20,20 @@ use crate::assignment::Assignment;
 use crate::attest::{Attested, Proof};
 use crate::enrollment::{Detail, EnrollmentKind, InitialTwin};
 use crate::error::Error;
-use crate::id::{Id, shortened};
+use crate::id::{Id, excerpt};
 use crate::metrics;
 use crate::settings::{HubRef, Settings};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-const TRIES: usize = 2;
-/// Room for a whole twin and a payload.
-const MAX_ANSWER_BYTES: usize = 128 * 1024;
+const MAX_ATTEMPTS: usize = 2;
+/// Large enough for a full twin and a payload.
+const MAX_RESPONSE_BYTES: usize = 128 * 1024;
 
 /// The HTTP client for webhooks.
 pub trait Webhook: Debug + Send + Sync {
     /// Posts JSON, and returns the body of a successful response of at most `max_bytes`. The error is a cause for the
-    /// log, without the URL. `confinement` denies hubs other than the first access to the nodes' addresses.
+    /// log, without the URL. `confinement` blocks requests to the nodes' addresses, and is set for every hub except the
+    /// first.
     fn post<'a>(
         &'a self,
         url: &'a str,
@@ -59,7 +60,7 @@ pub(crate) struct Allocation {
     pub(crate) payload: Option<String>,
 }
 
-/// Azure's samples write these fields in C# and in JavaScript, with either first letter.
+/// The webhook's response. Azure's C# samples use PascalCase fields, and its JavaScript samples use camelCase.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Answer {
@@ -74,7 +75,7 @@ struct Answer {
 impl WebhookCall {
     /// Returns the call for a registration, if the enrollment has a webhook.
     pub(crate) fn new(
-        own: &Edge,
+        own_hub: &Edge,
         id: &Id,
         attested: &Attested,
         current: Option<&Assignment>,
@@ -85,7 +86,7 @@ impl WebhookCall {
         let url = enrollment.webhook.as_ref()?.url.clone();
         let mut context = json!({"registrationId": id.as_str()});
         if let Some(current) = current {
-            context["currentIotHubHostName"] = current.hub.name(own).into();
+            context["currentIotHubHostName"] = current.hub.name(own_hub).into();
             context["currentDeviceId"] = current.device.as_str().into();
         }
         match &attested.proof {
@@ -97,20 +98,20 @@ impl WebhookCall {
         if let Some(payload) = payload {
             context["payload"] = payload.clone();
         }
-        let names: Vec<String> = hubs.iter().map(|hub| hub.name(own)).collect();
+        let names: Vec<String> = hubs.iter().map(|hub| hub.name(own_hub)).collect();
         let field = match enrollment.kind {
             EnrollmentKind::Individual => "individualEnrollment",
             EnrollmentKind::Group => "enrollmentGroup",
         };
-        let shown = enrollment.show(
-            own,
+        let document = enrollment.show(
+            own_hub,
             Detail {
                 credentials: false,
                 twin: true,
-                whole_url: false,
+                full_url: false,
             },
         );
-        let body = json!({field: shown, "linkedHubs": names, "deviceRuntimeContext": context});
+        let body = json!({field: document, "linkedHubs": names, "deviceRuntimeContext": context});
         Some(WebhookCall {
             url,
             body: body.to_string(),
@@ -118,34 +119,39 @@ impl WebhookCall {
         })
     }
 
-    /// Makes the call; 400207 for a failure of any kind.
+    /// Calls the webhook. Every failure is reported as 400207.
     pub(crate) async fn make(
         &self,
-        own: &Edge,
+        own_hub: &Edge,
         settings: &Settings,
         client: Option<&dyn Webhook>,
     ) -> Result<Allocation, Error> {
         let allocation = match client {
-            Some(client) => self.post(own, client).await,
+            Some(client) => self.post(own_hub, client).await,
             None => Err("this node calls no webhooks".to_owned()),
         };
-        let allocation = allocation.and_then(|body| self.read(own, settings, &body));
-        metrics::webhook_called(own, allocation.is_ok());
+        let allocation = allocation.and_then(|body| self.read(own_hub, settings, &body));
+        metrics::webhook_called(own_hub, allocation.is_ok());
         allocation.map_err(|cause| {
             const MESSAGE: &str = "the allocation webhook failed";
             Error::new(
                 ErrorCode::CustomAllocationFailed,
                 format!("{MESSAGE}: {cause}"),
             )
-            .shown_as(MESSAGE)
+            .with_public_message(MESSAGE)
         })
     }
 
-    async fn post(&self, own: &Edge, client: &dyn Webhook) -> Result<Vec<u8>, String> {
+    async fn post(&self, own_hub: &Edge, client: &dyn Webhook) -> Result<Vec<u8>, String> {
         let mut cause = String::new();
-        for _ in 0..TRIES {
-            let posted = client.post(&self.url, &self.body, MAX_ANSWER_BYTES, confinement(own));
-            match tokio::time::timeout(CALL_TIMEOUT, posted).await {
+        for _ in 0..MAX_ATTEMPTS {
+            let request = client.post(
+                &self.url,
+                &self.body,
+                MAX_RESPONSE_BYTES,
+                confinement(own_hub),
+            );
+            match tokio::time::timeout(CALL_TIMEOUT, request).await {
                 Ok(Ok(body)) => return Ok(body),
                 Ok(Err(error)) => cause = error,
                 Err(_) => cause = format!("no answer within {} s", CALL_TIMEOUT.as_secs()),
@@ -154,30 +160,30 @@ impl WebhookCall {
         Err(cause)
     }
 
-    fn read(&self, own: &Edge, settings: &Settings, body: &[u8]) -> Result<Allocation, String> {
+    fn read(&self, own_hub: &Edge, settings: &Settings, body: &[u8]) -> Result<Allocation, String> {
         let text =
             roost_model::text::decode(body).map_err(|error| format!("invalid answer: {error}"))?;
-        let answer: Answer =
+        let response: Answer =
             serde_json::from_str(&text).map_err(|error| format!("invalid answer: {error}"))?;
-        let name = answer
+        let name = response
             .iot_hub_host_name
             .ok_or("the answer lacks iotHubHostName")?;
         let hub = settings
-            .find_hub(own, &name)
+            .find_hub(own_hub, &name)
             .filter(|hub| self.hubs.contains(hub));
         let hub = hub.ok_or_else(|| {
             format!(
                 "iotHubHostName is {:?}; it must be one of linkedHubs",
-                shortened(&name)
+                excerpt(&name)
             )
         })?;
-        let twin = answer
+        let twin = response
             .initial_twin
-            .map(|twin| InitialTwin::parse(twin, &own.limits()));
+            .map(|twin| InitialTwin::parse(twin, &own_hub.limits()));
         Ok(Allocation {
             hub,
             twin: twin.transpose().map_err(|error| error.to_string())?,
-            payload: answer.payload.map(|payload| payload.to_string()),
+            payload: response.payload.map(|payload| payload.to_string()),
         })
     }
 }
@@ -192,11 +198,11 @@ impl Debug for WebhookCall {
 }
 
 /// Returns the network restrictions for a hub's webhooks, which match those of its routing endpoints.
-fn confinement(own: &Edge) -> Option<Confinement> {
-    if own.unit().id() == roost_cluster::FIRST_UNIT {
+fn confinement(own_hub: &Edge) -> Option<Confinement> {
+    if own_hub.unit().id() == roost_cluster::FIRST_UNIT {
         return None;
     }
-    let meta = own.unit().cluster().meta().borrow().clone();
+    let meta = own_hub.unit().cluster().meta().borrow().clone();
     let nodes = meta.nodes.values().map(|node| node.address.clone());
     let floating = meta
         .addresses

@@ -1,4 +1,4 @@
-//! Queues a publish for the devices for which it is a command.
+//! Queues a publish as a command for each device with a matching command template.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use roost_model::throttle::OperationClass;
 use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Timestamp};
 
 use super::tag::Tag;
-use super::{profile_of, queueing_devices};
+use super::{command_targets, profile_of};
 use crate::entry::is_upgraded;
 use crate::filter::{Filter, excerpt};
 use crate::hub::Settings;
-use crate::kept::Stored;
+use crate::kept::StoredSession;
 use crate::message::COMMAND_PROPERTY;
 use crate::profile::Profile;
 
@@ -22,11 +22,11 @@ use crate::profile::Profile;
 pub(crate) struct Enqueued {
     /// The properties to add to the event.
     pub(crate) tags: Vec<(String, String)>,
-    /// Why devices will not get the command. These do not fail the publish.
+    /// One error for each device whose command could not be queued. These errors do not fail the publish.
     pub(crate) refusals: Vec<Refusal>,
 }
 
-/// Puts a publish into the queues of the devices for which it is a command.
+/// Adds a publish to the queue of each device with a matching command template.
 ///
 /// # Errors
 /// 503001 without a leader.
@@ -36,7 +36,7 @@ pub(crate) async fn enqueue_commands(
     sender: Identity,
     publish: Publish,
 ) -> Result<Enqueued, Refusal> {
-    let mut candidates: Vec<_> = queueing_devices(&settings, &publish.topic).collect();
+    let mut candidates: Vec<_> = command_targets(&settings, &publish.topic).collect();
     candidates.sort_unstable();
     candidates.dedup();
     let mut enqueued = Enqueued::default();
@@ -68,21 +68,24 @@ pub(crate) async fn enqueue_commands(
     Ok(enqueued)
 }
 
-/// Returns the event's tag, if the device's session is to read the command from the log.
+/// Returns the event's tag, if the device's session should read the command from the log.
 async fn enqueue_for<'a>(
     edge: &Edge,
     profile: &Profile,
     target: &'a Identity,
     publish: &Publish,
 ) -> Result<Option<Tag<'a>>, Refusal> {
-    let stored = Stored::read(edge.client(), target).await?;
+    let stored = StoredSession::read(edge.client(), target).await?;
     let stored = stored.filter(|stored| stored.expires_at > edge.now());
     // A command that is not queued is tagged too, because the session may subscribe before the event is stored.
-    let tag = stored.as_ref().and_then(Stored::id).map(|session| Tag {
-        session,
-        number: None,
-        device: target.device.as_str(),
-    });
+    let tag = stored
+        .as_ref()
+        .and_then(StoredSession::id)
+        .map(|session| Tag {
+            session,
+            number: None,
+            device: target.device.as_str(),
+        });
     let Some(stored) = stored.filter(|stored| !stored.subscriptions.is_empty()) else {
         if profile.queues_without_session() || !is_upgraded(edge.client()) {
             enqueue(edge, target, publish, None, true).await?;
@@ -97,12 +100,12 @@ async fn enqueue_for<'a>(
         enqueue(edge, target, publish, None, true).await?;
         return Ok(None);
     };
-    let may_wait = stored.is_persistent() || profile.queues_without_session();
-    if may_wait && (qos > 0 || profile.queues_qos0()) {
-        let is_away = !stored.is_connected();
-        match enqueue(edge, target, publish, Some(tag), is_away).await {
+    let may_queue = stored.is_persistent() || profile.queues_without_session();
+    if may_queue && (qos > 0 || profile.queues_qos0()) {
+        let is_offline = !stored.is_connected();
+        match enqueue(edge, target, publish, Some(tag), is_offline).await {
             Ok(sequence) => tag.number = Some(sequence),
-            Err(refusal) if is_away => return Err(refusal),
+            Err(refusal) if is_offline => return Err(refusal),
             // The session still reads the command from the log.
             Err(_) => {}
         }
@@ -110,13 +113,13 @@ async fn enqueue_for<'a>(
     Ok(Some(tag))
 }
 
-/// Queues a copy and returns its sequence number. If `is_away`, a copy that does not fit becomes a dead letter.
+/// Queues a copy and returns its sequence number. If `is_offline`, a copy that does not fit becomes a dead letter.
 async fn enqueue(
     edge: &Edge,
     target: &Identity,
     publish: &Publish,
     tag: Option<Tag<'_>>,
-    is_away: bool,
+    is_offline: bool,
 ) -> Result<u64, Refusal> {
     let client = edge.client();
     client.pace(OperationClass::Message).await;
@@ -133,8 +136,9 @@ async fn enqueue(
         Ok(enqueued) => return Ok(enqueued.sequence),
         Err(error) => Refusal::from(error),
     };
-    if is_away && is_full(&refusal) && is_upgraded(client) {
-        // A publish with this expiry needs no room. The refusal is recorded even if its dead letter is not.
+    if is_offline && is_full(&refusal) && is_upgraded(client) {
+        // An already expired message is dead-lettered even if the queue is full. If this fails too, the caller still
+        // records the refusal.
         let _ = client
             .enqueue(target, draft(publish.clone(), Some(Timestamp(0))))
             .await;
@@ -142,7 +146,7 @@ async fn enqueue(
     Err(refusal)
 }
 
-fn granted_qos(stored: &Stored, topic: &str) -> Option<u8> {
+fn granted_qos(stored: &StoredSession, topic: &str) -> Option<u8> {
     let matching = stored
         .subscriptions
         .iter()

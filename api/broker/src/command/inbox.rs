@@ -10,12 +10,12 @@ use roost_model::{LockToken, Settlement, Timestamp};
 pub(crate) const MAX_HELD: usize = 256;
 /// Maximum number of settlements that wait for their lock.
 const MAX_DEFERRED: usize = 4096;
-/// The number of completions to remember, because one can fail and a new leader resends locked messages.
+/// The number of completions to remember, because a completion can fail and a new leader resends locked messages.
 const REMEMBERED_COMPLETIONS: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Commands {
-    /// Whether the commands that waited before this connection have been read.
+    /// Whether the commands queued before this connection was opened have been read.
     pub(crate) is_loaded: bool,
     /// Commands that are not sent yet.
     pub(crate) held: BTreeMap<u64, Command>,
@@ -28,7 +28,7 @@ pub(crate) struct Commands {
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) publish: Arc<Publish>,
-    /// `false` for a message of the service API.
+    /// `false` for a message sent through the service API.
     pub(crate) is_published: bool,
     pub(crate) enqueued_at: Timestamp,
     pub(crate) expires_at: Timestamp,
@@ -64,7 +64,7 @@ impl Commands {
     }
 
     /// Returns the lock with which to settle a command, or defers the settlement until it arrives.
-    pub(crate) fn settle(&mut self, sequence: u64, how: Settlement) -> Option<LockToken> {
+    pub(crate) fn settle(&mut self, sequence: u64, settlement: Settlement) -> Option<LockToken> {
         self.held.remove(&sequence);
         self.sent.remove(&sequence);
         let lock = self.locks.remove(&sequence);
@@ -72,8 +72,8 @@ impl Commands {
             if self.deferred.len() >= MAX_DEFERRED {
                 self.deferred.pop_first();
             }
-            self.deferred.insert(sequence, how);
-        } else if how == Settlement::Complete {
+            self.deferred.insert(sequence, settlement);
+        } else if settlement == Settlement::Complete {
             if self.completed.len() >= REMEMBERED_COMPLETIONS {
                 self.completed.pop_first();
             }
@@ -91,7 +91,7 @@ impl Commands {
         let deferred = self
             .deferred
             .iter()
-            .filter(|(_, how)| **how == Settlement::Complete);
+            .filter(|(_, settlement)| **settlement == Settlement::Complete);
         deferred
             .map(|(sequence, _)| sequence)
             .chain(&self.completed)

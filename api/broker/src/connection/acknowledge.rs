@@ -46,17 +46,17 @@ impl Connection {
         release.or_else(|| self.unreleased.pop_completed().map(Handshake::Complete))
     }
 
-    fn settle(&mut self, source: Source, how: Settlement) {
+    fn settle(&mut self, source: Source, settlement: Settlement) {
         self.may_have_more = true;
         self.mark_changed();
         match source {
             Source::Untracked => {}
             Source::Packet(id) => {
                 if let Some((source, _)) = self.window.remove(id) {
-                    self.settle(source, how);
+                    self.settle(source, settlement);
                 }
             }
-            Source::Command(sequence) => self.settle_command(sequence, how),
+            Source::Command(sequence) => self.settle_command(sequence, settlement),
             Source::Shared(ticket) => ticket.complete(),
         }
     }

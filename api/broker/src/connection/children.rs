@@ -28,7 +28,7 @@ type ChildDelivery = Box<(DeviceId, Delivery)>;
 pub(super) struct Children {
     pub(super) attached: BTreeMap<DeviceId, Child>,
     unknown: BTreeMap<DeviceId, Instant>,
-    /// None if the profile sends nothing to children.
+    /// `None` if the profile sends nothing to children.
     sender: Option<mpsc::Sender<ChildDelivery>>,
     pub(super) deliveries: mpsc::Receiver<ChildDelivery>,
 }
@@ -93,8 +93,8 @@ impl Connection {
         &mut self,
         name: &str,
     ) -> Result<Option<Arc<Session>>, Refusal> {
-        let own = &self.session.identity().device;
-        let id = DeviceId::parse(name).ok().filter(|id| id != own);
+        let gateway_id = &self.session.identity().device;
+        let id = DeviceId::parse(name).ok().filter(|id| id != gateway_id);
         let (Some(id), Some(children)) = (id, &mut self.children) else {
             return Ok(None);
         };
@@ -116,18 +116,18 @@ impl Connection {
         {
             Ok(session) => {
                 let session = children.insert(edge, session);
-                self.map_outbound(vec![Identity::device(id)], &[]).await?;
+                self.sync_channels(vec![Identity::device(id)], &[]).await?;
                 Ok(Some(session))
             }
             Err(refusal) => {
-                let checked = Box::pin(check_unrelated(
+                let check = Box::pin(check_unrelated(
                     edge.clone(),
-                    own.clone(),
+                    gateway_id.clone(),
                     id.clone(),
                     self.profile.create_children,
                     refusal,
                 ));
-                task::run(edge.client(), checked).await?;
+                task::run(edge.client(), check).await?;
                 if children.unknown.len() >= MAX_UNKNOWN_CHILDREN {
                     children.unknown.clear();
                 }
@@ -141,11 +141,11 @@ impl Connection {
     /// properties reach them before they have published.
     pub(super) async fn attach_children(&mut self) -> Result<(), Refusal> {
         let edge = self.hub.edge.clone();
-        let listed = list_children(edge.clone(), self.identity().device.clone());
-        let mut ids = task::run(edge.client(), Box::pin(listed)).await?;
+        let request = list_children(edge.clone(), self.identity().device.clone());
+        let mut ids = task::run(edge.client(), Box::pin(request)).await?;
         ids.retain(|id| {
             !self
-                .wanted_channels(&Identity::device(id.clone()))
+                .subscribed_channels(&Identity::device(id.clone()))
                 .is_empty()
         });
         let Some(children) = &mut self.children else {
@@ -171,7 +171,8 @@ impl Connection {
     }
 }
 
-/// Checks that an attach was refused because `id` is no child of the gateway, which then keeps the message.
+/// Checks that an attach was refused because `id` is not a child of the gateway. The message is then attributed to the
+/// gateway.
 async fn check_unrelated(
     edge: Edge,
     gateway: DeviceId,
@@ -195,8 +196,8 @@ async fn check_unrelated(
         .await?
         .record
         .device_scope;
-    let is_own = scope.is_some_and(|scope| parents.contains(&scope));
-    if is_own || creates_children {
+    let is_child = scope.is_some_and(|scope| parents.contains(&scope));
+    if is_child || creates_children {
         return Err(Refusal::new(
             ErrorCode::IotHubUnauthorizedAccess,
             refusal.to_string(),

@@ -40,26 +40,26 @@ impl Connection {
         loop {
             let client = self.hub.edge.client().clone();
             let identity = self.identity().clone();
-            let listed = Box::pin(async move {
+            let request = Box::pin(async move {
                 client
                     .waiting_messages(&identity, after, PAGE_MESSAGES)
                     .await
                     .map_err(Refusal::from)
             });
-            let page = task::run(self.hub.edge.client(), listed).await?;
+            let page = task::run(self.hub.edge.client(), request).await?;
             if page.is_empty() {
                 return Ok(logged);
             }
-            for waiting in page {
-                let sequence = waiting.sequence;
-                let state = waiting.message;
+            for queued in page {
+                let sequence = queued.sequence;
+                let state = queued.message;
                 after = Some(sequence);
                 if completed.contains(&sequence) {
                     self.settle_command(sequence, Settlement::Complete);
                 } else if state.expires_at > self.now()
                     && self.accept_command(
                         sequence,
-                        waiting.content,
+                        queued.content,
                         state.enqueued_at,
                         state.expires_at,
                     )
@@ -67,7 +67,7 @@ impl Connection {
                     logged.insert(sequence);
                 }
                 if self.commands.held.len() == MAX_HELD {
-                    // It arrives again with its lock.
+                    // The command is delivered again with its lock.
                     self.commands.held.pop_last();
                 }
             }
@@ -76,8 +76,8 @@ impl Connection {
 
     pub(super) fn on_command(&mut self, command: ReceivedMessage) {
         let sequence = command.sequence;
-        if let Some(how) = self.commands.on_lock(sequence, command.lock) {
-            return self.settle_command(sequence, how);
+        if let Some(settlement) = self.commands.on_lock(sequence, command.lock) {
+            return self.settle_command(sequence, settlement);
         }
         self.accept_command(
             sequence,
@@ -103,22 +103,22 @@ impl Connection {
             self.rights.may_receive(&publish.topic) && !is_expired(publish, self.now())
         });
         let Some(mut publish) = publish else {
-            // It has expired, or was queued before the device got this profile.
+            // The command has expired, or was queued before the device got this profile.
             self.settle_command(sequence, Settlement::Reject);
             return false;
         };
         let tags = take_tags(&mut publish);
         if is_published && self.merges_commands() {
             let tag = tags.first().and_then(|tag| Tag::parse(tag));
-            let own = tag.filter(|tag| Some(tag.session) == self.session_id);
-            if let Some(published_at) = own.and_then(|tag| tag.number).map(Timestamp)
+            let own_tag = tag.filter(|tag| Some(tag.session) == self.session_id);
+            if let Some(published_at) = own_tag.and_then(|tag| tag.number).map(Timestamp)
                 && enqueued_at.since(published_at) < RESUBMITTED_AFTER
                 && self.now().since(published_at) < self.hub.settings().retention
             {
                 return true;
             }
-            let belongs_here = own.is_some() || (tag.is_none() && self.is_resumed);
-            if !belongs_here && !self.profile.queues_without_session() {
+            let belongs_to_session = own_tag.is_some() || (tag.is_none() && self.is_resumed);
+            if !belongs_to_session && !self.profile.queues_without_session() {
                 self.settle_command(sequence, Settlement::Complete);
                 return false;
             }
@@ -136,10 +136,10 @@ impl Connection {
         false
     }
 
-    /// Sends the held commands that a filter matches, unless they have to wait for their turn in the backlog.
+    /// Sends the held commands that a filter matches, unless they must be merged in order with the backlog.
     pub(super) fn release_commands(&mut self) {
-        let waits = self.backlog.is_some() && self.merges_commands();
-        self.release_commands_until(Timestamp(if waits { 0 } else { u64::MAX }));
+        let must_wait = self.backlog.is_some() && self.merges_commands();
+        self.release_commands_until(Timestamp(if must_wait { 0 } else { u64::MAX }));
     }
 
     /// Sends the held commands that a filter matches, except publishes that were queued after `time`.
@@ -154,7 +154,8 @@ impl Connection {
             }
             let matching = self.matching(&command.publish.topic, |_| true);
             let content = Content::Direct(Arc::clone(&command.publish));
-            let Some(last) = self.address(&content, Some(Location::Queue(sequence)), matching)
+            let Some(last) =
+                self.queue_packets(&content, Some(Location::Queue(sequence)), matching)
             else {
                 return true;
             };
@@ -165,9 +166,9 @@ impl Connection {
         self.commands.held = held;
     }
 
-    pub(super) fn settle_command(&mut self, sequence: u64, how: Settlement) {
-        if let Some(lock) = self.commands.settle(sequence, how) {
-            self.session.settle(lock, how);
+    pub(super) fn settle_command(&mut self, sequence: u64, settlement: Settlement) {
+        if let Some(lock) = self.commands.settle(sequence, settlement) {
+            self.session.settle(lock, settlement);
         }
     }
 
@@ -182,9 +183,9 @@ impl Connection {
                 delivery = self.session.next_delivery() => delivery,
             };
             if let Delivery::Message(command) = delivery
-                && let Some(how) = self.commands.on_lock(command.sequence, command.lock)
+                && let Some(settlement) = self.commands.on_lock(command.sequence, command.lock)
             {
-                self.settle_command(command.sequence, how);
+                self.settle_command(command.sequence, settlement);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The messages that go to a client.
+//! Delivers messages to a client.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ enum Wakeup {
 }
 
 /// Waits for the future, or forever if there is none.
-async fn optional<T>(future: Option<impl Future<Output = T>>) -> T {
+async fn or_pending<T>(future: Option<impl Future<Output = T>>) -> T {
     match future {
         Some(future) => future.await,
         None => pending().await,
@@ -47,18 +47,18 @@ async fn optional<T>(future: Option<impl Future<Output = T>>) -> T {
 }
 
 impl Connection {
-    /// Resolves when [`Self::try_next`] or [`Self::next_handshake`] may have a packet. While `accepts` is false it
+    /// Resolves when [`Self::try_next`] or [`Self::next_handshake`] may have a packet. While `can_send` is false it
     /// takes no messages from the hub. Cancel-safe.
     ///
     /// # Errors
     /// The connection must end: 400027 after a takeover, 401003, 403012 and 404001 after a revocation, 503001 when the
     /// node stops or has lost the cluster.
-    pub async fn wait(&mut self, accepts: bool) -> Result<(), Refusal> {
+    pub async fn wait(&mut self, can_send: bool) -> Result<(), Refusal> {
         if self.saver.as_ref().is_some_and(|saver| saver.is_urgent()) {
             self.start_save();
         }
         self.delete_receipts();
-        let wakeup = self.next_wakeup(accepts).await?;
+        let wakeup = self.next_wakeup(can_send).await?;
         self.may_have_more = true;
         match wakeup {
             Wakeup::Feed => {}
@@ -72,12 +72,12 @@ impl Connection {
         Ok(())
     }
 
-    async fn next_wakeup(&mut self, accepts: bool) -> Result<Wakeup, Refusal> {
-        let takes = accepts && self.ready.is_empty() && self.window.has_room();
+    async fn next_wakeup(&mut self, can_send: bool) -> Result<Wakeup, Refusal> {
+        let can_receive = can_send && self.ready.is_empty() && self.window.has_room();
         let edge = &self.hub.edge;
         let rights = &self.rights;
         let is_replaying = self.replays.front().is_some_and(|replay| replay.is_due);
-        let polls = !is_replaying
+        let should_poll = !is_replaying
             && (self.backlog.is_some() || !self.replays.is_empty())
             && self
                 .subscriber
@@ -111,21 +111,21 @@ impl Connection {
             biased;
             reason = self.session.closed() => return Err(reason.into()),
             () = self.revoked.cancelled() => return Err(profile_changed()),
-            saved = optional(saving) => Wakeup::Saved(saved.map_err(|_| task::stopping())?),
-            count = optional(deleting) => Wakeup::ReceiptsDeleted(count.map_err(|_| task::stopping())?),
-            () = optional(due_at.map(|at| Box::pin(sleep_until(at)))) => Wakeup::SaveDue,
-            delivery = self.session.next_delivery(), if takes => {
+            saved = or_pending(saving) => Wakeup::Saved(saved.map_err(|_| task::stopping())?),
+            count = or_pending(deleting) => Wakeup::ReceiptsDeleted(count.map_err(|_| task::stopping())?),
+            () = or_pending(due_at.map(|at| Box::pin(sleep_until(at)))) => Wakeup::SaveDue,
+            delivery = self.session.next_delivery(), if can_receive => {
                 Wakeup::Delivery(self.session.identity().clone(), delivery)
             }
-            Some(child) = optional(children), if takes => {
+            Some(child) = or_pending(children), if can_receive => {
                 let (id, delivery) = *child;
                 Wakeup::Delivery(Identity::device(id), delivery)
             }
-            retained = optional(retained), if takes && is_replaying => Wakeup::Retained(retained),
-            Some(message) = optional(shared), if takes => Wakeup::Shared(message),
-            () = ready(()), if accepts && self.may_have_more => Wakeup::Feed,
-            () = optional(arrived), if takes && !is_replaying => Wakeup::Feed,
-            () = optional(polls.then(|| Box::pin(sleep(BARRIER_POLL)))), if takes => Wakeup::Feed,
+            retained = or_pending(retained), if can_receive && is_replaying => Wakeup::Retained(retained),
+            Some(message) = or_pending(shared), if can_receive => Wakeup::Shared(message),
+            () = ready(()), if can_send && self.may_have_more => Wakeup::Feed,
+            () = or_pending(arrived), if can_receive && !is_replaying => Wakeup::Feed,
+            () = or_pending(should_poll.then(|| Box::pin(sleep(BARRIER_POLL)))), if can_receive => Wakeup::Feed,
         };
         Ok(wakeup)
     }
@@ -139,7 +139,7 @@ impl Connection {
         if let Some(outgoing) = self.window.pop_staged(saved) {
             return Ok(Some(outgoing));
         }
-        if !self.may_have_more && self.has_no_source() {
+        if !self.may_have_more && self.has_no_message_source() {
             return Ok(None);
         }
         while self.window.has_room() {
@@ -161,7 +161,7 @@ impl Connection {
     }
 
     /// Returns whether nothing is ready and [`Self::refill`] has nothing to read, as for a client that only publishes.
-    fn has_no_source(&self) -> bool {
+    fn has_no_message_source(&self) -> bool {
         self.subscriber.is_none()
             && self.shared.is_none()
             && self.backlog.is_none()
@@ -169,7 +169,8 @@ impl Connection {
             && self.ready.is_empty()
     }
 
-    /// Takes one step towards the next message. Returns `false` if there is nothing to do.
+    /// Processes the next event, replay or shared message, which may add packets to `ready`. Returns `false` if there
+    /// is nothing to do.
     fn refill(&mut self) -> Result<bool, Refusal> {
         // Retained messages follow the events from before their subscription, and precede all later ones.
         let message = match (&self.subscriber, self.replays.front()) {
@@ -262,20 +263,20 @@ impl Connection {
         if comes_from_queue || backlog.is_some_and(|backlog| !backlog.allows(message, command)) {
             return;
         }
-        let takes_qos0 = backlog.is_none()
+        let delivers_qos0 = backlog.is_none()
             || (self.profile.queues_qos0() && (self.can_share() || tag.is_some()));
         let is_current = publish.expires_at.is_none() || !is_expired(publish, self.now());
         let matching = self.matching(&publish.topic, |subscription| {
             is_current
-                && subscription.precedes(message.partition, message.sequence)
+                && subscription.started_before_event(message.partition, message.sequence)
                 && !(is_local && subscription.options.no_local)
-                && (takes_qos0 || self.delivery_qos(subscription.options, publish) > 0)
+                && (delivers_qos0 || self.delivery_qos(subscription.options, publish) > 0)
         });
         if self.backlog.is_some() {
             self.release_commands_until(message.enqueued_at);
         }
         let location = Location::Event(message.partition, message.sequence);
-        let last = self.address(
+        let last = self.queue_packets(
             &Content::Logged(Arc::clone(message)),
             Some(location),
             matching,
@@ -318,7 +319,7 @@ impl Connection {
 
     /// Queues one packet for each subscription identifier, and returns the last, which has the highest QoS. Returns
     /// `None` if nothing matches or the client may not receive the topic.
-    pub(super) fn address(
+    pub(super) fn queue_packets(
         &mut self,
         content: &Content,
         location: Option<Location>,
@@ -347,7 +348,7 @@ impl Connection {
     /// Sends a message that is not stored. Returns `false` if no subscription matches.
     pub(super) fn send_direct(&mut self, publish: Publish) -> bool {
         let matching = self.matching(&publish.topic, |_| true);
-        self.address(&Content::Direct(Arc::new(publish)), None, matching)
+        self.queue_packets(&Content::Direct(Arc::new(publish)), None, matching)
             .is_some()
     }
 
@@ -364,7 +365,7 @@ impl Connection {
         let matching = vec![replay.options];
         let location = Location::Retained(retained.partition, retained.sequence, topic);
         let content = Content::Direct(Arc::new(retained.publish));
-        if let Some(outgoing) = self.address(&content, Some(location), matching) {
+        if let Some(outgoing) = self.queue_packets(&content, Some(location), matching) {
             outgoing.retain = true;
         }
     }
@@ -375,7 +376,7 @@ impl Connection {
             message,
             ticket,
         } = shared;
-        if ticket.is_void() {
+        if ticket.is_revoked() {
             return;
         }
         let is_current = !is_expired(&message.publish, self.now());
@@ -384,7 +385,7 @@ impl Connection {
             .filter(|member| is_current && member.name == name)
             .map(|member| member.options)
             .collect();
-        match self.address(&Content::Logged(Arc::from(message)), None, matching) {
+        match self.queue_packets(&Content::Logged(Arc::from(message)), None, matching) {
             Some(outgoing) => outgoing.acknowledgement.0 = Source::Shared(ticket),
             None => ticket.complete(),
         }

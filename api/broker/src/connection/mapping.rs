@@ -24,34 +24,35 @@ const NOT_IMPLEMENTED: i32 = 501;
 
 /// The method calls that wait for a response, the oldest first.
 #[derive(Debug, Default)]
-pub(super) struct OpenMethods {
-    calls: Vec<OpenMethod>,
+pub(super) struct PendingMethods {
+    calls: Vec<PendingMethod>,
     last_rid: u64,
 }
 
 #[derive(Debug)]
-struct OpenMethod {
+struct PendingMethod {
     rid: String,
     response_topic: String,
     reply: MethodReply,
 }
 
-impl OpenMethods {
-    pub(super) fn awaits(&self, topic: &str) -> bool {
+impl PendingMethods {
+    pub(super) fn expects_response_on(&self, topic: &str) -> bool {
         self.calls.iter().any(|call| call.response_topic == topic)
     }
 
-    /// Completes the call that a publish responds to. Without correlation data it is the oldest one of that topic.
-    pub(super) fn answer(&mut self, publish: &Publish) {
+    /// Completes the call that a publish responds to. Without correlation data, completes the oldest call with that
+    /// response topic.
+    pub(super) fn complete(&mut self, publish: &Publish) {
         self.calls.retain(|call| !call.reply.is_over());
-        let is_answered = |call: &OpenMethod| {
+        let is_match = |call: &PendingMethod| {
             call.response_topic == publish.topic
                 && publish
                     .correlation_data
                     .as_deref()
                     .is_none_or(|data| data == call.rid.as_bytes())
         };
-        let Some(index) = self.calls.iter().position(is_answered) else {
+        let Some(index) = self.calls.iter().position(is_match) else {
             return;
         };
         let status = publish
@@ -77,7 +78,7 @@ fn as_json(text: &str) -> String {
 }
 
 impl Connection {
-    /// Merges a payload into the twins that its topic maps to. The tasks end when that is durable or was refused.
+    /// Merges a payload into the twins that its topic maps to. The tasks end when the update is durable or was refused.
     pub(super) async fn report(&mut self, publish: &Publish) -> Vec<JoinHandle<()>> {
         let profile = Arc::clone(&self.profile);
         let own = Arc::clone(&self.session);
@@ -132,8 +133,8 @@ impl Connection {
     }
 
     /// Returns the channels of this connection, or of a child, for which there is a matching filter.
-    pub(super) fn wanted_channels(&self, target: &Identity) -> Channels {
-        let is_wanted = |template: &Template| {
+    pub(super) fn subscribed_channels(&self, target: &Identity) -> Channels {
+        let is_subscribed = |template: &Template| {
             let mapped = self
                 .placeholders(template, target)
                 .and_then(|values| template.filter(&values));
@@ -143,49 +144,50 @@ impl Connection {
                     .any(|subscription| subscription.filter.intersect(&mapped).is_some())
             })
         };
-        let takes_commands =
+        let receives_commands =
             target == self.identity() && !target.is_module() && !self.subscriptions.is_empty();
         let channels = [
-            (Channel::DeviceBound, takes_commands),
+            (Channel::DeviceBound, receives_commands),
             (
                 Channel::DesiredProperties,
-                self.profile.desired.iter().any(is_wanted),
+                self.profile.desired.iter().any(is_subscribed),
             ),
             (
                 Channel::Methods,
                 self.profile
                     .methods
                     .iter()
-                    .any(|methods| is_wanted(&methods.request)),
+                    .any(|methods| is_subscribed(&methods.request)),
             ),
         ];
         channels
             .into_iter()
-            .filter_map(|(channel, is_wanted)| is_wanted.then_some(channel))
+            .filter_map(|(channel, is_subscribed)| is_subscribed.then_some(channel))
             .collect()
     }
 
     /// Updates the channel subscriptions of `targets`. A target is sent its full desired properties if it newly
     /// subscribes to them or one of `new_filters` matches their topic.
-    pub(super) async fn map_outbound(
+    pub(super) async fn sync_channels(
         &mut self,
         targets: Vec<Identity>,
         new_filters: &[Filter],
     ) -> Result<(), Refusal> {
         let mut changes = Vec::new();
         for target in targets {
-            let wanted = self.wanted_channels(&target);
+            let wanted = self.subscribed_channels(&target);
             let topics = self.desired_topics(&target);
-            let is_renewed = topics
+            let is_resubscribed = topics
                 .iter()
                 .any(|topic| new_filters.iter().any(|filter| filter.matches(topic)));
             let Some((session, channels, _)) = self.outbound_state(&target) else {
                 continue;
             };
             let wants_desired = |channels: Channels| channels.contains(Channel::DesiredProperties);
-            let fetches = wants_desired(wanted) && (is_renewed || !wants_desired(*channels));
+            let fetch_desired =
+                wants_desired(wanted) && (is_resubscribed || !wants_desired(*channels));
             let change = (std::mem::replace(channels, wanted) != wanted).then_some(wanted);
-            changes.push(change_channels(Arc::clone(session), change, fetches));
+            changes.push(change_channels(Arc::clone(session), change, fetch_desired));
         }
         let mut changes = stream::iter(changes).buffered(ATTACH_CONCURRENCY);
         while let Some((target, changed)) = changes.next().await {
@@ -266,7 +268,7 @@ impl Connection {
             };
             if self.send_direct(publish) {
                 let reply = request.reply;
-                return self.methods.calls.push(OpenMethod {
+                return self.methods.calls.push(PendingMethod {
                     rid,
                     response_topic,
                     reply,
@@ -291,7 +293,7 @@ fn json_message(topic: String, payload: Bytes) -> Publish {
     }
 }
 
-/// Queues the merge of a payload at `path`, after the session's earlier ones.
+/// Queues the merge of a payload at `path`, after the session's earlier updates.
 async fn start_report(
     session: &Session,
     path: &[String],
@@ -322,13 +324,13 @@ async fn start_report(
 async fn change_channels(
     session: Arc<Session>,
     change: Option<Channels>,
-    fetches: bool,
+    fetch_desired: bool,
 ) -> (Identity, Result<Option<(u64, Bytes)>, Refusal>) {
     let changed = async {
         if let Some(wanted) = change {
             session.subscribe(move |_| wanted).await?;
         }
-        if !fetches {
+        if !fetch_desired {
             return Ok(None);
         }
         let desired = desired_of(&session.twin().await?);

@@ -11,13 +11,13 @@ use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
 
 use super::children::Children;
-use super::mapping::OpenMethods;
+use super::mapping::PendingMethods;
 use super::publish::check_topic_name;
 use super::save::Saver;
 use super::unreleased::Unreleased;
 use super::window::Window;
 use super::{ConnectRequest, Connection, Transport, Will};
-use crate::command::{Commands, queueing_devices};
+use crate::command::{Commands, command_targets};
 use crate::entry::is_upgraded;
 use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
@@ -44,12 +44,12 @@ impl Connection {
         let edge = &hub.edge;
         let device = resolve_wildcards(edge.client(), device).await?;
         let identity = Identity::device(device.clone());
-        let note = |refusal: &Refusal| edge.note_claim(&identity, refusal);
+        let record_refusal = |refusal: &Refusal| edge.note_claim(&identity, refusal);
         let is_plaintext = request.transport == Transport::Plaintext;
         if is_plaintext {
-            check_plaintext(&hub).inspect_err(note)?;
+            check_plaintext(&hub).inspect_err(record_refusal)?;
         }
-        let secret = secret(&mut request).inspect_err(note)?;
+        let secret = secret(&mut request).inspect_err(record_refusal)?;
         let authenticated = edge.authenticate(device.clone(), secret).await?;
 
         let settings = hub.refresh()?;
@@ -57,13 +57,13 @@ impl Connection {
         let active = settings.profiles.get(&name);
         let active =
             active.ok_or_else(|| denied(format!("the device's profile {name:?} does not exist")));
-        let active = active.inspect_err(note)?;
-        let rights =
-            Rights::of_client(&active.profile, &device, &request.client_id).inspect_err(note)?;
-        let longest = Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into());
+        let active = active.inspect_err(record_refusal)?;
+        let rights = Rights::of_client(&active.profile, &device, &request.client_id)
+            .inspect_err(record_refusal)?;
+        let max_expiry = Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into());
         let expiry = match active.profile.offline {
             Offline::None => Duration::ZERO,
-            Offline::Queue | Offline::Stream => request.session_expiry.min(longest),
+            Offline::Queue | Offline::Stream => request.session_expiry.min(max_expiry),
         };
         let mut will_delay = request
             .will
@@ -72,10 +72,10 @@ impl Connection {
         let will = request
             .will
             .map(|will| check_will(will, &rights, &settings));
-        let will = will.transpose().inspect_err(note)?.map(|will| {
+        let will = will.transpose().inspect_err(record_refusal)?.map(|will| {
             if is_upgraded(edge.client()) {
                 let will = will.into_timed_will(std::mem::take(&mut will_delay), will_expiry);
-                with_names(will, &device, &request.client_id)
+                with_topic_names(will, &device, &request.client_id)
             } else {
                 will.into_will(!will_delay.is_zero())
             }
@@ -86,7 +86,7 @@ impl Connection {
             .many_connections
             .then(|| module_id(&request.client_id));
         let options = PlainOptions {
-            client_id: module.transpose().inspect_err(note)?,
+            client_id: module.transpose().inspect_err(record_refusal)?,
             will,
             peer: request.peer,
             websocket: request.transport == Transport::WebSocket,
@@ -107,7 +107,7 @@ impl Connection {
         connection.delayed_will = delayed_will;
         let claimed = connection.claim_session(request.clean_start, expiry, &name);
         if let Err(refusal) = Box::pin(claimed).await {
-            note(&refusal);
+            record_refusal(&refusal);
             connection.set_close_cause(&refusal);
             connection.session.detach(Departure::Clean).await;
             return Err(refusal);
@@ -146,7 +146,7 @@ impl Connection {
             may_have_more: true,
             window: Window::default(),
             commands: Commands::default(),
-            methods: OpenMethods::default(),
+            methods: PendingMethods::default(),
             desired_version: 0,
             children: profile.has_children().then(|| Children::new(profile)),
         })
@@ -177,7 +177,7 @@ impl Connection {
 }
 
 /// Records the values of `%u` and `%c`, with which the partition checks the will against a changed profile.
-fn with_names(mut will: Event, device: &DeviceId, client_id: &str) -> Event {
+fn with_topic_names(mut will: Event, device: &DeviceId, client_id: &str) -> Event {
     TopicNames::new(device.as_str(), &user_of_device(device), Some(client_id)).record_in(&mut will);
     will
 }
@@ -230,7 +230,7 @@ fn check_will(will: Will, rights: &Rights, settings: &Settings) -> Result<Publis
         .map_err(|refusal| {
             Refusal::new(refusal.code(), format!("the will is refused: {refusal}"))
         })?;
-    if queueing_devices(settings, &publish.topic).next().is_some() {
+    if command_targets(settings, &publish.topic).next().is_some() {
         // Wills are never queued as commands. With QoS 0, a connected device receives the will from the log.
         publish.qos = 0;
     }

@@ -1,4 +1,4 @@
-//! The packets that a connection hands to its protocol.
+//! The packets that a connection passes to the protocol layer.
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct Outgoing {
     pub packet_id: Option<NonZeroU16>,
     /// Whether an earlier connection may have sent it.
     pub is_duplicate: bool,
-    /// For [`Connection::acknowledge`](super::Connection::acknowledge), once the delivery is complete.
+    /// Pass this to [`Connection::acknowledge`](super::Connection::acknowledge), once the delivery is complete.
     pub acknowledgement: Acknowledgement,
 }
 
@@ -51,7 +51,7 @@ pub struct Acknowledgement(pub(super) Source);
 #[derive(Debug)]
 pub(super) enum Source {
     Untracked,
-    /// The window has the source.
+    /// The original source is stored in the in-flight window under this packet identifier.
     Packet(NonZeroU16),
     Command(u64),
     Shared(Ticket),
@@ -91,7 +91,7 @@ impl Outgoing {
         self.content.publish()
     }
 
-    /// Returns what a kept session stores of this message.
+    /// Returns the delivery state to store in a kept session.
     pub(super) fn to_kept(&self) -> Option<KeptDelivery> {
         Some(KeptDelivery {
             location: self.location.clone().filter(|_| self.qos > 0)?,

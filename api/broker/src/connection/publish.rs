@@ -1,4 +1,4 @@
-//! A client's publish.
+//! Handles PUBLISH packets from a client.
 
 use std::num::NonZeroU16;
 use std::pin::Pin;
@@ -13,13 +13,14 @@ use roost_model::plain::Publish;
 use tokio::task::JoinHandle;
 
 use super::Connection;
-use crate::command::{enqueue_commands, queueing_devices};
+use crate::command::{command_targets, enqueue_commands};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
 use crate::message::{COMMAND_PROPERTY, take_tags};
 use crate::task;
 
-/// The most that a command's tag adds to a record, apart from the device id: its name, two numbers and their framing.
+/// Maximum number of bytes that a command's tag adds to a record, excluding the device id: the property name, two
+/// numbers and their framing.
 const TAG_BYTES: usize = COMMAND_PROPERTY.len() + 48;
 
 /// Resolves when a publish is durable, and is in the twins that its topic maps to.
@@ -36,8 +37,8 @@ impl Connection {
     /// Queues a publish after the earlier ones. Waits while the hub's queue is full.
     ///
     /// # Errors
-    /// 400004 for an invalid topic, 401002 outside the rights, 413001 for a message that is too large, 403002
-    /// and 429001 past a limit; the reason of the close when the session is over.
+    /// 400004 for an invalid topic, 401002 for a topic that the profile does not allow, 413001 for a message that is
+    /// too large, 403002 and 429001 past a limit; the close reason if the session has ended.
     pub async fn publish(&mut self, publish: Publish) -> Result<Receipt, Refusal> {
         self.publish_packet(publish, None).await
     }
@@ -94,7 +95,7 @@ impl Connection {
         }
         let sender = sender.as_ref().unwrap_or(&session);
         let is_command =
-            publish.qos > 0 && queueing_devices(settings, &publish.topic).next().is_some();
+            publish.qos > 0 && command_targets(settings, &publish.topic).next().is_some();
         if is_command {
             // A publish that is refused must not leave a command in a queue.
             let edge = &self.hub.edge;
@@ -112,7 +113,7 @@ impl Connection {
             }
             publish.user_properties.extend(enqueued.tags);
         }
-        let is_mapped = self.methods.awaits(&publish.topic)
+        let is_mapped = self.methods.expects_response_on(&publish.topic)
             || profile
                 .reported
                 .iter()
@@ -130,7 +131,7 @@ impl Connection {
         let Some(publish) = mapped else {
             return Ok((stored, Vec::new()));
         };
-        self.methods.answer(&publish);
+        self.methods.complete(&publish);
         Ok((stored, Box::pin(self.report(&publish)).await))
     }
 
@@ -162,7 +163,7 @@ async fn admit_command(
     settings: &Settings,
 ) -> Result<(), Refusal> {
     if publish.retain {
-        let tag_bytes: usize = queueing_devices(settings, &publish.topic)
+        let tag_bytes: usize = command_targets(settings, &publish.topic)
             .map(|(_, device)| TAG_BYTES + device.len())
             .sum();
         let sender = Arc::clone(sender);

@@ -14,7 +14,7 @@ use crate::retained::{RetainedMessage, RetainedScan};
 use crate::subscription::{Cursors, SubscriptionOptions, is_before};
 use crate::task::{self, Task};
 
-/// Retained messages that are read ahead of the connection.
+/// The number of retained messages that are read ahead of the connection.
 const READ_AHEAD: usize = 4;
 
 type Item = Result<Box<RetainedMessage>, Refusal>;
@@ -24,7 +24,7 @@ type Item = Result<Box<RetainedMessage>, Refusal>;
 pub(super) struct Replay {
     pub(super) filter: Filter,
     pub(super) options: SubscriptionOptions,
-    /// Rows from here on were written after the subscription, and reach it as live messages.
+    /// The end offsets at the time of the subscription. Later rows are delivered as live messages.
     pub(super) ends: Cursors,
     /// The topic that was sent last.
     pub(super) after: Option<String>,
@@ -67,7 +67,7 @@ impl Replay {
     }
 }
 
-/// Returns what a kept session stores of its replays. Those with QoS 0 are omitted.
+/// Returns the replay state to store in a kept session. Replays with QoS 0 are omitted.
 pub(super) fn to_kept(replays: &VecDeque<Replay>) -> Vec<KeptReplay> {
     let mut previous = None::<&Cursors>;
     let mut kept = Vec::new();

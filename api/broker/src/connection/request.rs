@@ -6,7 +6,7 @@ use bytes::Bytes;
 use roost_model::CertificateChain;
 use roost_model::plain::Publish;
 
-/// A CONNECT packet, and what is known of its connection.
+/// A CONNECT packet, with details of its transport.
 #[derive(Clone, Default)]
 pub struct ConnectRequest {
     /// `DEVICE` or `DEVICE@HUB`. Without one, the certificate's common name is the device.
@@ -15,10 +15,10 @@ pub struct ConnectRequest {
     pub certificates: Option<CertificateChain>,
     /// The name in the TLS handshake (SNI).
     pub server_name: Option<String>,
-    /// Not empty: the protocol assigns one to a client that has none.
+    /// Never empty: the protocol layer assigns an id to a client that has none.
     pub client_id: String,
     pub clean_start: bool,
-    /// How long the client wants its session to outlive the connection.
+    /// The requested lifetime of the session after the connection ends.
     pub session_expiry: Duration,
     pub will: Option<Will>,
     /// The client's address.
@@ -42,7 +42,7 @@ pub enum Transport {
     Plaintext,
 }
 
-/// Leaves the password out.
+/// Omits the password.
 impl std::fmt::Debug for ConnectRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ConnectRequest")

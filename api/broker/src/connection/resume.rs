@@ -15,7 +15,7 @@ use super::outgoing::{Content, Outgoing};
 use super::replay::Replay;
 use crate::filter::Filter;
 use crate::grant;
-use crate::kept::{KeptDelivery, KeptRights, Location, Stored};
+use crate::kept::{KeptDelivery, KeptRights, Location, StoredSession};
 use crate::message::{Message, is_expired, take_tags};
 use crate::retained::RetainedScan;
 use crate::subscription::{Cursors, clamp, is_before};
@@ -23,7 +23,7 @@ use crate::template::DEVICE;
 
 /// Maximum number of unacknowledged messages that are read concurrently.
 const READ_CONCURRENCY: usize = 32;
-/// How long after a disconnect a command can still be stored whose publisher saw the device as connected.
+/// How long after a disconnect a publisher that still considers the device connected can store a command.
 const DISCONNECT_MARGIN: Duration = Duration::from_secs(30);
 
 /// The events that were stored before a session resumed.
@@ -41,7 +41,8 @@ impl Backlog {
         is_before(&self.ends, message.partition, message.sequence)
     }
 
-    /// Returns whether the session had the right to a message when it was published, and its queued copy still waits.
+    /// Returns whether the session was allowed to receive a message when it was published and, for a command, whether
+    /// its copy is still queued.
     pub(super) fn allows(&self, message: &Message, command: Option<u64>) -> bool {
         let topic = &message.publish.topic;
         let rights = self
@@ -54,17 +55,21 @@ impl Backlog {
 }
 
 impl Connection {
-    /// Restores what the profile still allows of a kept session. Must run on the hub's runtime.
-    pub(super) async fn resume(&mut self, stored: Stored, profile: &str) -> Result<(), Refusal> {
+    /// Restores the parts of a kept session that the profile still allows. Must run on the hub's runtime.
+    pub(super) async fn resume(
+        &mut self,
+        stored: StoredSession,
+        profile: &str,
+    ) -> Result<(), Refusal> {
         self.is_resumed = true;
         if let Some(session) = stored.id() {
             self.load_unreleased(session).await?;
         }
-        let left_at = stored
+        let disconnected_at = stored
             .extension
             .as_ref()
-            .filter(|before| !before.is_connected)
-            .map(|before| before.saved_at);
+            .filter(|previous| !previous.is_connected)
+            .map(|previous| previous.saved_at);
         let mut progress = stored.progress;
         let ends =
             Box::pin(self.resume_subscriptions(stored.subscriptions, &progress.cursors)).await?;
@@ -84,14 +89,14 @@ impl Connection {
                 self.replays.push_back(replay);
             }
         }
-        if let Some(before) = stored.extension
-            && let Some(rights) = before.rights
+        if let Some(previous) = stored.extension
+            && let Some(rights) = previous.rights
             && rights != self.kept_rights()
         {
             let changed_at =
                 grant::changed_at(self.hub.edge.client(), &self.identity().device, profile).await?;
             let until = changed_at
-                .filter(|at| *at >= before.rights_at)
+                .filter(|at| *at >= previous.rights_at)
                 .unwrap_or_else(|| self.now());
             progress.earlier_rights.push((rights, until));
         }
@@ -107,12 +112,12 @@ impl Connection {
             BTreeSet::new()
         };
         if let Some(subscriber) = &self.subscriber {
-            // Every command for an absent device has a copy in its queue.
-            if let Some(left_at) = left_at
+            // Every command for an offline device has a copy in its queue.
+            if let Some(disconnected_at) = disconnected_at
                 && commands.is_empty()
                 && self.keeps_only_commands()
             {
-                subscriber.skip_backlog_after(left_at.saturating_add(DISCONNECT_MARGIN));
+                subscriber.skip_backlog_after(disconnected_at.saturating_add(DISCONNECT_MARGIN));
             }
             self.backlog = Some(Box::new(Backlog {
                 ends,
@@ -129,9 +134,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns whether queued commands are the only messages that wait while the client is away.
+    /// Returns whether queued commands are the only messages that are kept while the client is offline.
     fn keeps_only_commands(&self) -> bool {
-        // With `upgradeQos`, publishes of QoS 0 wait too, and they are never queued.
+        // With `upgradeQos`, publishes of QoS 0 are kept too, and they are never queued.
         if !self.merges_commands() || self.profile.upgrade_qos {
             return false;
         }

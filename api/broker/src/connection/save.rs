@@ -65,7 +65,7 @@ impl Connection {
         !self.session_expiry().is_zero()
     }
 
-    /// Returns whether the session continues in the log where its connection has stopped.
+    /// Returns whether the session stores log cursors from which it resumes.
     pub(super) fn keeps_cursors(&self) -> bool {
         self.is_kept() && (self.can_share() || self.session_id.is_some())
     }
@@ -108,7 +108,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Starts a save in the background. Most write only the progress.
+    /// Starts a save in the background. Most saves write only the progress.
     pub(super) fn start_save(&mut self) {
         let saver = self
             .saver
@@ -130,7 +130,7 @@ impl Connection {
         }
     }
 
-    /// Handles the result of the running save. A failed one is retried.
+    /// Handles the result of the running save. A failed save is retried.
     pub(super) fn on_saved(&mut self, saved: Saved) -> Result<(), Refusal> {
         let Some(saver) = &mut self.saver else {
             return Ok(());
@@ -205,9 +205,9 @@ impl Connection {
     }
 
     fn kept_subscriptions(&self, cursors: &[u64]) -> Vec<KeptSubscription> {
-        let own = self.subscriptions.iter().map(|subscription| {
+        let unshared = self.subscriptions.iter().map(|subscription| {
             // Below level 7 the stored cursors are rewound to the unacknowledged events.
-            let lies_ahead = subscription
+            let starts_after_cursor = subscription
                 .from
                 .iter()
                 .zip(cursors)
@@ -215,7 +215,7 @@ impl Connection {
             KeptSubscription {
                 filter: subscription.filter.to_string(),
                 options: subscription.options,
-                from: if lies_ahead {
+                from: if starts_after_cursor {
                     subscription.from.to_vec()
                 } else {
                     Vec::new()
@@ -228,6 +228,6 @@ impl Connection {
             options: member.options,
             from: Vec::new(),
         });
-        own.chain(shared).collect()
+        unshared.chain(shared).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Selects the hub and device of a connect request.
 //!
-//! The hub is the one after the user name's last `@`, else the one that SNI names, else the first. An owner can take
-//! any free name, so only a name from the operator ends that search: otherwise the later hubs are tried, too.
+//! Hubs are tried in this order: the hub after the user name's last `@`, the hub in the SNI name, and the first hub. A
+//! hub's owner can claim any unused name, so the search stops early only at a name that the operator assigned.
 
 use roost_edge::{Edge, Refusal};
 use roost_model::network::peer_address;
@@ -12,25 +12,25 @@ use crate::filter::excerpt;
 use crate::task;
 use crate::user_name::{device_of_user, resolve_wildcards};
 
-/// A device that a request may mean.
+/// A device that a request may refer to.
 #[derive(Debug, Clone)]
 pub(crate) struct Candidate {
     pub(crate) edge: Edge,
     pub(crate) device: DeviceId,
 }
 
-/// Returns the device to try first, and those to try if it refuses the credential.
+/// Returns the device to try first, and the fallbacks to try if authentication fails.
 pub(crate) async fn select_hub(
     edge: &Edge,
     request: &ConnectRequest,
 ) -> Result<(Candidate, Vec<Candidate>), Refusal> {
-    let (named, others) = candidates(edge, request)?;
-    if others.is_empty() {
-        return Ok((named, others));
+    let (named, fallbacks) = candidates(edge, request)?;
+    if fallbacks.is_empty() {
+        return Ok((named, fallbacks));
     }
     let address = peer_address(&request.peer);
     let mut found = Vec::new();
-    for candidate in std::iter::once(named.clone()).chain(others) {
+    for candidate in std::iter::once(named.clone()).chain(fallbacks) {
         let is_allowed = candidate.edge.access().device_networks.allows(address);
         if is_allowed && candidate.may_have_login().await {
             found.push(candidate);
@@ -40,14 +40,15 @@ pub(crate) async fn select_hub(
     Ok((found.next().unwrap_or(named), found.collect()))
 }
 
-/// Returns the device that the request's names select, and those that it would select if owners had not taken them.
+/// Returns the device that the request's names select, and the fallbacks that would apply if no hub owner had claimed
+/// those names.
 fn candidates(
     edge: &Edge,
     request: &ConnectRequest,
 ) -> Result<(Candidate, Vec<Candidate>), Refusal> {
     let name = match request.username.as_deref() {
         None | Some("") => common_name(request.certificates.as_ref()).ok_or_else(|| {
-            unknown("there is no user name, and no certificate with a common name".into())
+            unauthorized("there is no user name, and no certificate with a common name".into())
         })?,
         Some(username) => username.to_owned(),
     };
@@ -55,23 +56,23 @@ fn candidates(
         .server_name
         .as_deref()
         .map(|host| (name.as_str(), host));
-    let mut readings = Vec::new();
+    let mut matches = Vec::new();
     let mut is_final = false;
     for (user, host) in name.rsplit_once('@').into_iter().chain(by_sni) {
         if !is_final && let Ok(hub) = edge.named(host) {
             let is_default = hub.unit().id() == edge.unit().id() && user == name;
             is_final =
                 is_default || !edge.has_several_hubs() || edge.named_exclusively(host).is_some();
-            readings.push(Candidate::new(hub, user));
+            matches.push(Candidate::new(hub, user));
         }
     }
-    let of_first_hub = || Candidate::new(edge.pinned(), &name);
-    if !is_final && !readings.is_empty() {
-        readings.push(of_first_hub());
+    let in_first_hub = || Candidate::new(edge.pinned(), &name);
+    if !is_final && !matches.is_empty() {
+        matches.push(in_first_hub());
     }
-    let mut readings = readings.into_iter();
-    let named = readings.next().unwrap_or_else(of_first_hub)?;
-    Ok((named, readings.flatten().collect()))
+    let mut matches = matches.into_iter();
+    let named = matches.next().unwrap_or_else(in_first_hub)?;
+    Ok((named, matches.flatten().collect()))
 }
 
 impl Candidate {
@@ -79,8 +80,8 @@ impl Candidate {
         let device = DeviceId::parse(user)
             .or_else(|_| device_of_user(user))
             .map_err(|error| {
-                unknown(format!(
-                    "the user name {:?} is no device id: {error}",
+                unauthorized(format!(
+                    "the user name {:?} is not a valid device id: {error}",
                     excerpt(user)
                 ))
             })?;
@@ -100,7 +101,7 @@ impl Candidate {
     }
 }
 
-fn unknown(reason: String) -> Refusal {
+fn unauthorized(reason: String) -> Refusal {
     Refusal::new(ErrorCode::IotHubUnauthorized, reason)
 }
 

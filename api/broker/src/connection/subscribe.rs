@@ -22,14 +22,14 @@ use crate::task;
 
 /// Maximum number of shared subscriptions per connection. Each reads the log by itself.
 const MAX_SHARED_SUBSCRIPTIONS: usize = 16;
-/// Messages of shared subscriptions that wait for the connection.
-const SHARED_QUEUE: usize = 32;
-/// The bytes that a filter is charged beside its text.
+/// Maximum number of shared-subscription messages queued per connection.
+const SHARED_QUEUE_CAPACITY: usize = 32;
+/// The bytes counted for each filter in addition to its text.
 const FILTER_OVERHEAD_BYTES: usize = 256;
 /// Maximum size of a stored session's subscriptions. The whole session must fit into a log entry of 10 MiB.
 const MAX_STORED_BYTES: usize = 8 << 20;
-/// The number of filters that are checked before other connections get a turn.
-const FILTERS_PER_TURN: usize = 64;
+/// The number of filters to check before yielding to the runtime.
+const FILTERS_PER_YIELD: usize = 64;
 
 /// A filter that has passed its checks.
 struct Granted {
@@ -43,9 +43,9 @@ struct Granted {
 #[derive(Default)]
 struct Grants {
     list: Vec<Granted>,
-    /// Indexes into `list`, by the client's text.
+    /// Indexes into `list`, keyed by the filter as the client sent it.
     indexes: BTreeMap<String, usize>,
-    /// The number of new subscriptions, how many of them are shared, and their charge.
+    /// The number of new subscriptions, how many of them are shared, and the bytes counted for them.
     added: usize,
     added_shared: usize,
     added_bytes: usize,
@@ -60,8 +60,8 @@ impl Grants {
 
 impl Connection {
     /// Adds or replaces subscriptions. Every message that is published after this returns reaches them. Returns the
-    /// granted QoS of each, or its refusal: 401002 outside the rights, 403002 past a limit, 400003 for a shared
-    /// subscription that the profile does not allow. Refusals after the first may lack a reason.
+    /// granted QoS of each, or its refusal: 401002 for a filter that the profile does not allow, 403002 past a limit,
+    /// 400003 for a shared subscription that the profile does not allow. Refusals after the first may lack a reason.
     ///
     /// # Errors
     /// The connection must end: 400004 for an invalid filter, 503001 without a leader.
@@ -156,12 +156,12 @@ impl Connection {
         cursors: &[u64],
     ) -> Result<Cursors, Refusal> {
         let mut grants = Grants::default();
-        let mut beginnings = Vec::new();
+        let mut start_offsets = Vec::new();
         let mut refused = None;
         for (index, kept) in subscriptions.into_iter().enumerate() {
             yield_periodically(index).await;
             match self.grant(&kept.filter, kept.options, &mut grants) {
-                Ok(_) => beginnings.push(kept.from),
+                Ok(_) => start_offsets.push(kept.from),
                 Err(refusal) => refused = Some(refusal),
             }
         }
@@ -186,7 +186,7 @@ impl Connection {
                 .flat_map(|filter| self.rights.restrict(filter));
             subscriber.resume(&clamp(cursors, &ends), &ends, restricted.collect());
         }
-        for (grant, from) in grants.list.into_iter().zip(beginnings) {
+        for (grant, from) in grants.list.into_iter().zip(start_offsets) {
             match grant.shared_name.clone() {
                 Some(name) => self.join(name, grant, &ends).await?,
                 None => self.subscriptions.push(Subscription {
@@ -212,7 +212,7 @@ impl Connection {
 
     fn sort_subscriptions(&mut self) {
         self.subscriptions
-            .sort_by(|one, another| one.filter.cmp(&another.filter));
+            .sort_by(|left, right| left.filter.cmp(&right.filter));
     }
 
     /// Checks one filter and adds it to `grants`. Returns the granted QoS.
@@ -253,9 +253,12 @@ impl Connection {
             grants.list[index].options = options;
             return Ok(options.qos);
         }
-        if let Err(problem) =
-            self.reserve(text, share.is_some(), charge(&filter, &restricted), grants)
-        {
+        if let Err(problem) = self.reserve(
+            text,
+            share.is_some(),
+            charged_bytes(&filter, &restricted),
+            grants,
+        ) {
             return refuse(ErrorCode::IotHubQuotaExceeded, &problem);
         }
         grants.indexes.insert(text.to_owned(), grants.list.len());
@@ -334,8 +337,8 @@ impl Connection {
             .filter(|grant| grant.shared_name.is_none())
         {
             let options = grant.options;
-            let known = self.find_subscription(grant.filter.as_str());
-            match known {
+            let existing = self.find_subscription(grant.filter.as_str());
+            match existing {
                 Some(index) => self.subscriptions[index].options = options,
                 None => added.push(Subscription {
                     filter: grant.filter.clone(),
@@ -345,7 +348,7 @@ impl Connection {
             }
             let replays = match options.retain_handling {
                 RetainHandling::Always => true,
-                RetainHandling::IfNew => known.is_none(),
+                RetainHandling::IfNew => existing.is_none(),
                 RetainHandling::Never => false,
             };
             if replays {
@@ -368,7 +371,7 @@ impl Connection {
     ) -> Result<(), Refusal> {
         let session_expiry = self.session_expiry();
         let shared = self.shared.get_or_insert_with(|| {
-            let (sender, messages) = mpsc::channel(SHARED_QUEUE);
+            let (sender, messages) = mpsc::channel(SHARED_QUEUE_CAPACITY);
             let members = Vec::new();
             Box::new(SharedSubscriptions {
                 members,
@@ -376,8 +379,8 @@ impl Connection {
                 messages,
             })
         });
-        if let Some(known) = shared.members.iter_mut().find(|member| member.name == name) {
-            known.options = grant.options;
+        if let Some(existing) = shared.members.iter_mut().find(|member| member.name == name) {
+            existing.options = grant.options;
             return Ok(());
         }
         let join = Join {
@@ -421,19 +424,19 @@ impl Connection {
         true
     }
 
-    /// Enters the subscriptions, and the filters that are being `added`, into the trie.
+    /// Inserts the subscriptions, and the filters that are being `added`, into the trie.
     async fn update_filters(&mut self, added: &[Filter]) {
         let all: Vec<&Filter> = added
             .iter()
             .filter(|filter| self.find_subscription(filter.as_str()).is_none())
-            .chain(self.subscriptions.iter().map(|known| &known.filter))
+            .chain(self.subscriptions.iter().map(|existing| &existing.filter))
             .collect();
         let mut filters = Vec::new();
         let mut bytes = 0;
         for (index, filter) in all.into_iter().enumerate() {
             yield_periodically(index).await;
             let restricted = self.rights.restrict(filter);
-            bytes += charge(filter, &restricted);
+            bytes += charged_bytes(filter, &restricted);
             filters.extend(restricted);
         }
         self.subscription_bytes = bytes;
@@ -448,7 +451,7 @@ impl Connection {
         subscriber.set_filters(filters);
     }
 
-    /// Brings commands, methods and desired properties in line with the subscriptions.
+    /// Updates the channels for commands, methods and desired properties to match the subscriptions.
     pub(super) async fn update_channels(&mut self, new_filters: &[Filter]) -> Result<(), Refusal> {
         self.may_have_more = true;
         let mut targets = vec![self.identity().clone()];
@@ -460,20 +463,20 @@ impl Connection {
                 .flat_map(|children| children.attached.keys());
             targets.extend(children.cloned().map(Identity::device));
         }
-        self.map_outbound(targets, new_filters).await?;
+        self.sync_channels(targets, new_filters).await?;
         self.release_commands();
         Ok(())
     }
 }
 
-/// Lets other connections run if the `done` filters complete a turn.
-async fn yield_periodically(done: usize) {
-    if done > 0 && done.is_multiple_of(FILTERS_PER_TURN) {
+/// Yields to the runtime after every [`FILTERS_PER_YIELD`] filters.
+async fn yield_periodically(processed: usize) {
+    if processed > 0 && processed.is_multiple_of(FILTERS_PER_YIELD) {
         tokio::task::yield_now().await;
     }
 }
 
-/// Returns the most that `count` filters take in a stored session, given the sum of their charges.
+/// Returns the maximum stored size of `count` filters, given the sum of their [`charged_bytes`].
 fn stored_size(count: usize, charged: usize, partitions: usize) -> usize {
     const OFFSET_BYTES: usize = 9;
     const OPTIONS_BYTES: usize = 16;
@@ -483,7 +486,7 @@ fn stored_size(count: usize, charged: usize, partitions: usize) -> usize {
 }
 
 /// Returns the bytes that count against `mqtt.max_subscription_bytes`, given a filter's parts within the rights.
-fn charge(filter: &Filter, restricted: &[Filter]) -> usize {
+fn charged_bytes(filter: &Filter, restricted: &[Filter]) -> usize {
     let size = |filter: &Filter| filter.as_str().len() + FILTER_OVERHEAD_BYTES;
     restricted.iter().map(size).sum::<usize>().max(size(filter))
 }

@@ -31,9 +31,9 @@ pub(super) struct Unreleased {
     /// The identifiers between PUBREL and PUBCOMP, in order and as a set.
     released: VecDeque<NonZeroU16>,
     released_set: BTreeSet<NonZeroU16>,
-    /// How many at the front of `released` have no receipt any more.
+    /// The number of leading entries in `released` whose receipts have been deleted.
     deleted: usize,
-    /// Resolves to the number of identifiers that it has handled.
+    /// The running deletion. It resolves to the number of identifiers that it has handled.
     pub(super) deleting: Option<Task<usize>>,
 }
 
@@ -53,7 +53,7 @@ impl Unreleased {
 }
 
 impl Connection {
-    /// Returns whether the session has taken a QoS 2 publish with this identifier, and has not completed it.
+    /// Returns whether the session has accepted a QoS 2 publish with this identifier, and has not completed it.
     pub fn is_unreleased(&self, id: NonZeroU16) -> bool {
         self.unreleased.receipts.contains_key(&id)
     }
@@ -133,9 +133,9 @@ impl Connection {
         let client = self.hub.edge.client().clone();
         let identity = self.identity().clone();
         let partition = client.partition_of_name(child.as_str());
-        let listed =
+        let request =
             Box::pin(async move { ReceiptRow::list(&client, partition, &identity, session).await });
-        let receipts = task::run(self.hub.edge.client(), listed).await?;
+        let receipts = task::run(self.hub.edge.client(), request).await?;
         for receipt in receipts {
             self.unreleased
                 .receipts

@@ -1,8 +1,8 @@
-//! The messages that a client has not acknowledged. Without I/O and clock.
+//! The messages that a client has not acknowledged. This module does no I/O and reads no clock.
 //!
 //! With QoS 2, a kept session is saved before PUBLISH, so that a message never gets a second packet identifier, and
 //! before PUBREL, so that PUBLISH is never repeated after it. Packets wait here for the save with a given number; 0
-//! stands for none.
+//! means that no save is needed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
@@ -33,7 +33,7 @@ pub(super) struct Window {
 
 #[derive(Debug)]
 struct InFlight {
-    /// Orders PUBLISH packets by sending, and PUBREL packets by their PUBREC (MQTT 5.0, 4.6).
+    /// Orders PUBLISH packets by send time, and PUBREL packets by their PUBREC (MQTT 5.0, 4.6).
     order: u64,
     bytes: usize,
     source: Source,
@@ -42,18 +42,18 @@ struct InFlight {
 
 impl Window {
     pub(super) fn has_room(&self) -> bool {
-        let own = if self.last_qos == 2 {
+        let server_limit = if self.last_qos == 2 {
             MAX_IN_FLIGHT_QOS_2
         } else {
             MAX_IN_FLIGHT
         };
-        let limit = self
-            .receive_maximum
-            .map_or(own, |limit| own.min(usize::from(limit.get())));
+        let limit = self.receive_maximum.map_or(server_limit, |limit| {
+            server_limit.min(usize::from(limit.get()))
+        });
         self.in_flight.len() < limit && self.in_flight_bytes.max(self.staged_bytes) < MAX_BYTES
     }
 
-    /// Gives a message its packet identifier. Returns it unless it has to wait for `save` or for earlier messages.
+    /// Assigns a packet identifier. Returns the message unless it has to wait for `save` or for earlier messages.
     pub(super) fn admit(&mut self, mut outgoing: Outgoing, save: u64) -> Option<Outgoing> {
         let bytes = size_of_publish(outgoing.publish());
         if outgoing.qos > 0 {

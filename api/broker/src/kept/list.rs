@@ -8,9 +8,9 @@ use roost_edge::{Edge, Refusal};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Identity};
 
-use super::stored::Stored;
+use super::stored::StoredSession;
 
-/// The most live sessions, and the most stored ones, that are listed.
+/// Maximum number of sessions to list, counted separately for live and stored sessions.
 const MAX_SESSIONS: usize = 100;
 
 /// A plain MQTT session.
@@ -59,7 +59,7 @@ pub async fn list_sessions(edge: &Edge, device: &DeviceId) -> Result<Vec<Session
     // A live session replaces its stored state.
     let by_client: BTreeMap<_, _> = sessions
         .into_iter()
-        .map(|one| (one.client_id.clone(), one))
+        .map(|session| (session.client_id.clone(), session))
         .collect();
     Ok(by_client.into_values().collect())
 }
@@ -85,13 +85,13 @@ async fn kept_sessions(edge: &Edge, device: &DeviceId) -> Result<Vec<SessionSumm
         after = Some(last.key.bytes.clone());
         remaining = remaining.saturating_sub(page.len());
         for entry in page {
-            let stored = Stored::from_bytes(&entry.value)?;
+            let stored = StoredSession::from_bytes(&entry.value)?;
             if stored.is_persistent() && stored.expires_at > edge.now() {
                 let module = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
                 let filters = stored
                     .subscriptions
                     .iter()
-                    .map(|one| (one.filter.as_str(), one.options.qos));
+                    .map(|subscription| (subscription.filter.as_str(), subscription.options.qos));
                 sessions.push(SessionSummary::new(module, false, filters.collect()));
             }
         }

@@ -1,5 +1,5 @@
-//! The limit on a hub's kept `stream` sessions. Each has a slot, an entry in one partition, and simultaneous connects
-//! can exceed the limit. Below level 7 one entry lists them all.
+//! The limit on a hub's kept `stream` sessions. Each session has a slot, which is an entry in one fixed partition.
+//! Simultaneous connects can exceed the limit. Below level 7 one entry lists them all.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use roost_edge::{Edge, Refusal};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{ErrorCode, Identity, Timestamp};
 
-use super::stored::Stored;
+use super::stored::StoredSession;
 use crate::entry::{StoredEntry, decode, is_upgraded, list_all};
 
 const NAME: &str = "stream-sessions";
@@ -19,7 +19,7 @@ const MAX_SWEPT_AT_CONNECT: usize = 100;
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The identities of the sessions, each with the time of its latest connection.
-type Listed = BTreeMap<String, Timestamp>;
+type SessionList = BTreeMap<String, Timestamp>;
 
 pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
     if !is_upgraded(edge.client()) {
@@ -34,11 +34,11 @@ pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> R
         }
         // A session from before level 7 has no slot yet.
         if count >= limit
-            && Stored::read(edge.client(), identity)
+            && StoredSession::read(edge.client(), identity)
                 .await?
                 .is_none_or(|stored| stored.id().is_some())
         {
-            return Err(exceeded(limit));
+            return Err(quota_exceeded(limit));
         }
     }
     slot.update(|_: Option<Timestamp>| Ok((Some(edge.now()), ())))
@@ -49,13 +49,13 @@ pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> R
 pub(super) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
     let client = edge.client();
     let partition = client.partition_of_name(NAME);
-    let mut listed = Listed::new();
+    let mut sessions = SessionList::new();
     for (name, value) in
         list_all(client, partition, Keyspace::SharedSubscription, SLOT_PREFIX).await?
     {
-        listed.insert(name, decode(&value)?);
+        sessions.insert(name, decode(&value)?);
     }
-    for (name, ended_at) in ended_sessions(edge, listed).await? {
+    for (name, ended_at) in ended_sessions(edge, sessions).await? {
         slot(edge, &name)
             .update(|at: Option<Timestamp>| Ok((at.filter(|at| *at != ended_at), ())))
             .await?;
@@ -79,20 +79,20 @@ async fn count_slots(edge: &Edge) -> Result<usize, Refusal> {
 async fn acquire_in_list(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
     let entry = entry(edge);
     let name = identity.to_string();
-    let listed: Listed = entry.read().await?.unwrap_or_default();
-    let ended = if listed.len() >= limit && !listed.contains_key(&name) {
-        ended_sessions(edge, listed).await?
+    let sessions: SessionList = entry.read().await?.unwrap_or_default();
+    let ended = if sessions.len() >= limit && !sessions.contains_key(&name) {
+        ended_sessions(edge, sessions).await?
     } else {
-        Listed::new()
+        SessionList::new()
     };
-    let acquired = entry.update(|listed: Option<Listed>| {
-        let mut listed = listed.unwrap_or_default();
-        listed.retain(|name, at| ended.get(name) != Some(&*at));
-        if listed.len() >= limit && !listed.contains_key(&name) {
-            return Err(exceeded(limit));
+    let acquired = entry.update(|sessions: Option<SessionList>| {
+        let mut sessions = sessions.unwrap_or_default();
+        sessions.retain(|name, at| ended.get(name) != Some(&*at));
+        if sessions.len() >= limit && !sessions.contains_key(&name) {
+            return Err(quota_exceeded(limit));
         }
-        listed.insert(name.clone(), edge.now());
-        Ok((Some(listed), ()))
+        sessions.insert(name.clone(), edge.now());
+        Ok((Some(sessions), ()))
     });
     acquired.await
 }
@@ -104,22 +104,22 @@ pub(super) async fn release(edge: &Edge, identity: &Identity) -> Result<(), Refu
     }
     let entry = entry(edge);
     let name = identity.to_string();
-    let released = entry.update(|listed: Option<Listed>| {
-        let mut listed = listed.unwrap_or_default();
-        listed.remove(&name);
-        Ok(((!listed.is_empty()).then_some(listed), ()))
+    let released = entry.update(|sessions: Option<SessionList>| {
+        let mut sessions = sessions.unwrap_or_default();
+        sessions.remove(&name);
+        Ok(((!sessions.is_empty()).then_some(sessions), ()))
     });
     released.await
 }
 
 /// Returns the listed sessions that have expired, or were deleted with their device.
-async fn ended_sessions(edge: &Edge, listed: Listed) -> Result<Listed, Refusal> {
-    let mut ended = Listed::new();
-    for (name, at) in listed {
+async fn ended_sessions(edge: &Edge, sessions: SessionList) -> Result<SessionList, Refusal> {
+    let mut ended = SessionList::new();
+    for (name, at) in sessions {
         let Ok(identity) = name.parse::<Identity>() else {
             continue;
         };
-        let has_ended = match Stored::read(edge.client(), &identity).await? {
+        let has_ended = match StoredSession::read(edge.client(), &identity).await? {
             Some(stored) => at <= stored.expires_at && stored.expires_at <= edge.now(),
             None => edge.now().since(at) > CLAIM_TIMEOUT,
         };
@@ -143,7 +143,7 @@ fn slot(edge: &Edge, session: &str) -> StoredEntry {
     StoredEntry::named(edge.client(), NAME, key)
 }
 
-fn exceeded(limit: usize) -> Refusal {
+fn quota_exceeded(limit: usize) -> Refusal {
     let reason = format!(
         "the hub keeps {limit} stream sessions already (mqtt.max_stream_sessions): connect with a clean session"
     );

@@ -1,4 +1,4 @@
-//! The rights that a session had, which still decide about the messages of that time.
+//! A session's earlier rights, which still apply to the messages published while they were in effect.
 
 use bincode::{Decode, Encode};
 

@@ -1,4 +1,4 @@
-//! The entries of a session beside its main one. Their keys are `identity, 0, session id, 0, name`.
+//! A session's progress and receipt entries. Their keys are `identity, 0, session id, 0, name`.
 
 use std::num::NonZeroU16;
 
@@ -7,7 +7,7 @@ use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{Identity, PartitionId};
 
-use super::stored::Stored;
+use super::stored::StoredSession;
 use crate::entry::{StoredEntry, list_all};
 
 const SWEEP_ENTRIES: usize = 256;
@@ -102,7 +102,7 @@ pub(super) async fn sweep(client: &HubClient, partition: PartitionId) -> Result<
                 continue;
             };
             if owner != previous {
-                let stored = Stored::read(client, identity).await?;
+                let stored = StoredSession::read(client, identity).await?;
                 exists = stored.is_some_and(|stored| stored.id() == Some(*session));
             }
             if !exists {

@@ -18,7 +18,7 @@ const EXTENDED_VERSION: u8 = 2;
 pub(super) type Fence = (u64, u64);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Stored {
+pub(crate) struct StoredSession {
     pub(super) fence: Fence,
     pub(crate) expires_at: Timestamp,
     pub(crate) subscriptions: Vec<KeptSubscription>,
@@ -27,9 +27,9 @@ pub(crate) struct Stored {
     pub(crate) extension: Option<Extension>,
 }
 
-/// The layout of [`Stored`] below level 7.
+/// The layout of [`StoredSession`] below level 7.
 #[derive(Encode, Decode)]
-struct StoredV1 {
+struct StoredSessionV1 {
     fence: Fence,
     expires_at: Timestamp,
     subscriptions: Vec<KeptSubscription>,
@@ -51,7 +51,7 @@ pub(crate) struct Extension {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptSubscription {
-    /// As the client wrote it.
+    /// The filter as the client sent it.
     pub(crate) filter: String,
     pub(crate) options: SubscriptionOptions,
     /// The offsets at which the subscription began. Empty once the session's cursors have passed them.
@@ -61,11 +61,11 @@ pub(crate) struct KeptSubscription {
 /// The part of a session that changes with its messages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Progress {
-    /// When this snapshot was taken.
+    /// The epoch and number of the save that wrote this value.
     pub(crate) fence: (u64, u64),
     /// For each partition, the first event that is neither acknowledged nor in `deliveries`.
     pub(crate) cursors: Vec<u64>,
-    /// In the order of sending.
+    /// The incomplete deliveries, in send order.
     pub(crate) deliveries: Vec<KeptDelivery>,
     pub(crate) replays: Vec<KeptReplay>,
     /// Acknowledged commands that may still be in the device's queue.
@@ -99,16 +99,16 @@ pub(crate) enum Location {
     Queue(u64),
 }
 
-/// The retained messages that a subscription has yet to get.
+/// The retained messages that a subscription has not received yet.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptReplay {
     pub(crate) filter: String,
-    /// Empty if they are those of the previous replay.
+    /// The end offsets. Empty if they equal those of the previous replay.
     pub(crate) ends: Vec<u64>,
     pub(crate) after: Option<String>,
 }
 
-impl Stored {
+impl StoredSession {
     /// Reads a session, which may have expired.
     pub(crate) async fn read(
         client: &HubClient,
@@ -140,7 +140,7 @@ impl Stored {
         if codec::version(bytes) == Some(EXTENDED_VERSION) {
             return entry::decode_version(EXTENDED_VERSION, bytes);
         }
-        let StoredV1 {
+        let StoredSessionV1 {
             fence,
             expires_at,
             subscriptions,
@@ -171,7 +171,7 @@ impl Stored {
                 *cursor = sequence.min(*cursor);
             }
         }
-        entry::encode(&StoredV1 {
+        entry::encode(&StoredSessionV1 {
             fence: self.fence,
             expires_at: self.expires_at,
             subscriptions: self.subscriptions.clone(),
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_first_layout_is_read_and_rewinds_to_unacknowledged_events() {
-        let mut stored = Stored::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();
+        let mut stored = StoredSession::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();
         assert_eq!(stored.progress.cursors, [10, 20]);
         stored.progress.deliveries.push(KeptDelivery {
             location: Location::Event(PartitionId(1), 15),
@@ -200,6 +200,6 @@ mod tests {
         assert_eq!(stored.to_bytes(), [1, 3, 4, 99, 0, 2, 10, 15]);
 
         stored.extension = Some(Extension::default());
-        assert_eq!(Stored::from_bytes(&stored.to_bytes()), Ok(stored));
+        assert_eq!(StoredSession::from_bytes(&stored.to_bytes()), Ok(stored));
     }
 }

@@ -198,7 +198,7 @@ impl Profile {
             }
             _ => {
                 return Err(match nearest(name, FIELDS, Reach::Related) {
-                    Some(meant) => format!("unknown field; did you mean {meant:?}?"),
+                    Some(suggestion) => format!("unknown field; did you mean {suggestion:?}?"),
                     None => format!("unknown field: expected {}", FIELDS.join(", ")),
                 });
             }
@@ -290,7 +290,7 @@ fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, String> {
     T::deserialize(value).map_err(|error| error.to_string())
 }
 
-/// Reads an array, or a single entry in its place.
+/// Reads an array, or a single value as an array of one.
 fn list<T>(value: &Value, entry: impl Fn(&Value) -> Result<T, String>) -> Result<Vec<T>, String> {
     match value {
         Value::Array(entries) if entries.len() > MAX_ENTRIES => Err(format!(
@@ -306,7 +306,7 @@ fn choice<T: Copy>(value: &Value, choices: &[(&str, T)]) -> Result<T, String> {
     let found = choices
         .iter()
         .find(|(name, _)| value.as_str() == Some(*name));
-    found.map(|(_, chosen)| *chosen).ok_or_else(|| {
+    found.map(|(_, selected)| *selected).ok_or_else(|| {
         let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
         format!("unknown value {value}: expected {}", names.join(", "))
     })
@@ -456,10 +456,10 @@ mod tests {
         let default = parse(json!({"createChildren": false}));
         assert_eq!(options(&default), [false, true, true]);
         assert_eq!(default.field_requiring_upgrade(), None);
-        let chosen =
+        let selected =
             parse(json!({"onDenied": "drop", "queueQos0": false, "queueWithoutSession": false}));
-        assert_eq!(options(&chosen), [true, false, false]);
-        assert_eq!(chosen.field_requiring_upgrade(), Some("onDenied"));
+        assert_eq!(options(&selected), [true, false, false]);
+        assert_eq!(selected.field_requiring_upgrade(), Some("onDenied"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Tells the profiles of applications from those that confine a device to its own topics.
+//! Distinguishes application profiles from profiles that confine a device to its own topics.
 
 use std::sync::Arc;
 
@@ -14,23 +14,24 @@ impl Profile {
     /// The shared topics of the built-in firmware profiles, such as those for discovery, do not count.
     pub fn reaches_other_devices(&self, device: &DeviceId) -> bool {
         let reads = self.subscribe.iter().any(|template| {
-            !is_per_device(template) && !firmware().any(|known| known.subscribe.contains(template))
+            !is_per_device(template)
+                && !firmware_profiles().any(|built_in| built_in.subscribe.contains(template))
         });
         let writes = self.publish.iter().any(|template| {
             !is_per_device(template)
                 && (template.has_wildcard() || template.as_str().contains(CLIENT))
-                && !firmware().any(|known| known.publish.contains(template))
+                && !firmware_profiles().any(|built_in| built_in.publish.contains(template))
         });
         // With the id `tele`, `{device}/#` covers the topics of all Tasmota devices.
-        let begins_with_id = self
+        let starts_with_id = self
             .permissions()
-            .any(|one| one.begins_with(DEVICE) || one.begins_with(USER));
-        let is_shared_root = firmware().any(|known| {
-            known
+            .any(|permission| permission.begins_with(DEVICE) || permission.begins_with(USER));
+        let is_shared_root = firmware_profiles().any(|built_in| {
+            built_in
                 .permissions()
-                .any(|one| one.begins_with(device.as_str()))
+                .any(|permission| permission.begins_with(device.as_str()))
         });
-        reads || writes || (begins_with_id && is_shared_root)
+        reads || writes || (starts_with_id && is_shared_root)
     }
 
     fn permissions(&self) -> impl Iterator<Item = &Template> {
@@ -43,7 +44,7 @@ fn is_per_device(template: &Template) -> bool {
 }
 
 /// Returns the built-in profiles that are not for applications.
-fn firmware() -> impl Iterator<Item = &'static Arc<Profile>> {
+fn firmware_profiles() -> impl Iterator<Item = &'static Arc<Profile>> {
     BUILT_IN
         .values()
         .filter(|profile| !profile.many_connections)

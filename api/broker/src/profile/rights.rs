@@ -57,7 +57,7 @@ impl Rights {
             };
             let template = template.as_str();
             return Err(denied(format!(
-                "the id {id:?} cannot stand in {template:?}: {problem}"
+                "the id {id:?} cannot be used in {template:?}: {problem}"
             )));
         }
         let user = user_of_device(device);
@@ -111,7 +111,7 @@ impl Rights {
             .collect()
     }
 
-    /// Returns whether the device may receive all that a filter matches.
+    /// Returns whether the device may receive every topic that a filter matches.
     pub(crate) fn covers(&self, filter: &Filter) -> bool {
         self.subscribe.iter().any(|right| right.covers(filter))
             && self
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_publishes_to_the_hubs_topics() {
+    fn clients_cannot_publish_to_reserved_topics() {
         let backend = rights("backend", "app").unwrap();
         for topic in [
             "$roost/events/x/y",

@@ -15,7 +15,7 @@ use super::wills::{copy_rules, encode_rules, write_rules};
 use crate::grant::record_for_profile;
 
 const MAX_NAME_CHARS: usize = 64;
-/// The command line's word for no profile.
+/// The name that means "no profile" on the command line.
 const RESERVED_NAME: &str = "none";
 /// Built-in profiles whose names were free in an earlier release. A stored profile of such a name takes precedence.
 const REPLACEABLE: [&str; 1] = ["unrestricted"];
@@ -25,7 +25,7 @@ const REPLACEABLE: [&str; 1] = ["unrestricted"];
 pub struct NamedProfile {
     pub name: String,
     pub profile: Arc<Profile>,
-    /// None for a built-in profile.
+    /// `None` for a built-in profile.
     pub etag: Option<ETag>,
 }
 
@@ -49,7 +49,7 @@ impl StoredProfile {
     }
 
     fn named(&self, name: &str, etag: ETag) -> Result<NamedProfile, Refusal> {
-        let damaged = |error| {
+        let decode_error = |error| {
             Refusal::new(
                 ErrorCode::ServerError,
                 format!("cannot read the profile {name:?}: {error}"),
@@ -57,7 +57,7 @@ impl StoredProfile {
         };
         Ok(NamedProfile {
             name: name.to_owned(),
-            profile: Arc::new(self.parse().map_err(damaged)?),
+            profile: Arc::new(self.parse().map_err(decode_error)?),
             etag: Some(etag),
         })
     }
@@ -75,7 +75,7 @@ fn invalid(reason: String) -> Refusal {
     Refusal::new(ErrorCode::ArgumentInvalid, reason)
 }
 
-/// All profiles by name, the built-in ones included, as this node knows them.
+/// Returns all profiles, including the built-in ones, sorted by name. Reads this node's copy.
 ///
 /// # Errors
 /// 500001 when a stored one cannot be read.
@@ -100,7 +100,7 @@ pub(crate) fn profile_versions(client: &HubClient) -> BTreeMap<String, Option<ET
     versions
 }
 
-/// One profile, as this node knows it.
+/// Returns this node's copy of a profile.
 ///
 /// # Errors
 /// As [`list_profiles`].
@@ -217,7 +217,8 @@ pub async fn delete_profile(
             "the profile {name:?} is in use (devices: {devices}): give them another profile first"
         )));
     }
-    // No will needs the rules of an unused profile. They go first, so that a failure leaves the profile in place.
+    // No will needs the rules of an unused profile. The rules are deleted first, so that a failure leaves the profile
+    // in place.
     write_rules(client, name, &|| Ok(None)).await?;
     let deleted = client
         .update_document::<StoredProfile>(name, precondition, |_| Ok(None))
@@ -233,12 +234,12 @@ pub async fn delete_profile(
     Ok(())
 }
 
-/// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `what`.
-pub(crate) fn require_upgraded(client: &HubClient, what: &str) -> Result<(), Refusal> {
+/// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `feature`.
+pub(crate) fn require_upgraded(client: &HubClient, feature: &str) -> Result<(), Refusal> {
     if client.unit().cluster().meta().borrow().level >= Level::V0_4 {
         return Ok(());
     }
-    let reason = format!("{what} needs all nodes upgraded: run `roost cluster upgrade`");
+    let reason = format!("{feature} needs all nodes upgraded: run `roost cluster upgrade`");
     Err(Refusal::new(ErrorCode::GenericConflict, reason))
 }
 

@@ -20,7 +20,11 @@ type Source<'a> = &'a (dyn Fn() -> Result<Option<Vec<u8>>, Refusal> + Sync);
 
 pub(super) fn encode_rules(profile: &Profile) -> Vec<u8> {
     let texts = |templates: &[Template]| {
-        Vec::from_iter(templates.iter().map(|one| one.as_str().to_owned()))
+        Vec::from_iter(
+            templates
+                .iter()
+                .map(|template| template.as_str().to_owned()),
+        )
     };
     let rules = PublishRules::new(texts(&profile.publish), texts(&profile.deny_publish));
     codec::encode(plain::VERSION, &rules)
@@ -58,12 +62,12 @@ pub(super) async fn copy_rules(
             .pop()
             .flatten();
         let (etag, value) = stored.map(|entry| (entry.etag, entry.value)).unzip();
-        let wanted = source()?;
-        if wanted == value && !is_forced {
+        let rules = source()?;
+        if rules == value && !is_forced {
             return Ok(());
         }
         let mut write = Transaction::default().expect(key.clone(), etag);
-        write.writes.push((key.clone(), wanted));
+        write.writes.push((key.clone(), rules));
         match client.commit(partition, write).await {
             Ok(_) => return Ok(()),
             Err(error) if error.code() == ErrorCode::PreconditionFailed => {}

@@ -1,4 +1,5 @@
-//! The rules by which the members of a shared subscription divide the partitions. Without I/O and clock.
+//! The rules by which the members of a shared subscription divide the partitions. This module does no I/O and reads no
+//! clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,18 +13,18 @@ pub(super) const LEASE_DURATION: Duration = Duration::from_secs(6);
 /// The stored state of a shared subscription.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Group {
-    /// By the identity of the session.
+    /// Keyed by the identity of the session.
     members: BTreeMap<String, Membership>,
-    /// By partition.
+    /// Indexed by partition.
     leases: Vec<Lease>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct Membership {
-    /// Tells the connections of one identity apart; the newest has the highest.
+    /// Distinguishes the connections of one identity. The newest has the highest epoch.
     epoch: u64,
     online_until: Timestamp,
-    /// The end of the member's session if it does not come back.
+    /// The time at which the member's session expires unless it reconnects.
     kept_until: Timestamp,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Member {
 pub(super) struct Report {
     pub(super) partition: usize,
     pub(super) cursor: u64,
-    /// The member has stopped reading, and gives the partition up.
+    /// The member has stopped reading, and releases the partition.
     pub(super) releases: bool,
 }
 
@@ -56,7 +57,7 @@ pub(super) struct Report {
 pub(super) struct Assignment {
     pub(super) partition: usize,
     pub(super) cursor: u64,
-    /// The member holds more than its share, and is to release this one.
+    /// The member holds more than its share, and must release this partition.
     pub(super) is_surplus: bool,
 }
 
@@ -143,12 +144,12 @@ impl Group {
 
     /// Stores a member's last cursors and frees its partitions. It stays a member for its `session_expiry`.
     pub(super) fn leave(&mut self, member: &Member, reports: &[Report], now: Timestamp) {
-        let known = self.members.get_mut(&member.name);
-        let Some(known) = known.filter(|known| known.epoch <= member.epoch) else {
+        let existing = self.members.get_mut(&member.name);
+        let Some(existing) = existing.filter(|existing| existing.epoch <= member.epoch) else {
             return;
         };
-        known.online_until = now;
-        known.kept_until = now.saturating_add(member.session_expiry);
+        existing.online_until = now;
+        existing.kept_until = now.saturating_add(member.session_expiry);
         self.members.retain(|_, member| member.kept_until > now);
         self.record(member, reports);
         for lease in &mut self.leases {
@@ -156,10 +157,12 @@ impl Group {
         }
     }
 
-    /// Notes that a member is online. Returns `false` if a newer connection has its name.
+    /// Marks a member as online. Returns `false` if a newer connection has its name.
     fn touch(&mut self, member: &Member, now: Timestamp) -> bool {
-        let known = self.members.get(&member.name);
-        if known.is_some_and(|known| known.epoch > member.epoch && known.online_until > now) {
+        let existing = self.members.get(&member.name);
+        if existing
+            .is_some_and(|existing| existing.epoch > member.epoch && existing.online_until > now)
+        {
             return false;
         }
         let online_until = now.saturating_add(LEASE_DURATION);
@@ -212,15 +215,15 @@ mod tests {
     #[test]
     fn a_group_reads_added_partitions_from_their_beginning() {
         let at = Timestamp::from_secs;
-        let only = Member {
+        let sole_member = Member {
             name: "a".to_owned(),
             epoch: 1,
             session_expiry: Duration::from_secs(60),
         };
         let mut group = Group::default();
-        group.join(&only, &[10], at(0));
-        group.join(&only, &[50, 60], at(1));
-        let held = group.renew(&only, &[], at(1));
+        group.join(&sole_member, &[10], at(0));
+        group.join(&sole_member, &[50, 60], at(1));
+        let held = group.renew(&sole_member, &[], at(1));
         assert_eq!(Vec::from_iter(held.iter().map(|held| held.cursor)), [10, 0]);
     }
 

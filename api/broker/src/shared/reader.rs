@@ -15,7 +15,7 @@ use crate::message::Message;
 use crate::tail::{POLL_TIMEOUT, follower_from, has_gap, starts_added_partition};
 use crate::task::{self, Task};
 
-/// How long a member that gives a partition up waits for outstanding acknowledgements.
+/// How long a member that releases a partition waits for outstanding acknowledgements.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A message of a shared subscription.
@@ -52,7 +52,7 @@ pub(super) struct PartitionReader {
 
 impl Ticket {
     /// Returns whether the partition has moved to another member, which will deliver the message.
-    pub(crate) fn is_void(&self) -> bool {
+    pub(crate) fn is_revoked(&self) -> bool {
         self.progress.lock().is_lost
     }
 
@@ -166,12 +166,12 @@ async fn read(
     }
 }
 
-/// Advances the reader to `next` and marks `handed_out` as unacknowledged. Returns `false` if the reader was stopped.
-fn advance(progress: &Mutex<Progress>, next: u64, handed_out: Option<u64>) -> bool {
+/// Advances the reader to `next` and marks `delivered` as unacknowledged. Returns `false` if the reader was stopped.
+fn advance(progress: &Mutex<Progress>, next: u64, delivered: Option<u64>) -> bool {
     let mut progress = progress.lock();
     if progress.stopped_at.is_none() {
         progress.next = next;
-        progress.unacknowledged.extend(handed_out);
+        progress.unacknowledged.extend(delivered);
     }
     progress.stopped_at.is_none()
 }

@@ -17,7 +17,8 @@ const MAX_READ_AHEAD_BYTES: usize = 128 << 20;
 pub(crate) struct Budget {
     pub(super) subscribers: SharedPool,
     pub(super) reads: SharedPool,
-    /// Needs no share for each hub, because every subscriber can read a little without it.
+    /// The read-ahead budget. It is not divided among hubs, because every subscriber can read a minimum amount without
+    /// a permit.
     pub(super) bytes: Arc<Semaphore>,
 }
 

@@ -45,7 +45,7 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
 }
 
 async fn catch_up(tails: &Tails, feed: &Feed) {
-    while let Some((partition, cursor)) = next_turn(feed).await {
+    while let Some((partition, cursor)) = wait_for_demand(feed).await {
         let Some((page, permit)) = read_page(tails, feed, partition, cursor).await else {
             return;
         };
@@ -62,7 +62,7 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         }
         let is_empty = page.events.is_empty();
         drop((page, permit));
-        if is_empty && feed.state.lock().behind.contains_key(&partition) {
+        if is_empty && feed.state.lock().lagging.contains_key(&partition) {
             // The replica that answered is behind the tail or the barrier.
             sleep(Duration::from_millis(5)).await;
         }
@@ -93,7 +93,7 @@ async fn read_page(
 }
 
 /// Waits until the feed needs a page. Returns `None` when the feed has ended.
-async fn next_turn(feed: &Feed) -> Option<(PartitionId, u64)> {
+async fn wait_for_demand(feed: &Feed) -> Option<(PartitionId, u64)> {
     loop {
         {
             let state = feed.state.lock();
@@ -121,8 +121,10 @@ fn append(
         .events
         .iter()
         .filter_map(|event| Message::of(partition, event));
-    let wanted = messages.filter(|message| any_matches(&filters[..], &message.publish.topic));
-    let wanted: Vec<_> = wanted.map(|message| Arc::new(message.detached())).collect();
+    let matching = messages.filter(|message| any_matches(&filters[..], &message.publish.topic));
+    let matching: Vec<_> = matching
+        .map(|message| Arc::new(message.detached()))
+        .collect();
     let last_at = page
         .events
         .last()
@@ -130,7 +132,7 @@ fn append(
 
     let hub = tails.state.lock();
     let mut state = feed.state.lock();
-    let (next, time) = match state.push_page(&wanted, &tails.budget.bytes) {
+    let (next, time) = match state.push_page(&matching, &tails.budget.bytes) {
         Some(omitted) => (omitted.sequence, omitted.enqueued_at),
         None => (page.next.get().max(cursor), last_at),
     };
@@ -146,11 +148,11 @@ fn append(
     feed.arrived.notify_one();
     let tail = hub.positions.get(&partition);
     if tail.is_some_and(|tail| *tail <= next) && end.is_none_or(|end| end <= next) {
-        state.behind.remove(&partition);
+        state.lagging.remove(&partition);
     } else {
-        state.behind.insert(partition, next);
+        state.lagging.insert(partition, next);
     }
-    state.behind.is_empty()
+    state.lagging.is_empty()
 }
 
 fn too_slow(cause: &str) -> Refusal {

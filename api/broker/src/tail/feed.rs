@@ -17,10 +17,10 @@ const MAX_QUEUED_BYTES: usize = 1 << 20;
 /// The bytes that a subscriber may read ahead when the node's budget is used up.
 const MIN_READ_AHEAD_BYTES: usize = 32 << 10;
 
-/// A bounded queue. What does not fit stays in the log, and is read again from a cursor in `behind`.
+/// A bounded queue. Messages that do not fit stay in the log, and are read again from a cursor in `lagging`.
 #[derive(Debug)]
 pub(super) struct Feed {
-    /// A kept session: it needs no permit to fall behind, and goes on after a gap.
+    /// Whether the feed belongs to a kept session, which needs no permit to fall behind and continues after a gap.
     pub(super) is_durable: bool,
     pub(super) state: Mutex<FeedState>,
     pub(super) arrived: Notify,
@@ -43,10 +43,10 @@ pub(super) struct FeedState {
     /// The time after which the backlog has nothing for the subscriber, if known.
     pub(super) backlog_until: Option<Timestamp>,
     /// The partitions that the subscriber reads by itself, each with its next event.
-    pub(super) behind: BTreeMap<PartitionId, u64>,
+    pub(super) lagging: BTreeMap<PartitionId, u64>,
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
     positions: BTreeMap<PartitionId, (u64, Timestamp)>,
-    /// A lower bound of the watermarks in `behind`. It must be cleared when a partition is added there.
+    /// A lower bound of the watermarks in `lagging`. It must be cleared when a partition is added there.
     pub(super) merged_until: Option<Timestamp>,
     /// The partition that has to be read before the subscriber can continue.
     pub(super) awaited: Option<PartitionId>,
@@ -69,12 +69,12 @@ impl Feed {
         let mut state = self.state.lock();
         let partition = message.partition;
         let sequence = message.sequence;
-        if state.behind.contains_key(&partition) || sequence < state.floor(partition) {
+        if state.lagging.contains_key(&partition) || sequence < state.floor(partition) {
             return false;
         }
         if state.bytes >= MAX_QUEUED_BYTES {
             state.advance(partition, sequence, message.enqueued_at);
-            return state.fall_behind(partition, sequence);
+            return state.mark_lagging(partition, sequence);
         }
         if state.queue.is_empty() {
             self.arrived.notify_one();
@@ -84,8 +84,8 @@ impl Feed {
     }
 
     /// Switches a partition to catch-up reading. Returns `true` if the feed was not behind before.
-    pub(super) fn fall_behind(&self, partition: PartitionId, sequence: u64) -> bool {
-        self.state.lock().fall_behind(partition, sequence)
+    pub(super) fn mark_lagging(&self, partition: PartitionId, sequence: u64) -> bool {
+        self.state.lock().mark_lagging(partition, sequence)
     }
 
     /// Returns the oldest message before `ends`, unless a partition that is behind may have an older one.
@@ -103,7 +103,7 @@ impl Feed {
             return state.failure.clone().map_or(Ok(None), Err);
         };
         state.release(message.size());
-        if !state.behind.is_empty() && state.has_room() {
+        if !state.lagging.is_empty() && state.has_room() {
             self.drained.notify_one();
         }
         Ok(Some(message))
@@ -135,7 +135,7 @@ impl FeedState {
         } else if is_next {
             first
                 .size()
-                .max(MIN_READ_AHEAD_BYTES / self.behind.len().max(1))
+                .max(MIN_READ_AHEAD_BYTES / self.lagging.len().max(1))
         } else {
             0
         };
@@ -152,7 +152,7 @@ impl FeedState {
 
     fn remove_next(&mut self, ends: &[u64]) -> Option<(Timestamp, Arc<Message>)> {
         let oldest = self.queue.front()?.0;
-        if ends.is_empty() && (self.behind.is_empty() || Some(oldest) <= self.merged_until) {
+        if ends.is_empty() && (self.lagging.is_empty() || Some(oldest) <= self.merged_until) {
             return self.queue.pop_front();
         }
         let watermark = self.slowest(ends).map(|(watermark, _)| watermark);
@@ -218,7 +218,7 @@ impl FeedState {
     pub(super) fn next_read(&self) -> Option<(PartitionId, u64)> {
         let ahead = self.slowest(&[]).filter(|_| self.has_room());
         let partition = self.awaited.or(ahead.map(|(_, partition)| partition))?;
-        Some((partition, *self.behind.get(&partition)?))
+        Some((partition, *self.lagging.get(&partition)?))
     }
 
     pub(super) fn floor(&self, partition: PartitionId) -> u64 {
@@ -232,7 +232,7 @@ impl FeedState {
     /// Returns the lowest watermark among the partitions that are behind and have unread events before `ends`.
     fn slowest(&self, ends: &[u64]) -> Option<(Timestamp, PartitionId)> {
         let unread = self
-            .behind
+            .lagging
             .iter()
             .filter(|(partition, cursor)| is_before(ends, **partition, **cursor));
         unread
@@ -244,10 +244,10 @@ impl FeedState {
         !self.is_over_budget && self.bytes < MAX_QUEUED_BYTES / 2
     }
 
-    fn fall_behind(&mut self, partition: PartitionId, sequence: u64) -> bool {
-        let was_live = self.behind.is_empty();
+    fn mark_lagging(&mut self, partition: PartitionId, sequence: u64) -> bool {
+        let was_live = self.lagging.is_empty();
         let cursor = sequence.max(self.floor(partition));
-        self.behind.entry(partition).or_insert(cursor);
+        self.lagging.entry(partition).or_insert(cursor);
         self.merged_until = None;
         was_live
     }
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn a_message_waits_for_the_older_ones_of_a_partition_that_is_behind() {
         let feed = Feed::new(true);
-        feed.fall_behind(PartitionId(1), 0);
+        feed.mark_lagging(PartitionId(1), 0);
         feed.offer(&message(0, 0, 10));
         feed.offer(&message(0, 1, 30));
         assert!(times(&feed, &[]).is_empty());
@@ -287,7 +287,7 @@ mod tests {
 
         feed.state.lock().push(message(1, 0, 20));
         assert_eq!(times(&feed, &[]), [10, 20]);
-        feed.state.lock().behind.clear();
+        feed.state.lock().lagging.clear();
         assert_eq!(times(&feed, &[]), [30]);
     }
 
@@ -300,7 +300,7 @@ mod tests {
         assert!(stalled.state.lock().push_page(&page, &budget).is_none());
 
         let feed = Feed::new(true);
-        feed.fall_behind(PartitionId(0), 0);
+        feed.mark_lagging(PartitionId(0), 0);
         let push = || {
             feed.state
                 .lock()

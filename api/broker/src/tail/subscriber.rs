@@ -12,7 +12,7 @@ use crate::message::Message;
 use crate::subscription::Cursors;
 use crate::{metrics, task};
 
-/// A subscriber of the tails; it leaves them when dropped.
+/// A subscriber to the tails. Dropping it unsubscribes.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     tails: Arc<Tails>,
@@ -21,7 +21,7 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// A subscriber without filters. `is_durable` is for kept sessions.
+    /// Creates a subscriber without filters. `is_durable` is for kept sessions.
     pub(crate) fn new(tails: &Arc<Tails>, is_durable: bool) -> Self {
         let feed = Arc::new(Feed::new(is_durable));
         let mut state = tails.state.lock();
@@ -41,8 +41,8 @@ impl Subscriber {
         let partitions = (0..).map(PartitionId);
         let was_live = {
             let mut state = self.feed.state.lock();
-            let was_live = state.behind.is_empty();
-            state.behind = partitions.zip(cursors.iter().copied()).collect();
+            let was_live = state.lagging.is_empty();
+            state.lagging = partitions.zip(cursors.iter().copied()).collect();
             state.merged_until = None;
             state.backlog_ends = Arc::clone(ends);
             was_live
@@ -79,7 +79,7 @@ impl Subscriber {
         }
     }
 
-    /// Returns the next message before `ends`, if one waits. An empty slice sets no limit.
+    /// Returns the next message before `ends`, if one is queued. An empty slice sets no limit.
     ///
     /// # Errors
     /// 403002 when the subscriber was too slow, after the messages that were queued.
@@ -97,11 +97,12 @@ impl Subscriber {
         self.feed.state.lock().awaited.is_some()
     }
 
-    /// For each partition, the first event that [`Self::pop`] may still return. Empty before the first barrier.
+    /// Returns, for each partition, the first event that [`Self::pop`] may still return. Empty before the first
+    /// barrier.
     pub(crate) fn cursors(&self) -> Vec<u64> {
         let hub = self.tails.state.lock();
         let state = self.feed.state.lock();
-        let unread = |(partition, tail): (&PartitionId, &u64)| match state.behind.get(partition) {
+        let unread = |(partition, tail): (&PartitionId, &u64)| match state.lagging.get(partition) {
             Some(cursor) => *cursor,
             None => state.floor(*partition).max(*tail),
         };

@@ -22,7 +22,7 @@ use crate::merge::{CHUNK_ENTRIES, Chunk, Entry};
 const RETENTION: Duration = Duration::from_secs(90 * 24 * 3600);
 /// The capacity of one log. The oldest changes are evicted first.
 const MAX_CHANGES: u64 = 50_000;
-/// Expired changes that one transaction deletes.
+/// Maximum number of expired changes that one transaction deletes.
 const MAX_DELETIONS: usize = 200;
 const VERSION: u8 = 1;
 
@@ -77,7 +77,7 @@ impl AuditLog {
                 u64::from_be_bytes(next.try_into().ok()?),
             ))
         });
-        let (first, next) = numbers.ok_or_else(damaged)?;
+        let (first, next) = numbers.ok_or_else(decode_error)?;
         Ok(Head {
             first,
             next,
@@ -98,7 +98,11 @@ impl AuditLog {
     }
 
     /// Returns whether entry `number` equals `value`. Used to resolve an append with an unknown outcome.
-    pub(crate) async fn holds(&self, number: u64, value: &[u8]) -> Result<bool, MonitorError> {
+    pub(crate) async fn contains_at(
+        &self,
+        number: u64,
+        value: &[u8],
+    ) -> Result<bool, MonitorError> {
         let stored = self.value(self.key(number)).await?;
         Ok(stored.is_some_and(|(_, stored)| stored == value))
     }
@@ -179,7 +183,7 @@ impl AuditLog {
                 item,
             }))
         });
-        entries.collect::<Option<_>>().ok_or_else(damaged)
+        entries.collect::<Option<_>>().ok_or_else(decode_error)
     }
 
     async fn value(&self, key: Key) -> Result<Option<(ETag, Vec<u8>)>, MonitorError> {
@@ -203,7 +207,7 @@ impl AuditLog {
     }
 }
 
-/// The stored form of an operation.
+/// Encodes an operation for storage.
 pub(crate) fn encode(operation: &Operation) -> Vec<u8> {
     let mut value = vec![VERSION];
     // Cannot fail: the fields are strings and numbers, and writing to a `Vec` is infallible.
@@ -211,7 +215,7 @@ pub(crate) fn encode(operation: &Operation) -> Vec<u8> {
     value
 }
 
-fn damaged() -> MonitorError {
+fn decode_error() -> MonitorError {
     MonitorError::new(
         ErrorCode::ServerError,
         "a row of the audit log cannot be read",

@@ -1,4 +1,4 @@
-//! The queue in front of a hub's audit logs, and the task that appends it in batches.
+//! Queues changes and appends them to a hub's audit logs in batches.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::error::MonitorError;
 use crate::metrics;
 
 /// Capacity of each queue. Changes that overflow it appear only in the node's log.
-const MAX_WAITING: usize = 4096;
+const QUEUE_CAPACITY: usize = 4096;
 /// The maximum number of changes per transaction.
 const MAX_BATCH: usize = 100;
 /// Delay after a partial batch, to let the next one fill.
@@ -35,7 +35,7 @@ impl AuditWriter {
     pub(crate) fn start(hub: &HubClient) -> Self {
         let label = hub.unit().label();
         let queues = LogKind::ALL.map(|kind| {
-            let (sender, receiver) = mpsc::channel(MAX_WAITING);
+            let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
             hub.spawn(write(
                 AuditLog::new(hub.clone(), kind),
                 label.clone(),
@@ -77,14 +77,14 @@ async fn write(log: AuditLog, hub: String, mut queue: mpsc::Receiver<Operation>)
 
 /// Appends `values` exactly once, retrying after conflicts and leader changes.
 async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> {
-    let give_up = Instant::now() + APPEND_TIMEOUT;
-    let mut tried_at = None;
+    let deadline = Instant::now() + APPEND_TIMEOUT;
+    let mut attempt_start = None;
     loop {
-        let Err(error) = try_append(log, values, &mut tried_at).await else {
+        let Err(error) = try_append(log, values, &mut attempt_start).await else {
             return Ok(());
         };
         match error.code() {
-            _ if Instant::now() > give_up => return Err(error),
+            _ if Instant::now() > deadline => return Err(error),
             ErrorCode::PreconditionFailed => {}
             code if code.is_transient() => sleep(RETRY_INTERVAL).await,
             _ => return Err(error),
@@ -92,19 +92,19 @@ async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> 
     }
 }
 
-/// Appends `values`, unless the previous attempt, which started at entry `tried_at`, turns out to have succeeded.
+/// Appends `values`, unless the previous attempt, which started at entry `attempt_start`, turns out to have succeeded.
 async fn try_append(
     log: &AuditLog,
     values: &[Vec<u8>],
-    tried_at: &mut Option<u64>,
+    attempt_start: &mut Option<u64>,
 ) -> Result<(), MonitorError> {
     let head = log.head().await?;
-    if let (Some(number), Some(first)) = (*tried_at, values.first())
+    if let (Some(number), Some(first)) = (*attempt_start, values.first())
         && number < head.next
-        && log.holds(number, first).await?
+        && log.contains_at(number, first).await?
     {
         return Ok(());
     }
-    *tried_at = Some(head.next);
+    *attempt_start = Some(head.next);
     log.append(head, values).await
 }

@@ -1,4 +1,4 @@
-//! Which records of the feed a reader wants, and which it may see.
+//! Filters the feed by a reader's criteria and permissions.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use roost_model::{Action, DeviceId, ErrorCode, Permissions};
 
 use crate::error::MonitorError;
 
-/// Which records a reader wants. An empty set means all.
+/// Selects records of the feed. An empty set matches everything.
 #[derive(Debug, Clone, Default)]
 pub struct FeedFilter {
-    /// Devices, each with its modules.
+    /// The devices to match, including their modules.
     pub devices: BTreeSet<DeviceId>,
     pub categories: BTreeSet<Category>,
     /// The minimum severity.
@@ -25,13 +25,18 @@ impl FeedFilter {
     /// # Errors
     /// 401002 if the filter explicitly requests a forbidden category.
     pub(super) fn for_caller(mut self, permissions: Permissions) -> Result<Self, MonitorError> {
-        let may_see = |category: &Category| {
-            permissions.allows(Action::ReadDevices) && permissions.allows(required(*category))
+        let is_allowed = |category: &Category| {
+            permissions.allows(Action::ReadDevices)
+                && permissions.allows(required_action(*category))
         };
-        if let Some(denied) = self.categories.iter().find(|category| !may_see(category)) {
+        if let Some(denied) = self
+            .categories
+            .iter()
+            .find(|category| !is_allowed(category))
+        {
             let reason = format!(
                 "the category {denied:?} requires {}",
-                required(*denied).requirement()
+                required_action(*denied).requirement()
             );
             return Err(MonitorError::new(
                 ErrorCode::IotHubUnauthorizedAccess,
@@ -39,7 +44,7 @@ impl FeedFilter {
             ));
         }
         if self.categories.is_empty() {
-            self.categories = Category::ALL.into_iter().filter(may_see).collect();
+            self.categories = Category::ALL.into_iter().filter(is_allowed).collect();
         }
         self.text = self.text.map(|text| text.to_lowercase());
         Ok(self)
@@ -47,19 +52,19 @@ impl FeedFilter {
 
     /// Returns whether `operation` passes the filter, which must come from [`FeedFilter::for_caller`].
     pub(super) fn matches(&self, operation: &Operation) -> bool {
-        let is_device = |wanted: &DeviceId| Some(wanted.as_str()) == operation.device_id.as_deref();
+        let is_device = |id: &DeviceId| Some(id.as_str()) == operation.device_id.as_deref();
         self.categories.contains(&operation.category)
             && self.level.is_none_or(|level| operation.level >= level)
             && (self.devices.is_empty() || self.devices.iter().any(is_device))
             && self
                 .text
                 .as_deref()
-                .is_none_or(|text| mentions(operation, text))
+                .is_none_or(|text| contains_text(operation, text))
     }
 }
 
-/// Returns the action needed to see a category: that of the API routes that expose the same data.
-fn required(category: Category) -> Action {
+/// Returns the action needed to see a category. It matches the API routes that expose the same data.
+fn required_action(category: Category) -> Action {
     match category {
         Category::Connections | Category::DeviceTelemetry | Category::DeviceIdentityOperations => {
             Action::ReadDevices
@@ -77,7 +82,7 @@ fn required(category: Category) -> Action {
     }
 }
 
-fn mentions(operation: &Operation, text: &str) -> bool {
+fn contains_text(operation: &Operation, text: &str) -> bool {
     let code = operation.code.map(|code| code.to_string());
     let optional = [
         &operation.device_id,

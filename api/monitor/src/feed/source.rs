@@ -14,11 +14,11 @@ use crate::merge::{Chunk, Entry, Source};
 /// A packed feed position has the sequence number in this many low bits, and the node's incarnation above them.
 const SEQUENCE_BITS: u32 = 40;
 const SEQUENCE_MASK: u64 = (1 << SEQUENCE_BITS) - 1;
-/// The most records that a node keeps.
+/// Maximum number of records that a node keeps.
 const NODE_RECORDS: u64 = 10_000;
 /// The estimated memory use of a record.
 const RECORD_BYTES: usize = 512;
-/// How often an audit log is asked for new changes.
+/// How often an audit log is polled for new changes.
 const AUDIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
@@ -28,14 +28,14 @@ pub(crate) enum FeedSource {
 }
 
 impl FeedSource {
-    /// The oldest position that may still be kept, and the end.
+    /// Returns the oldest position that may still be retained, and the end position.
     pub(super) async fn bounds(&self) -> Result<(u64, u64), MonitorError> {
         match self {
             FeedSource::Node(hub, node) => {
                 let page = hub
                     .read_feed(*node, FeedPosition::END, Duration::ZERO)
                     .await?;
-                let end = packed(page.next);
+                let end = pack(page.next);
                 Ok((end - page.next.sequence.min(NODE_RECORDS), end))
             }
             FeedSource::Audit(log) => log.head().await.map(|head| (head.first, head.next)),
@@ -87,12 +87,12 @@ async fn read_node(
         sequence: from & SEQUENCE_MASK,
     };
     let page = hub.read_feed(node, after, wait).await?;
-    let next = packed(page.next);
+    let next = pack(page.next);
     let first = next.saturating_sub(page.operations.len() as u64);
-    let shown = (first..)
+    let visible = (first..)
         .zip(page.operations)
         .filter(|(_, operation)| !is_copy_of_durable(operation));
-    let entries = shown.map(|(position, item)| {
+    let entries = visible.map(|(position, item)| {
         Arc::new(Entry {
             position,
             time: item.time,
@@ -108,6 +108,6 @@ async fn read_node(
     })
 }
 
-fn packed(position: FeedPosition) -> u64 {
+fn pack(position: FeedPosition) -> u64 {
     (position.incarnation << SEQUENCE_BITS) | (position.sequence & SEQUENCE_MASK)
 }

@@ -50,7 +50,7 @@ impl FromStr for Cursor {
         positions.map(Cursor).ok_or_else(|| {
             let text: String = text.chars().take(MAX_QUOTED_CHARS).collect();
             MonitorError::invalid(format!(
-                "invalid cursor {text:?}: must be a cursor or an event's id as this route gave it"
+                "invalid cursor {text:?}: must be a cursor or an event id returned by this route"
             ))
         })
     }
@@ -61,7 +61,7 @@ mod tests {
     use super::Cursor;
 
     #[test]
-    fn a_cursor_reads_back() {
+    fn a_cursor_round_trips() {
         let text = Cursor::format([("0", 17), ("n2", u64::MAX)].into_iter());
         let cursor: Cursor = text.parse().unwrap();
         assert_eq!(cursor.position("0"), Some(17));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_is_refused() {
+    fn malformed_cursors_are_rejected() {
         for text in ["", "17", "0:", ":1", "0:1,", "0:-1", "a b:1"] {
             assert!(text.parse::<Cursor>().is_err(), "{text}");
         }

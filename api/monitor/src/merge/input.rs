@@ -13,12 +13,12 @@ use crate::error::MonitorError;
 
 /// Timeout for a catch-up read, which fetches entries older than the tail.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a search for the newest entries goes on. Only unindexed entries take this long.
+/// Timeout for a search for the newest entries. Only unindexed entries take this long.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff after a failed catch-up read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A rate-limited reader skips to the tail when it is more than this many entries behind.
-const MAX_RATED_LAG: u64 = 2000;
+const MAX_RATE_LIMITED_LAG: u64 = 2000;
 
 /// Decides which entries a reader gets.
 pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
@@ -27,7 +27,7 @@ pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
 #[derive(Debug)]
 pub(super) struct Input<S: Source> {
     pub(super) key: String,
-    /// This reader's handle, which knows what it searches for. That of the tail is shared by all readers.
+    /// This reader's handle to the source, with its search criteria. The tail's handle is shared by all readers.
     source: S,
     pub(super) tail: Arc<Tail<S>>,
     pub(super) buffer: VecDeque<Arc<Entry<S::Item>>>,
@@ -48,7 +48,7 @@ impl<S: Source> Input<S> {
         position: u64,
         end: Result<u64, MonitorError>,
     ) -> Self {
-        let (end, error, pause) = match end {
+        let (end, error, delay) = match end {
             Ok(end) => (end, None, Duration::ZERO),
             Err(error) => (0, Some(error), RETRY_INTERVAL),
         };
@@ -61,7 +61,7 @@ impl<S: Source> Input<S> {
             scanned: position,
             end,
             error,
-            retry_at: Instant::now() + pause,
+            retry_at: Instant::now() + delay,
         }
     }
 
@@ -72,7 +72,7 @@ impl<S: Source> Input<S> {
             .map_or(self.scanned, |entry| entry.position)
     }
 
-    /// Whether entries exist that were not scanned yet, and can be read.
+    /// Returns whether the source is readable and has unscanned entries.
     pub(super) fn is_behind(&self) -> bool {
         self.scanned < self.end && self.error.is_none()
     }
@@ -97,7 +97,7 @@ impl<S: Source> Input<S> {
         };
         let mut skipped = 0;
         let lag = self.tail.source.distance(self.scanned, first);
-        if may_skip && lag > MAX_RATED_LAG {
+        if may_skip && lag > MAX_RATE_LIMITED_LAG {
             skipped = lag;
             self.scanned = first;
         }
@@ -119,7 +119,7 @@ impl<S: Source> Input<S> {
     /// reaches `floor` or has read about `max_bytes`. `floor` does not apply to a source with an index.
     ///
     /// Returns the number of entries that a search left unexamined because it failed, or ran out of time or bytes.
-    pub(super) async fn look_back(
+    pub(super) async fn load_last(
         &mut self,
         count: usize,
         (floor, mut max_bytes): (u64, usize),
@@ -135,7 +135,7 @@ impl<S: Source> Input<S> {
                 return self.source.distance(oldest, before);
             };
             before = chunk.next;
-            // The range begins at 0, so it misses everything before the oldest entry that is kept.
+            // The range begins at 0, so `missed` equals the position of the oldest retained entry.
             oldest = chunk.missed;
             max_bytes = max_bytes.saturating_sub(chunk.bytes());
             self.prepend(

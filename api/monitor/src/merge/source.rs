@@ -16,11 +16,11 @@ pub(crate) const CHUNK_ENTRIES: usize = 1000;
 /// A read through an index.
 pub(crate) type Search<T> = BoxFuture<'static, Result<Chunk<T>, MonitorError>>;
 
-/// A log whose entries have growing positions.
+/// A log whose entries have increasing positions.
 pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
     type Item: Debug + Send + Sync + 'static;
 
-    /// Its key in a cursor.
+    /// Returns the source's key in a cursor.
     fn key(&self) -> String;
 
     /// Returns a display name, such as `node 3`.
@@ -33,8 +33,9 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<Chunk<Self::Item>, MonitorError>> + Send;
 
-    /// Returns a search of a range for a limited number of entries that this reader may want, or `None` if the source
-    /// has no index for it. When the newest come first, [`Chunk::next`] is the end of the range that remains.
+    /// Returns a search of a range for a limited number of entries that may match this reader's filter, or `None` if
+    /// the source has no index for it. When the newest come first, [`Chunk::next`] is the end of the range that
+    /// remains.
     fn search(
         &self,
         _range: Range<u64>,
@@ -44,7 +45,7 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
         None
     }
 
-    /// The number of entries between two positions.
+    /// Returns the number of entries between two positions.
     fn distance(&self, from: u64, to: u64) -> u64 {
         to.saturating_sub(from)
     }
@@ -66,7 +67,7 @@ pub(crate) struct Chunk<T> {
     pub(crate) entries: Vec<Arc<Entry<T>>>,
     /// The position at which to continue.
     pub(crate) next: u64,
-    /// The position of the next entry that the log will get.
+    /// The position of the next entry to be appended.
     pub(crate) end: u64,
     /// The number of requested entries that are no longer retained.
     pub(crate) missed: u64,

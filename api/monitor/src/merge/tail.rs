@@ -19,9 +19,9 @@ const LONG_POLL: Duration = Duration::from_secs(10);
 const READ_INTERVAL: Duration = Duration::from_millis(100);
 /// Backoff after a failed read.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// A chunk of this size was probably cut short, so the next is read at once.
+/// A chunk of this size was probably truncated, so the next is read at once.
 const LARGE_CHUNK_BYTES: usize = 512 << 10;
-/// A tail that is this many entries behind jumps to the end; readers that want those read them themselves.
+/// A tail that is this many entries behind jumps to the end. Readers fetch the skipped entries from the source.
 const MAX_TAIL_LAG: u64 = 20_000;
 /// The maximum number of concurrent reads of entries older than the tails.
 const CATCH_UP_READS: usize = 2;
@@ -31,7 +31,7 @@ const CATCH_UP_READS: usize = 2;
 pub(crate) struct Tails<S: Source> {
     open: Mutex<HashMap<String, Weak<Tail<S>>>>,
     /// Notified whenever a tail gets new entries or changes state.
-    news: watch::Sender<()>,
+    updates: watch::Sender<()>,
     pub(super) catch_up: Semaphore,
     runtime: Handle,
 }
@@ -61,14 +61,14 @@ impl<S: Source> Tails<S> {
     pub(crate) fn new(runtime: Handle) -> Self {
         Tails {
             open: Mutex::default(),
-            news: watch::Sender::new(()),
+            updates: watch::Sender::new(()),
             catch_up: Semaphore::new(CATCH_UP_READS),
             runtime,
         }
     }
 
     pub(super) fn subscribe(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+        self.updates.subscribe()
     }
 
     /// Returns the shared tail of a source. A new tail starts at `end`, or in the failed state if `end` is an error.
@@ -88,7 +88,7 @@ impl<S: Source> Tails<S> {
         let task = follow(
             source.clone(),
             Arc::clone(&ring),
-            self.news.clone(),
+            self.updates.clone(),
             max_bytes,
         );
         let tail = Arc::new(Tail {
@@ -104,7 +104,7 @@ impl<S: Source> Tails<S> {
 async fn follow<S: Source>(
     source: S,
     ring: Arc<Mutex<Ring<S::Item>>>,
-    news: watch::Sender<()>,
+    updates: watch::Sender<()>,
     max_bytes: usize,
 ) {
     loop {
@@ -117,17 +117,17 @@ async fn follow<S: Source>(
         } else {
             LONG_POLL
         };
-        let pause = match source.read(from, wait).await {
+        let delay = match source.read(from, wait).await {
             Ok(chunk) => {
                 let lag = source.distance(chunk.next, chunk.end);
-                let is_cut =
+                let is_truncated =
                     chunk.entries.len() >= CHUNK_ENTRIES || chunk.bytes() >= LARGE_CHUNK_BYTES;
                 if lag > MAX_TAIL_LAG {
                     *ring.lock() = Ring::at(chunk.end)
                 } else {
                     ring.lock().append(chunk, max_bytes)
                 }
-                if is_cut && lag > 0 {
+                if is_truncated && lag > 0 {
                     Duration::ZERO
                 } else {
                     READ_INTERVAL
@@ -138,8 +138,8 @@ async fn follow<S: Source>(
                 RETRY_INTERVAL
             }
         };
-        news.send_replace(());
-        sleep(pause).await;
+        updates.send_replace(());
+        sleep(delay).await;
     }
 }
 

@@ -5,14 +5,14 @@ use tokio::runtime::Handle;
 
 use super::*;
 
-/// A log in memory whose items are their times.
+/// An in-memory log in which each item is its own timestamp.
 #[derive(Debug, Clone, Default)]
 struct Log {
     key: &'static str,
     times: Arc<Mutex<Vec<u64>>>,
     reads: Arc<AtomicUsize>,
     is_down: Arc<AtomicBool>,
-    /// How long a search takes to find nothing among ten entries. `None` if the log has no index.
+    /// The duration of one search, which scans ten entries and finds no match. `None` if the log has no index.
     search_time: Option<Duration>,
 }
 
@@ -92,11 +92,11 @@ fn tails() -> Arc<Tails<Log>> {
     Arc::new(Tails::new(Handle::current()))
 }
 
-/// A reader of the even items.
+/// Opens a reader of the even items.
 async fn reader(tails: &Arc<Tails<Log>>, logs: &[&Log], start: Start, rate: u32) -> Merge<Log> {
     let filter = Box::new(|entry: &Entry<u64>| entry.item.is_multiple_of(2));
     let mut merge = Merge::new(Arc::clone(tails), 1000, filter, NonZeroU32::new(rate));
-    let openings = logs.iter().map(|&log| Opening {
+    let source_starts = logs.iter().map(|&log| SourceStart {
         source: log.clone(),
         position: match &start {
             Start::Earliest => 0,
@@ -106,11 +106,11 @@ async fn reader(tails: &Arc<Tails<Log>>, logs: &[&Log], start: Start, rate: u32)
         floor: 0,
         end: Ok(log.end()),
     });
-    merge.open(openings.collect(), &start).await;
+    merge.open(source_starts.collect(), &start).await;
     merge
 }
 
-/// The items and the number of skipped ones, until nothing comes for five seconds.
+/// Reads until the stream is idle for five seconds. Returns the items and the number skipped.
 async fn drain(merge: &mut Merge<Log>) -> (Vec<u64>, u64) {
     let mut items = Vec::new();
     let mut skipped = 0;
@@ -129,7 +129,7 @@ fn even(range: std::ops::Range<u64>) -> Vec<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_comes_in_order_of_time_and_resumes_after_any_entry() {
+async fn a_backlog_is_ordered_by_time_and_resumes_after_any_entry() {
     let dense = Log::new("a", (0..9000).filter(|time| time % 7 != 0));
     let sparse = Log::new("b", (0..9000).filter(|time| time % 7 == 0));
     let tails = tails();
@@ -171,16 +171,19 @@ async fn live_readers_share_one_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_reader_loses_nothing_and_one_with_a_rate_gets_the_newest_and_a_count() {
+async fn only_a_rate_limited_reader_skips_entries_and_it_counts_them() {
     let tails = tails();
     let log = Log::new("a", []);
-    let mut exact = reader(&tails, &[&log], Start::Latest, 0).await;
-    let mut rated = reader(&tails, &[&log], Start::Latest, 5).await;
+    let mut unlimited = reader(&tails, &[&log], Start::Latest, 0).await;
+    let mut rate_limited = reader(&tails, &[&log], Start::Latest, 5).await;
     log.append(0..10_000);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(drain(&mut exact).await, (even(0..10_000), 0));
-    // The tail has room for 100 entries. The 9,900 before them were not looked at; of its 50 matches 5 are left.
-    assert_eq!(drain(&mut rated).await, (even(9990..10_000), 9900 + 45));
+    assert_eq!(drain(&mut unlimited).await, (even(0..10_000), 0));
+    // The tail has room for 100 entries. The 9,900 before them are skipped, as are 45 of the tail's 50 matches.
+    assert_eq!(
+        drain(&mut rate_limited).await,
+        (even(9990..10_000), 9900 + 45)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -207,7 +210,7 @@ async fn an_unavailable_source_is_reported_blocks_no_other_and_is_read_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_time_to_begin_after_is_part_of_the_cursor() {
+async fn the_cursor_includes_the_start_time() {
     let mut merge = reader(&tails(), &[&Log::new("a", 0..10)], Start::Earliest, 0).await;
     merge.begin_after(Timestamp(5));
     assert_eq!(merge.take_position().cursor, "a:0,t:5");

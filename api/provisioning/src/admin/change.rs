@@ -16,8 +16,8 @@ use crate::settings::Settings;
 use crate::store::{Store, encode, key};
 
 const MAX_GROUPS: usize = 200;
-/// Enrollments that are read, and then written, together.
-const BATCH: usize = 256;
+/// Maximum number of enrollments per read and per transaction.
+const BATCH_SIZE: usize = 256;
 /// Size in bytes at which a transaction is full.
 const TRANSACTION_BYTES: usize = 512 * 1024;
 
@@ -36,11 +36,11 @@ pub(super) struct Change {
     pub(super) precondition: Precondition,
 }
 
-/// The enrollment after a change; none after a deletion.
+/// The enrollment after a change, or `None` after a deletion.
 type Outcome = Result<Option<Enrollment>, Error>;
 
 impl Change {
-    fn decide(&self, parser: &Parser<'_>, stored: Option<&Enrollment>) -> Outcome {
+    fn evaluate(&self, parser: &Parser<'_>, stored: Option<&Enrollment>) -> Outcome {
         let name = parser.kind.name();
         let id = self.id.as_str();
         match (self.mode, stored) {
@@ -72,7 +72,7 @@ impl Administration {
             settings,
             authorities: &catalog.authorities,
             kind,
-            may_read_twin: self.has_twins(),
+            may_read_twin: self.may_read_twin(),
             may_set_twin: self.may_set_twin(),
             may_set_webhook: self.is_owner(),
         }
@@ -85,7 +85,7 @@ impl Administration {
         change: &Change,
         stored: Option<&Enrollment>,
     ) -> Outcome {
-        let after = change.decide(parser, stored)?;
+        let after = change.evaluate(parser, stored)?;
         if let Some(after) = &after {
             Box::pin(self.check_logins(parser.settings, stored, after)).await?;
         } else if stored.is_some_and(|stored| stored.policy == AllocationPolicy::Custom)
@@ -132,11 +132,11 @@ impl Administration {
                 .or_default()
                 .push(change);
         }
-        let mut work = Vec::new();
+        let mut futures = Vec::new();
         for (partition, changes) in &by_partition {
-            work.push(self.change_partition(&parser, *partition, changes));
+            futures.push(self.change_partition(&parser, *partition, changes));
         }
-        Ok(join_all(work).await.into_iter().flatten().collect())
+        Ok(join_all(futures).await.into_iter().flatten().collect())
     }
 
     async fn change_partition<'c>(
@@ -151,10 +151,10 @@ impl Administration {
             .filter(|rest| !rest.is_empty())
         {
             match self
-                .commit_some(parser, partition, rest.get(..BATCH).unwrap_or(rest))
+                .commit_batch(parser, partition, rest.get(..BATCH_SIZE).unwrap_or(rest))
                 .await
             {
-                Ok(done) => outcomes.extend(done),
+                Ok(committed) => outcomes.extend(committed),
                 Err(error) if error.is_conflict() => {}
                 Err(error) => outcomes.resize(changes.len(), Err(error)),
             }
@@ -163,7 +163,7 @@ impl Administration {
     }
 
     /// Applies as many of the changes as fit into one transaction, and returns their outcomes.
-    async fn commit_some(
+    async fn commit_batch(
         &self,
         parser: &Parser<'_>,
         partition: PartitionId,
@@ -210,7 +210,7 @@ impl Administration {
                 .authorize_change(parser, change, stored.as_ref())
                 .await?;
             if let Some(group) = &after {
-                check_among_groups(&*Catalog::of(&self.edge)?, group)?;
+                check_group_conflicts(&*Catalog::of(&self.edge)?, group)?;
             }
             if self.swap_document(&id, etag, after.as_ref()).await? {
                 return Ok(after);
@@ -220,7 +220,7 @@ impl Administration {
 }
 
 /// Refuses a group past the limit, and one with the certificate of another group.
-fn check_among_groups(catalog: &Catalog, group: &Enrollment) -> Result<(), Error> {
+fn check_group_conflicts(catalog: &Catalog, group: &Enrollment) -> Result<(), Error> {
     let others = || {
         catalog
             .groups
@@ -232,9 +232,11 @@ fn check_among_groups(catalog: &Catalog, group: &Enrollment) -> Result<(), Error
         return Err(Error::new(ErrorCode::IotHubQuotaExceeded, cause));
     }
     let has_certificate = |other: &Enrollment| {
-        catalog
-            .signers(group)
-            .any(|own| catalog.signers(other).any(|theirs| theirs.der == own.der))
+        catalog.signers(group).any(|signer| {
+            catalog
+                .signers(other)
+                .any(|other_signer| other_signer.der == signer.der)
+        })
     };
     if let Some(other) = others().find(|other| has_certificate(other)) {
         let cause = format!(

@@ -1,4 +1,4 @@
-//! The requests about individual enrollments and groups.
+//! Service API requests for individual enrollments and groups.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -13,7 +13,7 @@ use super::{Administration, Page};
 use crate::catalog::Catalog;
 use crate::enrollment::{Detail, Enrollment, EnrollmentKind};
 use crate::error::Error;
-use crate::id::{Id, shortened};
+use crate::id::{Id, excerpt};
 use crate::registration::Registration;
 use crate::store::{Cursor, Store, decode};
 
@@ -21,7 +21,7 @@ use crate::store::{Cursor, Store, decode};
 pub const MAX_BULK_CHANGES: usize = 1000;
 
 impl Administration {
-    /// An enrollment without its keys.
+    /// Returns an enrollment without its keys.
     ///
     /// # Errors
     /// 404201 if there is none.
@@ -30,7 +30,7 @@ impl Administration {
         Ok(self.show(&enrollment, registration.as_ref(), self.detail(false)))
     }
 
-    /// An enrollment's keys or certificates.
+    /// Returns an enrollment's keys or certificates.
     ///
     /// # Errors
     /// 404201 if there is none.
@@ -59,7 +59,7 @@ impl Administration {
         if let Some(other) = id_in(kind, &document).filter(|other| !id.matches(other)) {
             let problem = format!(
                 "the body has {:?}; it must be {:?}, as in the path",
-                shortened(other),
+                excerpt(other),
                 id.as_str()
             );
             return Err(Error::field(kind.id_field(), problem));
@@ -72,7 +72,7 @@ impl Administration {
         };
         let stored = self.apply_one(kind, change).await?;
         let detail = Detail {
-            whole_url: false,
+            full_url: false,
             ..self.detail(true)
         };
         Ok(stored
@@ -183,7 +183,7 @@ impl Administration {
         })
     }
 
-    /// A page of enrollments, `with_secrets` for an export.
+    /// Returns a page of enrollments. Set `with_secrets` for an export.
     ///
     /// # Errors
     /// 400004 for a query other than `*`, 401002 for secrets without RegistryWrite.
@@ -290,14 +290,14 @@ fn bulk_mode(name: &str) -> Result<(Mode, bool), Error> {
             "mode",
             format!(
                 "unknown mode {:?}: expected create, update, updateIfMatchETag or delete",
-                shortened(name)
+                excerpt(name)
             ),
         )),
     }
 }
 
 fn bulk_error(kind: EnrollmentKind, id: &str, error: &Error) -> api::BulkEnrollmentError {
-    let id = |of| (kind == of).then(|| shortened(id));
+    let id = |expected_kind| (kind == expected_kind).then(|| excerpt(id));
     api::BulkEnrollmentError {
         registration_id: id(EnrollmentKind::Individual),
         enrollment_group_id: id(EnrollmentKind::Group),
@@ -320,7 +320,7 @@ fn check_query(query: &str) -> Result<(), Error> {
             "query",
             format!(
                 "{:?} is not supported: expected `*` or `SELECT *`",
-                shortened(query)
+                excerpt(query)
             ),
         )),
     }

@@ -1,4 +1,5 @@
-//! Keeps an enrollment writer from giving its own certificate to a device with a privileged plain MQTT login.
+//! Prevents a caller that writes enrollments from assigning its own certificate to a device with a privileged plain
+//! MQTT login.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +30,7 @@ impl Administration {
             return Ok(());
         }
         for hub in settings.hubs() {
-            // No device can register in a hub whose link has ended.
+            // No device can register in a hub whose link is no longer valid.
             let Ok(hub) = settings.open(&self.edge, &hub) else {
                 continue;
             };
@@ -53,11 +54,13 @@ impl Administration {
         after: &Enrollment,
     ) -> Result<bool, Error> {
         if let Some(thumbprints) = after.attestation.client_thumbprints() {
-            let known = before
+            let previous = before
                 .filter(|before| before.device_id == after.device_id)
                 .and_then(|before| before.attestation.client_thumbprints())
                 .unwrap_or_default();
-            return Ok(thumbprints.iter().any(|one| !known.contains(one)));
+            return Ok(thumbprints
+                .iter()
+                .any(|thumbprint| !previous.contains(thumbprint)));
         }
         let catalog = Catalog::of(&self.edge)?;
         Ok(catalog.signers(after).any(|new| {
@@ -71,11 +74,11 @@ impl Administration {
         filter: LoginFilter,
         enrollment: &Enrollment,
     ) -> Result<(), Error> {
-        let named = enrollment
+        let configured = enrollment
             .device_id
             .clone()
             .or_else(|| DeviceId::parse(enrollment.id.as_str()).ok());
-        let mut devices = Vec::from_iter(named);
+        let mut devices = Vec::from_iter(configured);
         devices.extend(self.assigned_device(&enrollment.id).await?);
         devices.dedup();
         for device in devices {
@@ -92,7 +95,8 @@ impl Administration {
         Ok(())
     }
 
-    /// A group's CA can sign for any id, so it reaches every provisioned device, and with `overwrite` all others.
+    /// Checks every provisioned device, and with `overwrite` all other devices, because a group's CA can sign for any
+    /// id.
     async fn check_group_logins(
         &self,
         hub: &HubClient,

@@ -1,4 +1,4 @@
-//! The states of registrations.
+//! Service API requests for registrations.
 
 use roost_admin::provisioning::RegistrationState;
 use roost_model::kv::Keyspace;
@@ -56,7 +56,7 @@ impl Administration {
         }
     }
 
-    /// A page of all registrations, or of those of a group, which may have been deleted since.
+    /// Returns a page of all registrations, or of those of a group, which may have been deleted since.
     ///
     /// # Errors
     /// 400004 for a malformed id or token.
@@ -76,10 +76,10 @@ impl Administration {
             None => (Keyspace::Registration, String::new()),
         };
         let (batches, next) = store.list(keyspace, prefix.as_bytes(), cursor, max).await?;
-        let mut found: Vec<Registration> = Vec::new();
+        let mut registrations: Vec<Registration> = Vec::new();
         for batch in &batches {
             if group.is_some() {
-                found.extend(
+                registrations.extend(
                     store
                         .registrations_of(batch, prefix.len())
                         .await?
@@ -88,12 +88,15 @@ impl Administration {
                 );
             } else {
                 for entry in &batch.entries {
-                    found.push(decode(entry)?.value);
+                    registrations.push(decode(entry)?.value);
                 }
             }
         }
         Ok(Page {
-            items: found.iter().map(|one| one.state(&self.edge)).collect(),
+            items: registrations
+                .iter()
+                .map(|registration| registration.state(&self.edge))
+                .collect(),
             continuation: next.map(|cursor| cursor.token()),
         })
     }

@@ -10,7 +10,7 @@ use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Precondition};
 use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
 use crate::error::Error;
-use crate::id::{check_scope, shortened};
+use crate::id::{check_scope, excerpt};
 use crate::level::require_upgrade;
 use crate::random;
 use crate::settings::{GroupOptions, HubRef, Link, Settings};
@@ -61,7 +61,7 @@ impl Administration {
         Ok(ProvisioningReport::new(status, authentication))
     }
 
-    /// Changes any settings.
+    /// Changes the settings, including the group options.
     ///
     /// # Errors
     /// As [`Administration::update`]; 409000 for `selfSigned` before the cluster's upgrade is finished.
@@ -142,7 +142,7 @@ impl Administration {
         let text = request
             .connection_string
             .ok_or_else(|| Error::field(FIELD, "it is missing"))?;
-        let given = ConnectionString::parse(&text).map_err(|error| Error::field(FIELD, error))?;
+        let parsed = ConnectionString::parse(&text).map_err(|error| Error::field(FIELD, error))?;
         if self.edge.is_hub(name) {
             return Err(Error::invalid(format!(
                 "{name} is this hub, which needs no link"
@@ -152,7 +152,7 @@ impl Administration {
         let refused = || {
             let problem = format!(
                 "must be that of a policy with RegistryWrite and ServiceConnect of the hub {:?} in this cluster",
-                shortened(name)
+                excerpt(name)
             );
             Error::field(FIELD, problem)
         };
@@ -160,26 +160,26 @@ impl Administration {
             .edge
             .named(name)
             .ok()
-            .filter(|other| other.is_hub(given.host.as_str()));
-        let (Some(other), ConnectionSubject::Policy(policy)) = (other, given.subject) else {
+            .filter(|other| other.is_hub(parsed.host.as_str()));
+        let (Some(other), ConnectionSubject::Policy(policy)) = (other, parsed.subject) else {
             return Err(refused());
         };
         let link = Link {
             hub: other.hub().to_string(),
             policy,
-            key: given.key.fingerprint(),
+            key: parsed.key.fingerprint(),
             owner: self.edge.hub().to_string(),
         };
         link.open(&self.edge).map_err(|_| refused())?;
         self.change_settings(|settings| {
             // A hub that was renamed keeps the name of its link, which assignments refer to.
-            if let Some(known) = settings
+            if let Some(existing) = settings
                 .links
                 .iter_mut()
-                .find(|known| other.is_hub(&known.hub))
+                .find(|existing| other.is_hub(&existing.hub))
             {
-                known.policy = link.policy.clone();
-                known.key = link.key;
+                existing.policy = link.policy.clone();
+                existing.key = link.key;
             } else if settings.links.len() < MAX_LINKS {
                 settings.links.push(link.clone());
             } else {
@@ -200,7 +200,7 @@ impl Administration {
     pub async fn unlink(&self, name: &str) -> Result<(), Error> {
         self.change_settings(|settings| {
             let Some(HubRef::Linked(hub)) = settings.find_hub(&self.edge, name) else {
-                let cause = format!("there is no link to a hub {:?}", shortened(name));
+                let cause = format!("there is no link to a hub {:?}", excerpt(name));
                 return Err(Error::new(ErrorCode::GenericNotFound, cause));
             };
             settings.links.retain(|link| link.hub != hub);

@@ -1,4 +1,4 @@
-//! The requests about enrollments with typed results, which lack a certificate's `info.version`.
+//! Typed variants of the enrollment requests. Their results lack a certificate's `info.version`.
 
 use roost_admin::provisioning as api;
 use roost_model::{ErrorCode, Precondition};
@@ -51,7 +51,7 @@ impl Administration {
         )
     }
 
-    /// Returns a page of enrollments, `with_secrets` for an export.
+    /// Returns a page of enrollments. Set `with_secrets` for an export.
     ///
     /// # Errors
     /// As [`Administration::enrollments_json`].

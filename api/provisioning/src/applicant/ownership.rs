@@ -3,12 +3,12 @@
 use roost_edge::Edge;
 use roost_model::{ErrorCode, Identity};
 
-use super::Known;
+use super::AuthenticatedDevice;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::registration::Registration;
 
-impl Known {
+impl AuthenticatedDevice {
     /// Returns the registration if the caller's enrollment made it.
     pub(super) fn own_registration(&self) -> Option<&Registration> {
         let registration = &self.row.as_ref()?.value;
@@ -22,17 +22,17 @@ impl Known {
 
     /// Returns the refusal (409000) for a group that would replace the credential which an individual enrollment gave
     /// to an identity. It is never stored, because the row would then belong to the group.
-    pub(super) async fn takeover_refusal(&self, own: &Edge) -> Result<Option<Error>, Error> {
+    pub(super) async fn takeover_refusal(&self, own_hub: &Edge) -> Result<Option<Error>, Error> {
         let row = self.row.as_ref();
         let row = row.filter(|row| row.value.group.is_none() && self.own_registration().is_none());
         let Some(assignment) = row.and_then(|row| row.value.assignment.as_ref()) else {
             return Ok(None);
         };
         let settings = self.catalog.settings()?;
-        if settings.overwrite || !settings.has_hub(own, &assignment.hub) {
+        if settings.overwrite || !settings.has_hub(own_hub, &assignment.hub) {
             return Ok(None);
         }
-        let hub = settings.open(own, &assignment.hub)?;
+        let hub = settings.open(own_hub, &assignment.hub)?;
         let device = &assignment.device;
         let identity = Identity::device(device.clone());
         let record = match Box::pin(hub.client().identity(&identity)).await {
@@ -42,7 +42,7 @@ impl Known {
         };
         let catalog = Catalog::of(&hub)?;
         let proof = &self.attested.proof;
-        if proof.opens(device, &record.authentication, &catalog.trust, hub.now()) {
+        if proof.authenticates(device, &record.authentication, &catalog.trust, hub.now()) {
             return Ok(None);
         }
         let cause = "an individual enrollment has registered this id with another credential: \

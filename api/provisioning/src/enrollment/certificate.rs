@@ -1,4 +1,4 @@
-//! The certificates of an enrollment: whole, or known only by their `info`.
+//! The certificates of an enrollment, stored either in full or as their `info` only.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use roost_model::x509::{certificate_version, certificates_from, thumbprints};
 use roost_model::{CertificateFacts, Timestamp, tidy_thumbprint};
 
 use crate::error::Error;
-use crate::id::shortened;
+use crate::id::excerpt;
 
 const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
 const MAX_INFO_FIELD_BYTES: usize = 1024;
@@ -25,9 +25,9 @@ pub(crate) struct Certificate {
 
 /// A certificate as the service API describes it. Only `sha256` authenticates a device.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct KnownCertificate {
-    pub(super) whole: Option<Certificate>,
-    /// In upper case.
+pub(crate) struct CertificateRecord {
+    pub(super) full: Option<Certificate>,
+    /// The SHA-256 thumbprint, in uppercase hexadecimal.
     pub(super) sha256: String,
     sha1: String,
     subject: String,
@@ -37,12 +37,12 @@ pub(crate) struct KnownCertificate {
     not_after: Timestamp,
 }
 
-impl From<&Certificate> for KnownCertificate {
+impl From<&Certificate> for CertificateRecord {
     fn from(certificate: &Certificate) -> Self {
         let [sha1, sha256] = thumbprints(&certificate.der);
         let facts = &certificate.facts;
         Self {
-            whole: Some(certificate.clone()),
+            full: Some(certificate.clone()),
             sha256,
             sha1,
             subject: facts.subject.clone(),
@@ -54,21 +54,22 @@ impl From<&Certificate> for KnownCertificate {
     }
 }
 
-impl KnownCertificate {
-    /// Parses the one or two certificates in `field`. One that has only `info` is taken from `known`, if it is there.
+impl CertificateRecord {
+    /// Parses the one or two certificates in `field`. A certificate that has only `info` is taken from `known`, if it
+    /// is there.
     pub(super) fn parse_pair(
         field: &str,
         pair: api::CertificatePair,
         known: &[Self],
     ) -> Result<Vec<Self>, Error> {
         let mut list = Vec::new();
-        for (name, one) in [("primary", pair.primary), ("secondary", pair.secondary)] {
-            let one = one.unwrap_or_default();
-            let info = one.info.unwrap_or_default();
-            if let Some(text) = one.certificate.filter(|text| !text.is_empty()) {
+        for (name, entry) in [("primary", pair.primary), ("secondary", pair.secondary)] {
+            let entry = entry.unwrap_or_default();
+            let info = entry.info.unwrap_or_default();
+            if let Some(text) = entry.certificate.filter(|text| !text.is_empty()) {
                 let field = format!("{field}.{name}.certificate");
-                let whole = decode(&text).map_err(|problem| Error::field(&field, problem))?;
-                list.push(Self::from(&whole));
+                let full = decode(&text).map_err(|problem| Error::field(&field, problem))?;
+                list.push(Self::from(&full));
             } else if info != api::CertificateInfo::default() {
                 list.push(Self::from_info(
                     &format!("{field}.{name}.info"),
@@ -85,21 +86,21 @@ impl KnownCertificate {
 
     fn from_info(field: &str, info: api::CertificateInfo, known: &[Self]) -> Result<Self, Error> {
         let invalid = |name: &str, value: &str, required: &str| {
-            let problem = format!("{:?} must {required}", shortened(value));
+            let problem = format!("{:?} must {required}", excerpt(value));
             Error::field(&format!("{field}.{name}"), problem)
         };
-        let given = info.sha256_thumbprint.unwrap_or_default();
-        let sha256 = tidy_thumbprint(&given)
+        let input = info.sha256_thumbprint.unwrap_or_default();
+        let sha256 = tidy_thumbprint(&input)
             .ok()
             .filter(|digits| digits.len() == SHA256_DIGITS);
         let sha256 = sha256.ok_or_else(|| {
             invalid(
                 "sha256Thumbprint",
-                &given,
+                &input,
                 "be a SHA-256 of 64 hexadecimal digits",
             )
         })?;
-        if let Some(found) = known.iter().find(|one| one.sha256 == sha256) {
+        if let Some(found) = known.iter().find(|entry| entry.sha256 == sha256) {
             return Ok(found.clone());
         }
         let text = |name: &str, value: Option<String>| -> Result<String, Error> {
@@ -116,7 +117,7 @@ impl KnownCertificate {
                 .map_err(|_| invalid(name, &value, "be an ISO 8601 time from 1970 on")),
         };
         Ok(Self {
-            whole: None,
+            full: None,
             sha256,
             sha1: text("sha1Thumbprint", info.sha1_thumbprint)?,
             subject: text("subjectName", info.subject_name)?,
@@ -129,17 +130,16 @@ impl KnownCertificate {
 
     /// Returns the X.509 version.
     pub(super) fn version(&self) -> u32 {
-        let whole = self.whole.as_ref();
-        whole
-            .and_then(|whole| certificate_version(&whole.der))
+        let full = self.full.as_ref();
+        full.and_then(|full| certificate_version(&full.der))
             .unwrap_or(DEFAULT_VERSION)
     }
 
     /// Returns the document. The SDKs require every field of `info`, so unknown ones are empty, not absent.
     pub(super) fn show(&self, with_certificate: bool) -> api::EnrolledCertificate {
-        let whole = self.whole.as_ref().filter(|_| with_certificate);
+        let full = self.full.as_ref().filter(|_| with_certificate);
         api::EnrolledCertificate {
-            certificate: whole.map(|whole| STANDARD.encode(&whole.der)),
+            certificate: full.map(|full| STANDARD.encode(&full.der)),
             info: Some(api::CertificateInfo {
                 subject_name: Some(self.subject.clone()),
                 sha1_thumbprint: Some(self.sha1.clone()),
@@ -155,12 +155,12 @@ impl KnownCertificate {
 
 /// Returns the first certificate of PEM text, of DER in base64, or of PEM in base64.
 fn decode(text: &str) -> Result<Certificate, String> {
-    let unwrapped = || {
+    let from_base64 = || {
         let bytes = STANDARD.decode(text.replace(is_blank, "")).ok()?;
         certificates_from(&bytes).ok()
     };
     let found = certificates_from(text.as_bytes());
-    let found = found.or_else(|error| unwrapped().ok_or_else(|| error.to_string()))?;
+    let found = found.or_else(|error| from_base64().ok_or_else(|| error.to_string()))?;
     let der = found.into_iter().next().unwrap_or_default();
     if der.len() > MAX_CERTIFICATE_BYTES {
         return Err(format!("must have at most {MAX_CERTIFICATE_BYTES} bytes"));

@@ -1,4 +1,4 @@
-//! Checks a document of the service API, and makes the enrollment that it describes.
+//! Validates a service API document and converts it to an enrollment.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
 
 use super::show::DEFAULT_API_VERSION;
 use super::{
-    AllocationPolicy, Attestation, Certificate, Enrollment, EnrollmentKind, InitialTwin,
-    KnownCertificate, WebhookDefinition, next_time,
+    AllocationPolicy, Attestation, Certificate, CertificateRecord, Enrollment, EnrollmentKind,
+    InitialTwin, WebhookDefinition, next_time,
 };
 use crate::error::Error;
-use crate::id::{Id, shortened};
+use crate::id::{Id, excerpt};
 use crate::level::require_upgrade;
 use crate::random;
 use crate::settings::{HubRef, Settings};
@@ -45,7 +45,10 @@ impl Parser<'_> {
         let now = self.edge.now();
         let reprovision = document.reprovision_policy.unwrap_or_default();
         let webhook = document.custom_allocation_definition;
-        let webhook = self.webhook(webhook, stored.and_then(|one| one.webhook.as_ref()))?;
+        let webhook = self.webhook(
+            webhook,
+            stored.and_then(|previous| previous.webhook.as_ref()),
+        )?;
         let hubs = document.iot_hubs.unwrap_or_default();
         let enrollment = Enrollment {
             kind: self.kind,
@@ -54,11 +57,18 @@ impl Parser<'_> {
             attestation: self.attestation(id, document.attestation, stored)?,
             is_enabled: is_enabled(document.provisioning_status)?,
             twin: self.twin(document.initial_twin, stored)?,
-            iot_edge: document.capabilities.and_then(|one| one.iot_edge) == Some(true),
+            iot_edge: document
+                .capabilities
+                .and_then(|capabilities| capabilities.iot_edge)
+                == Some(true),
             policy: policy(document.allocation_policy, webhook.is_some())?,
             hubs: self.hubs("iotHubs", hubs, stored)?,
-            only_hub: (self.hubs("iotHubHostName", given(document.iot_hub_host_name), stored)?)
-                .pop(),
+            only_hub: (self.hubs(
+                "iotHubHostName",
+                non_empty(document.iot_hub_host_name),
+                stored,
+            )?)
+            .pop(),
             webhook,
             may_change_hub: reprovision.update_hub_assignment.unwrap_or(true),
             migrates_data: reprovision.migrate_device_data.unwrap_or(true),
@@ -78,7 +88,7 @@ impl Parser<'_> {
     }
 
     fn device_id(&self, text: Option<String>) -> Result<Option<DeviceId>, Error> {
-        let Some(text) = given(text) else {
+        let Some(text) = non_empty(text) else {
             return Ok(None);
         };
         if self.kind == EnrollmentKind::Group {
@@ -99,9 +109,13 @@ impl Parser<'_> {
         match (self.may_set_twin, twin.is_empty()) {
             (true, _) => Ok(twin),
             // The caller was not shown the stored twin.
-            (false, true) => Ok(stored.map(|one| one.twin.clone()).unwrap_or_default()),
+            (false, true) => Ok(stored
+                .map(|previous| previous.twin.clone())
+                .unwrap_or_default()),
             // The caller writes back the twin that it has read.
-            (false, false) if self.may_read_twin && stored.is_some_and(|one| one.twin == twin) => {
+            (false, false)
+                if self.may_read_twin && stored.is_some_and(|previous| previous.twin == twin) =>
+            {
                 Ok(twin)
             }
             (false, false) => Err(Error::not_permitted(
@@ -119,16 +133,16 @@ impl Parser<'_> {
     ) -> Result<Vec<HubRef>, Error> {
         let mut hubs = Vec::new();
         for name in names {
-            let mut kept = stored
+            let mut existing = stored
                 .into_iter()
                 .flat_map(|stored| stored.hubs.iter().chain(&stored.only_hub));
-            let kept = kept.find(|hub| hub.name(self.edge) == name).cloned();
+            let existing = existing.find(|hub| hub.name(self.edge) == name).cloned();
             let hub = self
                 .settings
                 .find_hub(self.edge, &name)
-                .or(kept)
+                .or(existing)
                 .ok_or_else(|| {
-                    let name = shortened(&name);
+                    let name = excerpt(&name);
                     Error::field(field, format!("{name:?} must be this hub or a linked one"))
                 })?;
             if !hubs.contains(&hub) {
@@ -156,7 +170,7 @@ impl Parser<'_> {
                 problem,
             ));
         }
-        let url = match (given(definition.webhook_url), stored) {
+        let url = match (non_empty(definition.webhook_url), stored) {
             (None, None) => return Ok(None),
             (Some(url), Some(stored)) if url == stored.masked_url() => stored.url.clone(),
             _ if !self.may_set_webhook => {
@@ -197,7 +211,7 @@ impl Parser<'_> {
                 "attestation.type",
                 format!(
                     "unknown type {:?}: expected symmetricKey or x509",
-                    shortened(kind)
+                    excerpt(kind)
                 ),
             )),
         }
@@ -210,9 +224,9 @@ impl Parser<'_> {
         stored: Option<&Attestation>,
     ) -> Result<Attestation, Error> {
         use EnrollmentKind::{Group, Individual};
-        let own = x509.client_certificates;
+        let client_pair = x509.client_certificates;
         let signing = x509.signing_certificates;
-        match (self.kind, own, signing, x509.ca_references) {
+        match (self.kind, client_pair, signing, x509.ca_references) {
             (Individual, Some(pair), None, None) => self.client_certificates(id, pair, stored),
             (Group, None, Some(pair), None) => self.signing_certificates(pair, stored),
             (Group, None, None, Some(references)) => self.ca_references(references, stored),
@@ -235,20 +249,20 @@ impl Parser<'_> {
     ) -> Result<Attestation, Error> {
         const FIELD: &str = "attestation.x509.clientCertificates";
         let known = stored.map(Attestation::certificates).unwrap_or_default();
-        let list = KnownCertificate::parse_pair(FIELD, pair, &known)?;
-        let whole: Vec<Certificate> = list.iter().filter_map(|one| one.whole.clone()).collect();
-        for certificate in &whole {
+        let list = CertificateRecord::parse_pair(FIELD, pair, &known)?;
+        let full: Vec<Certificate> = list.iter().filter_map(|entry| entry.full.clone()).collect();
+        for certificate in &full {
             let name = certificate.facts.common_name.as_deref().unwrap_or_default();
             if !id.matches(name) {
-                let name = shortened(name);
+                let name = excerpt(name);
                 let id = id.as_str();
                 let problem =
                     format!("the common name is {name:?}; it must be the registration id {id:?}");
                 return Err(Error::field(FIELD, problem));
             }
         }
-        if whole.len() == list.len() {
-            return Ok(Attestation::ClientCertificates(whole));
+        if full.len() == list.len() {
+            return Ok(Attestation::ClientCertificates(full));
         }
         require_upgrade(self.edge, "a certificate with `info` alone")?;
         Ok(Attestation::ClientThumbprints(list))
@@ -261,13 +275,13 @@ impl Parser<'_> {
     ) -> Result<Attestation, Error> {
         const FIELD: &str = "attestation.x509.signingCertificates";
         let mut known = stored.map(Attestation::certificates).unwrap_or_default();
-        known.extend(self.authorities.values().map(KnownCertificate::from));
+        known.extend(self.authorities.values().map(CertificateRecord::from));
         let mut list = Vec::new();
-        for one in KnownCertificate::parse_pair(FIELD, pair, &known)? {
-            let Some(certificate) = one.whole else {
+        for entry in CertificateRecord::parse_pair(FIELD, pair, &known)? {
+            let Some(certificate) = entry.full else {
                 let problem = format!(
-                    "{} is neither a CA of the hub nor a certificate of this group: `certificate` is required beside `info`",
-                    one.sha256
+                    "{} is neither a CA of the hub nor a certificate of this group: `certificate` is required in addition to `info`",
+                    entry.sha256
                 );
                 return Err(Error::field(FIELD, problem));
             };
@@ -290,19 +304,20 @@ impl Parser<'_> {
     ) -> Result<Attestation, Error> {
         const FIELD: &str = "attestation.x509.caReferences";
         let names = [references.primary, references.secondary];
-        let names: Vec<String> = names.into_iter().filter_map(given).collect();
+        let names: Vec<String> = names.into_iter().filter_map(non_empty).collect();
         if names.is_empty() {
             return Err(Error::field(FIELD, "primary is missing"));
         }
         for name in &names {
-            if matches!(stored, Some(Attestation::Authorities(kept)) if kept.contains(name)) {
+            if matches!(stored, Some(Attestation::Authorities(existing)) if existing.contains(name))
+            {
                 continue;
             }
             let found = self.edge.client().authority(name);
             found.map_err(|_| {
                 Error::field(
                     FIELD,
-                    format!("the hub has no CA named {:?}", shortened(name)),
+                    format!("the hub has no CA named {:?}", excerpt(name)),
                 )
             })?;
         }
@@ -311,18 +326,18 @@ impl Parser<'_> {
 }
 
 /// Treats an empty string as absent, as the SDKs do.
-fn given(text: Option<String>) -> Option<String> {
+fn non_empty(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }
 
 fn is_enabled(status: Option<String>) -> Result<bool, Error> {
-    let Some(status) = given(status) else {
+    let Some(status) = non_empty(status) else {
         return Ok(true);
     };
     let parsed = roost_model::Status::parse(&status).ok_or_else(|| {
         let problem = format!(
             "unknown status {:?}: expected enabled or disabled",
-            shortened(&status)
+            excerpt(&status)
         );
         Error::field("provisioningStatus", problem)
     })?;
@@ -340,7 +355,7 @@ fn active_webhook(enrollment: &Enrollment) -> Option<(&str, &str)> {
 }
 
 fn policy(name: Option<String>, has_webhook: bool) -> Result<AllocationPolicy, Error> {
-    let Some(name) = given(name) else {
+    let Some(name) = non_empty(name) else {
         return Ok(if has_webhook {
             AllocationPolicy::Custom
         } else {
@@ -358,7 +373,7 @@ fn policy(name: Option<String>, has_webhook: bool) -> Result<AllocationPolicy, E
             "allocationPolicy",
             format!(
                 "unknown policy {:?}: expected hashed, geoLatency, static or custom",
-                shortened(&name)
+                excerpt(&name)
             ),
         )),
     }
@@ -401,11 +416,12 @@ fn keys(
         Some(Attestation::Keys(keys)) => Some(keys),
         _ => None,
     };
-    let key = |name: &str, text: Option<String>, stored: Option<&SymmetricKey>| match given(text) {
-        Some(text) => SymmetricKey::from_base64(&text)
-            .map_err(|error| Error::field(&format!("attestation.symmetricKey.{name}"), error)),
-        None => Ok(stored.cloned().unwrap_or_else(random::key)),
-    };
+    let key =
+        |name: &str, text: Option<String>, stored: Option<&SymmetricKey>| match non_empty(text) {
+            Some(text) => SymmetricKey::from_base64(&text)
+                .map_err(|error| Error::field(&format!("attestation.symmetricKey.{name}"), error)),
+            None => Ok(stored.cloned().unwrap_or_else(random::key)),
+        };
     Ok(Attestation::Keys(SymmetricKeys {
         primary: key(
             "primaryKey",

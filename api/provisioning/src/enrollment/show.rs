@@ -1,11 +1,11 @@
-//! An enrollment as a document of the service API.
+//! Converts an enrollment to a service API document.
 
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
 use roost_model::Patch;
 use serde_json::{Map, Value, json};
 
-use super::{Attestation, Enrollment, EnrollmentKind, InitialTwin, KnownCertificate};
+use super::{Attestation, CertificateRecord, Enrollment, EnrollmentKind, InitialTwin};
 
 /// The `apiVersion` of a webhook that was defined without one. The SDKs for C# and Python require the field.
 pub(super) const DEFAULT_API_VERSION: &str = "2021-10-01";
@@ -17,18 +17,18 @@ pub(crate) struct Detail {
     pub(crate) credentials: bool,
     pub(crate) twin: bool,
     /// The query of the webhook's URL.
-    pub(crate) whole_url: bool,
+    pub(crate) full_url: bool,
 }
 
 impl Enrollment {
     /// Returns the JSON of an [`api::Enrollment`], with the [attestation's](Attestation::show) additions.
-    pub(crate) fn show(&self, own: &Edge, detail: Detail) -> Value {
-        let mut document = json!(self.without_attestation(own, detail));
+    pub(crate) fn show(&self, own_hub: &Edge, detail: Detail) -> Value {
+        let mut document = json!(self.without_attestation(own_hub, detail));
         document["attestation"] = self.attestation.show(detail.credentials);
         document
     }
 
-    fn without_attestation(&self, own: &Edge, detail: Detail) -> api::Enrollment {
+    fn without_attestation(&self, own_hub: &Edge, detail: Detail) -> api::Enrollment {
         let id = |kind| (self.kind == kind).then(|| self.id.as_str().to_owned());
         let information = self.device_information.as_deref();
         api::Enrollment {
@@ -49,11 +49,11 @@ impl Enrollment {
                 iot_edge: Some(self.iot_edge),
             }),
             allocation_policy: Some(self.policy.name().to_owned()),
-            iot_hubs: Some(self.hubs.iter().map(|hub| hub.name(own)).collect()),
-            iot_hub_host_name: self.only_hub.as_ref().map(|hub| hub.name(own)),
+            iot_hubs: Some(self.hubs.iter().map(|hub| hub.name(own_hub)).collect()),
+            iot_hub_host_name: self.only_hub.as_ref().map(|hub| hub.name(own_hub)),
             custom_allocation_definition: self.webhook.as_ref().map(|webhook| {
                 api::CustomAllocation {
-                    webhook_url: Some(if detail.whole_url {
+                    webhook_url: Some(if detail.full_url {
                         webhook.url.clone()
                     } else {
                         webhook.masked_url()
@@ -83,7 +83,7 @@ impl Enrollment {
 
 impl Attestation {
     /// Returns the JSON of an [`api::Attestation`], with the `info.version` of each certificate. The SDKs require that
-    /// field, and the released type cannot gain it.
+    /// field, and adding it to the public type would be a breaking change.
     pub(crate) fn show(&self, with_credentials: bool) -> Value {
         let certificates = self.certificates();
         let mut document = json!(self.document(&certificates, with_credentials));
@@ -99,14 +99,16 @@ impl Attestation {
 
     fn document(
         &self,
-        certificates: &[KnownCertificate],
+        certificates: &[CertificateRecord],
         with_credentials: bool,
     ) -> api::Attestation {
         let pair = || {
-            let mut shown = certificates.iter().map(|one| one.show(with_credentials));
+            let mut documents = certificates
+                .iter()
+                .map(|certificate| certificate.show(with_credentials));
             Some(api::CertificatePair {
-                primary: shown.next(),
-                secondary: shown.next(),
+                primary: documents.next(),
+                secondary: documents.next(),
             })
         };
         let mut x509 = api::X509Attestation::default();

@@ -1,4 +1,4 @@
-//! The authentication that an operation gives an identity.
+//! Determines the authentication of a provisioned identity.
 
 use roost_edge::Edge;
 use roost_model::kv::{Key, Transaction};
@@ -10,16 +10,16 @@ use crate::error::Error;
 use crate::level::is_upgraded;
 use crate::registration::Operation;
 
-/// Returns the authentication of the device in `hub`. `own` is the provisioning hub.
+/// Returns the authentication of the device in `hub`. `own_hub` is the provisioning hub.
 ///
-/// If that is a CA, stores the device's intermediates first, so that the identity never exists without them.
+/// For CA authentication, stores the device's intermediates first, so that the identity never exists without them.
 pub(super) async fn prepare_authentication(
-    own: &Edge,
+    own_hub: &Edge,
     hub: &Edge,
     operation: &Operation,
 ) -> Result<Authentication, Error> {
     let Operation { device, proof, .. } = operation;
-    let options = Catalog::of(own)?.group_options;
+    let options = Catalog::of(own_hub)?.group_options;
     let mut authentication =
         proof.authentication(device, &Catalog::of(hub)?.trust, options, hub.now());
     if !is_upgraded(hub) {

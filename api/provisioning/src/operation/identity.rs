@@ -1,4 +1,4 @@
-//! The reads and fenced writes of identities that the steps are made of.
+//! The reads and fenced writes of identities that an operation's steps use.
 
 use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
 use roost_edge::Edge;
@@ -20,39 +20,39 @@ use crate::settings::Settings;
 use crate::store::{Row, Store};
 
 /// The status reason of an identity that an operation has disabled.
-pub(super) const LEAVING: &str = "provisioning: moving to another hub";
+pub(super) const MOVING_REASON: &str = "provisioning: moving to another hub";
 /// The start of the status reason of an identity that an operation has created and not yet enabled.
-const ARRIVING: &str = "provisioning: not yet assigned by operation ";
+const PENDING_REASON_PREFIX: &str = "provisioning: not yet assigned by operation ";
 
 /// An operation, with the row that fences its writes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Placement<'a> {
-    pub(crate) own: &'a Edge,
+    pub(crate) own_hub: &'a Edge,
     pub(crate) settings: &'a Settings,
     pub(crate) id: &'a Id,
     pub(crate) row: Option<&'a Row<Registration>>,
     pub(crate) operation: &'a Operation,
 }
 
-/// Returns whether a status reason says that an operation has disabled the identity, and will enable it. An operator's
-/// write must not carry one, or a device that the operator disables by reading and writing back its identity would be
-/// enabled.
+/// Returns whether a status reason indicates that an operation has disabled the identity, and will enable it. An
+/// operator's write must not carry one, or a device that the operator disables by reading and writing back its identity
+/// would be enabled.
 pub fn is_reserved_status_reason(reason: &str) -> bool {
-    reason == LEAVING || reason.starts_with(ARRIVING)
+    reason == MOVING_REASON || reason.starts_with(PENDING_REASON_PREFIX)
 }
 
-pub(super) fn arriving(number: u64) -> String {
-    format!("{ARRIVING}{number:016x}")
+pub(super) fn pending_reason(number: u64) -> String {
+    format!("{PENDING_REASON_PREFIX}{number:016x}")
 }
 
-pub(super) fn is_arriving(record: &IdentityRecord) -> bool {
+pub(super) fn is_pending(record: &IdentityRecord) -> bool {
     let reason = record.status_reason.as_deref();
-    !record.is_enabled() && reason.is_some_and(|reason| reason.starts_with(ARRIVING))
+    !record.is_enabled() && reason.is_some_and(|reason| reason.starts_with(PENDING_REASON_PREFIX))
 }
 
 impl Placement<'_> {
     pub(super) fn target(&self) -> Result<Edge, Error> {
-        self.settings.open(self.own, &self.operation.target)
+        self.settings.open(self.own_hub, &self.operation.target)
     }
 
     fn current(&self) -> Option<&Assignment> {
@@ -61,10 +61,11 @@ impl Placement<'_> {
 
     /// Returns the previous assignment if the device is changing hubs. Ignores a hub that is deleted or unlinked.
     pub(super) fn former(&self) -> Option<&Assignment> {
-        let is_left = |one: &&Assignment| {
-            one.hub != self.operation.target && self.settings.has_hub(self.own, &one.hub)
+        let is_former = |assignment: &&Assignment| {
+            assignment.hub != self.operation.target
+                && self.settings.has_hub(self.own_hub, &assignment.hub)
         };
-        self.current().filter(is_left)
+        self.current().filter(is_former)
     }
 
     /// Returns the identity of the former assignment, with its hub.
@@ -72,7 +73,7 @@ impl Placement<'_> {
         let Some(former) = self.former() else {
             return Ok(None);
         };
-        let hub = self.settings.open(self.own, &former.hub)?;
+        let hub = self.settings.open(self.own_hub, &former.hub)?;
         let record = read(&hub, &Identity::device(former.device.clone())).await?;
         let Some(record) = record else {
             return Ok(None);
@@ -86,7 +87,7 @@ impl Placement<'_> {
     fn accepts_proof(&self, hub: &Edge, record: &IdentityRecord) -> Result<bool, Error> {
         let proof = &self.operation.proof;
         let trust = &Catalog::of(hub)?.trust;
-        Ok(proof.opens(
+        Ok(proof.authenticates(
             &record.identity.device,
             &record.authentication,
             trust,
@@ -107,8 +108,8 @@ impl Placement<'_> {
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }
 
-    /// Under `access.least_privilege`, refuses to overwrite a plain MQTT device with a certificate, which would open
-    /// its login.
+    /// Under `access.least_privilege`, refuses to overwrite a plain MQTT device with a certificate, which would grant
+    /// access to its login.
     async fn protect_login(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
         let is_certificate = matches!(self.operation.proof, Proof::Certificate { .. });
         if !is_certificate || !hub.access().least_privilege || self.accepts_proof(hub, record)? {
@@ -130,23 +131,23 @@ impl Placement<'_> {
         read(hub, &Identity::device(self.operation.device.clone())).await
     }
 
-    /// Creates the identity with its twin in one entry; disabled if it has a `mark`.
+    /// Creates the identity with its twin in one log entry. The identity is disabled if `disabled_reason` is set.
     pub(super) async fn create(
         &self,
         hub: &Edge,
         twin: TwinUpdate,
-        mark: Option<String>,
+        disabled_reason: Option<String>,
         was_edge: bool,
     ) -> Result<IdentityRecord, Error> {
         let device = &self.operation.device;
-        let authentication = prepare_authentication(self.own, hub, self.operation).await?;
+        let authentication = prepare_authentication(self.own_hub, hub, self.operation).await?;
         let draft = IdentityDraft {
-            status: if mark.is_some() {
+            status: if disabled_reason.is_some() {
                 Status::Disabled
             } else {
                 Status::Enabled
             },
-            status_reason: mark,
+            status_reason: disabled_reason,
             authentication: Some(authentication.clone()),
             iot_edge: self.operation.iot_edge || was_edge,
             ..IdentityDraft::new(Identity::device(device.clone()))
@@ -185,14 +186,14 @@ impl Placement<'_> {
         if is_locked(hub, record).await? {
             self.write_lock(hub, record, None).await?;
         }
-        let authentication = prepare_authentication(self.own, hub, self.operation).await?;
+        let authentication = prepare_authentication(self.own_hub, hub, self.operation).await?;
         let before = draft_of(record);
         let mut draft = IdentityDraft {
             authentication: Some(authentication),
             iot_edge: record.iot_edge || self.operation.iot_edge,
             ..before.clone()
         };
-        if record.status_reason.as_deref() == Some(LEAVING) {
+        if record.status_reason.as_deref() == Some(MOVING_REASON) {
             draft.status = Status::Enabled;
             draft.status_reason = None;
         }
@@ -236,7 +237,7 @@ impl Placement<'_> {
         to: &Edge,
     ) -> Result<(), Error> {
         let device = &self.operation.device;
-        let present = to
+        let target_modules = to
             .client()
             .modules(&Identity::device(device.clone()))
             .await?;
@@ -245,7 +246,7 @@ impl Placement<'_> {
             let twin = copy_of_twin(from, &module.record.identity, to).await?;
             let mut draft = draft_of(&module.record);
             draft.identity.device = device.clone();
-            let mut records = present.iter().map(|view| &view.record);
+            let mut records = target_modules.iter().map(|view| &view.record);
             let existing = records.find(|record| record.identity == draft.identity);
             puts.push(put(draft, existing, Some(twin)));
         }
@@ -255,7 +256,8 @@ impl Placement<'_> {
         self.write_fenced(to, puts).await
     }
 
-    /// Takes or releases a device's lock. A released one stays as an empty entry, whose entity tag fences late writers.
+    /// Takes or releases a device's lock. A released lock remains as an empty entry, whose entity tag fences late
+    /// writers.
     pub(super) async fn write_lock(
         &self,
         hub: &Edge,
@@ -280,7 +282,7 @@ impl Placement<'_> {
     }
 
     async fn confirm_row(&self) -> Result<(), Error> {
-        let row = Store(self.own).registration(self.id).await?;
+        let row = Store(self.own_hub).registration(self.id).await?;
         if row.map(|row| row.etag) != self.row.map(|row| row.etag) {
             return Err(Error::changed("registration", self.id.as_str()));
         }
@@ -326,7 +328,7 @@ async fn write(hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> 
         .map_or(Ok(()), |error| Err(error.into()))
 }
 
-/// An update of exactly this version of an identity, or a creation.
+/// Builds an update that is conditional on the version of `existing`, or a creation if that is `None`.
 fn put(
     draft: IdentityDraft,
     existing: Option<&IdentityRecord>,

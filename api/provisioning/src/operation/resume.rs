@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::store::Store;
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
-/// Open operations of one partition that a scan looks at.
+/// Maximum number of pending operations that one scan reads per partition.
 const SCAN_LIMIT: usize = 256;
 
 /// Finishes the registrations whose node has stopped and whose device does not poll, for all hubs, until `shutdown`.
@@ -43,7 +43,7 @@ async fn scan_hub(edge: &Edge) {
 
 async fn scan_partition(edge: &Edge, partition: PartitionId) -> Result<(), Error> {
     for registration in Store(edge)
-        .open_registrations(partition, SCAN_LIMIT)
+        .pending_registrations(partition, SCAN_LIMIT)
         .await?
     {
         resume_if_stalled(edge, &registration);

@@ -1,9 +1,11 @@
-//! The steps of an operation. Each returns the row that follows it.
+//! The steps of an operation. Each step returns the updated registration row.
 
 use roost_model::kv::MoveLock;
 use roost_model::{IdentityRecord, Status};
 
-use super::identity::{LEAVING, Placement, arriving, copy_of_twin, is_arriving, is_locked};
+use super::identity::{
+    MOVING_REASON, Placement, copy_of_twin, is_locked, is_pending, pending_reason,
+};
 use crate::assignment::Assignment;
 use crate::error::Error;
 use crate::registration::{Operation, Placed, Progress, Registration, Step, Substatus};
@@ -18,13 +20,13 @@ enum Next {
     Failed(Error),
 }
 
-/// Runs the step of `row`. An error means that it is to be tried again.
+/// Runs the step of `row`. An error means that the step should be retried.
 pub(super) async fn run(
     placement: Placement<'_>,
     row: &Registration,
 ) -> Result<Registration, Error> {
     let operation = placement.operation;
-    let done = match &operation.step {
+    let result = match &operation.step {
         Step::Allocate(call) => Box::pin(allocate(placement, call)).await,
         Step::DisableOld => Box::pin(disable_old(placement)).await,
         Step::Create => Box::pin(create(placement, row.number)).await,
@@ -39,16 +41,16 @@ pub(super) async fn run(
             undone.map(|()| Next::Failed(cause.clone()))
         }
     };
-    let next = match (done, &operation.step) {
+    let next = match (result, &operation.step) {
         (Ok(next), _) => next,
         (Err(error), _) if error.is_transient() || error.is_conflict() => return Err(error),
         (Err(error), Step::Allocate(_)) => Next::Failed(error),
-        // The old identity is disabled, and stays so.
+        // The old identity remains disabled.
         (Err(_), Step::DeleteOld(placed)) => Next::Assigned(*placed),
         (Err(_), Step::RollBack(cause)) => Next::Failed(cause.clone()),
         (Err(error), _) => Next::Step(Step::RollBack(error)),
     };
-    let now = placement.own.now();
+    let now = placement.own_hub.now();
     Ok(match next {
         Next::Step(step) => {
             let operation = Operation {
@@ -73,9 +75,9 @@ pub(super) async fn run(
 }
 
 async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, Error> {
-    let service = Service::of(placement.own);
+    let service = Service::of(placement.own_hub);
     let allocation = call
-        .make(placement.own, placement.settings, service.webhook())
+        .make(placement.own_hub, placement.settings, service.webhook())
         .await?;
     let mut operation = placement.operation.clone();
     operation.target = allocation.hub;
@@ -100,7 +102,7 @@ async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
             placement.write_lock(&hub, &old, lock).await?;
             break;
         }
-        let reason = Some(LEAVING.to_owned());
+        let reason = Some(MOVING_REASON.to_owned());
         placement
             .set_status(&hub, &old, Status::Disabled, reason)
             .await?;
@@ -117,10 +119,10 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
         None => Substatus::Reset,
     });
     let mut existing = placement.read(&target).await?;
-    let mark = arriving(number);
-    if let Some(leftover) =
-        existing.take_if(|one| is_arriving(one) && one.status_reason.as_ref() != Some(&mark))
-    {
+    let disabled_reason = pending_reason(number);
+    if let Some(leftover) = existing.take_if(|found| {
+        is_pending(found) && found.status_reason.as_ref() != Some(&disabled_reason)
+    }) {
         placement.delete(&target, &leftover).await?;
     }
     let copy = match source {
@@ -128,7 +130,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
         None => None,
     };
     let record = match existing {
-        Some(record) if is_arriving(&record) => record,
+        Some(record) if is_pending(&record) => record,
         Some(record) => {
             let (placed, _) = placement.adopt(&target, &record, copy).await?;
             if let Some((hub, old)) = source {
@@ -147,14 +149,14 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
             let was_edge = source.is_some_and(|(_, old)| old.iot_edge);
             let twin = copy.unwrap_or_else(|| placement.operation.twin.update());
             placement
-                .create(&target, twin, Some(mark), was_edge)
+                .create(&target, twin, Some(disabled_reason), was_edge)
                 .await?
         }
     };
     if let Some((hub, old)) = source {
         placement.copy_modules(hub, &old.identity, &target).await?;
     }
-    // An identity that somebody else has disabled stays disabled in its new hub.
+    // An identity that an operator has disabled stays disabled in its new hub.
     let disabled = old.filter(|(_, old)| is_disabled_by_operator(old));
     let (status, reason) = match disabled {
         Some((_, old)) => (Status::Disabled, old.status_reason),
@@ -182,7 +184,7 @@ async fn enable(
     let Some(record) = record.filter(|record| record.generation == placed.generation) else {
         return Ok(Next::Step(Step::Create));
     };
-    if is_arriving(&record) {
+    if is_pending(&record) {
         placement
             .set_status(&target, &record, status, reason)
             .await?;
@@ -222,13 +224,13 @@ async fn delete_old(placement: Placement<'_>, placed: Placed) -> Result<Next, Er
 }
 
 fn is_disabled_by_operator(record: &IdentityRecord) -> bool {
-    !record.is_enabled() && record.status_reason.as_deref() != Some(LEAVING)
+    !record.is_enabled() && record.status_reason.as_deref() != Some(MOVING_REASON)
 }
 
 async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
     if let Ok(target) = placement.target()
         && let Some(new) = placement.read(&target).await?
-        && new.status_reason == Some(arriving(number))
+        && new.status_reason == Some(pending_reason(number))
     {
         placement.delete(&target, &new).await?;
     }
@@ -236,7 +238,7 @@ async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
         return Ok(());
     };
     placement.write_lock(&hub, &old, None).await?;
-    if old.status_reason.as_deref() == Some(LEAVING) {
+    if old.status_reason.as_deref() == Some(MOVING_REASON) {
         placement
             .set_status(&hub, &old, Status::Enabled, None)
             .await?;
@@ -263,13 +265,13 @@ impl Placement<'_> {
 
     /// Assigns the device in a single write if that cannot create a second identity: the identity already exists, or
     /// there is no other hub. Returns the identity and whether it was written, or `None` if the full steps are needed.
-    pub(crate) async fn place_at_once(&self) -> Result<Option<(Placed, bool)>, Error> {
+    pub(crate) async fn try_assign_directly(&self) -> Result<Option<(Placed, bool)>, Error> {
         if self.former().is_some() {
             return Ok(None);
         }
         let target = self.target()?;
         match self.read(&target).await? {
-            Some(record) if !is_arriving(&record) => {
+            Some(record) if !is_pending(&record) => {
                 self.adopt(&target, &record, None).await.map(Some)
             }
             None if self.settings.links.is_empty() => {

@@ -157,7 +157,7 @@ def the_service_api_names_what_is_wrong(hub):
     assert "in use" in refusal("profile", "delete", "used")
     assert "mqtt-topic" in refusal("c2d", "send", name, "x")
     assert "must match a template" in refusal("c2d", "send", name, "x", "--topic", "used/other")
-    assert "cannot stand in" in refusal("device", "create", "devices", "--profile", "device")
+    assert "cannot be used in" in refusal("device", "create", "devices", "--profile", "device")
     assert "unknown profile" in refusal("device", "set-profile", name, "missing")
     hub.run("device", "delete", name)
     hub.run("profile", "delete", "used")
