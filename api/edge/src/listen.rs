@@ -20,15 +20,20 @@ pub fn listen(address: SocketAddr, all: &[SocketAddr], backlog: u32) -> io::Resu
     )?;
     // Lets a restarted node bind while old connections are in TIME_WAIT.
     socket.set_reuse_address(true)?;
-    let is_ipv4_on_same_port =
-        |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
-    if address.is_ipv6() && address.port() != 0 && all.iter().any(is_ipv4_on_same_port) {
+    if needs_only_v6(address, all) {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
     socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
     socket.set_nonblocking(true)?;
     Ok(socket.into())
+}
+
+/// Returns whether `address` is an IPv6 address that shares its port with an IPv4 address in `all`.
+fn needs_only_v6(address: SocketAddr, all: &[SocketAddr]) -> bool {
+    let is_ipv4_on_same_port =
+        |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
+    address.is_ipv6() && address.port() != 0 && all.iter().any(is_ipv4_on_same_port)
 }
 
 #[cfg(test)]
@@ -39,10 +44,7 @@ mod tests {
 
     #[test]
     fn both_families_listen_at_one_port() {
-        if listen((Ipv6Addr::UNSPECIFIED, 0).into(), &[], 1).is_err() {
-            // A machine without IPv6.
-            return;
-        }
+        let has_ipv6 = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
         let port = listen((Ipv4Addr::LOCALHOST, 0).into(), &[], 1)
             .and_then(|free| free.local_addr())
             .unwrap()
@@ -51,9 +53,15 @@ mod tests {
             (Ipv4Addr::UNSPECIFIED, port).into(),
             (Ipv6Addr::UNSPECIFIED, port).into(),
         ];
-        let listeners = all.map(|address| listen(address, &all, 1).unwrap());
+        assert!(!needs_only_v6(all[0], &all));
+        assert!(needs_only_v6(all[1], &all));
+        assert!(!needs_only_v6(all[1], &all[1..]));
+
+        let ipv4 = listen(all[0], &all, 1).unwrap();
+        let ipv6 = listen(all[1], &all, 1);
+        assert_eq!(ipv6.is_ok(), has_ipv6, "{ipv6:?}");
         TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
-        listeners[0].accept().unwrap();
+        ipv4.accept().unwrap();
         let error = listen(all[0], &all, 1).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
