@@ -6,13 +6,13 @@ use std::time::Duration;
 use roost_cluster::{Clock, SystemClock};
 use roost_model::Timestamp;
 
-/// Returns the current time plus `later`.
-pub fn after(later: Duration) -> Timestamp {
+/// Returns the current time plus `delay`.
+pub fn after(delay: Duration) -> Timestamp {
     Timestamp(
         SystemClock
             .now()
             .0
-            .saturating_add(u64::try_from(later.as_millis()).unwrap_or(u64::MAX)),
+            .saturating_add(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)),
     )
 }
 

@@ -69,7 +69,7 @@ pub fn is_standard(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-/// A path for messages; `direction` is `input` or `output`.
+/// Formats a path for messages; `direction` is `input` or `output`.
 pub fn shown(path: &Path, direction: &str) -> String {
     if is_standard(path) {
         format!("standard {direction}")
@@ -80,11 +80,11 @@ pub fn shown(path: &Path, direction: &str) -> String {
 
 /// Replaces `path` by `content` in one step: readers see the old file or the new one.
 pub fn write(path: &Path, content: &str, access: Access) -> Result<(), FileError> {
-    let cannot = |error: io::Error| FileError::new("write", path, error);
-    let Target::File(target) = target(path).map_err(cannot)? else {
-        let mut stream = open_stream(path).map_err(cannot)?;
+    let write_error = |error: io::Error| FileError::new("write", path, error);
+    let Target::File(target) = target(path).map_err(write_error)? else {
+        let mut stream = open_stream(path).map_err(write_error)?;
         let written = stream.write_all(content.as_bytes());
-        return written.and_then(|()| stream.flush()).map_err(cannot);
+        return written.and_then(|()| stream.flush()).map_err(write_error);
     };
     let temporary = beside(&target, ".new");
     let replace = || -> io::Result<()> {
@@ -93,7 +93,7 @@ pub fn write(path: &Path, content: &str, access: Access) -> Result<(), FileError
         file.sync_all()?;
         rename_durably(&temporary, &target)
     };
-    replace().map_err(cannot)
+    replace().map_err(write_error)
 }
 
 /// Returns the path with a suffix after its name.
@@ -142,7 +142,7 @@ pub fn target(path: &Path) -> io::Result<Target> {
             return Ok(Target::Stream);
         }
         let folder = folder_of(&path);
-        // Descriptors of processes, such as /dev/stdout and what a shell makes of >(…), look like links.
+        // Descriptors of processes, such as /dev/stdout and a shell's >(…), look like links.
         if fs::canonicalize(folder)?.starts_with("/proc") {
             return Ok(Target::Stream);
         }
@@ -167,8 +167,8 @@ pub fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
 fn open_pipe(path: &Path) -> io::Result<File> {
     let deadline = Instant::now() + PIPE_READER_TIMEOUT;
     let mut options = OpenOptions::new();
-    let at_once = OFlags::NONBLOCK.bits().cast_signed();
-    options.write(true).custom_flags(at_once);
+    let nonblocking = OFlags::NONBLOCK.bits().cast_signed();
+    options.write(true).custom_flags(nonblocking);
     loop {
         match options.open(path) {
             Err(error) if error.raw_os_error() == Some(Errno::NXIO.raw_os_error()) => {

@@ -129,7 +129,7 @@ impl Policies {
         Ok(policies)
     }
 
-    /// No policies: for a node that joins a hub that has them already.
+    /// Returns an empty set, for a node that joins an existing cluster.
     pub fn none() -> Self {
         Self(Vec::new())
     }
@@ -196,11 +196,11 @@ impl From<&SharedAccessPolicy> for PolicyEntry {
     }
 }
 
-/// A fresh key from the process's cryptographic generator.
+/// Generates a key with the process's cryptographic generator.
 fn random_key() -> SymmetricKey {
     let mut bytes = vec![0; GENERATED_KEY_BYTES];
     rand::rng().fill_bytes(&mut bytes);
-    SymmetricKey::from_bytes(bytes).expect("a generated key lies within the limits of a key")
+    SymmetricKey::from_bytes(bytes).expect("a generated key has a valid length")
 }
 
 #[cfg(test)]
@@ -208,10 +208,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generated_policies_survive_their_file_and_have_distinct_keys() {
+    fn generated_policies_round_trip_and_have_distinct_keys() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("policies.toml");
-        let made = Policies::load_or_generate(&path).unwrap();
+        let generated = Policies::load_or_generate(&path).unwrap();
         let read = Policies::load_or_generate(&path).unwrap();
         for name in [
             "iothubowner",
@@ -220,12 +220,15 @@ mod tests {
             "registryRead",
             "registryReadWrite",
         ] {
-            let made = made.get(name).unwrap();
+            let generated = generated.get(name).unwrap();
             let read = read.get(name).unwrap();
-            assert_eq!(made.primary.to_base64(), read.primary.to_base64());
-            assert_eq!(made.secondary.to_base64(), read.secondary.to_base64());
-            assert_eq!(made.permissions, read.permissions);
-            assert_ne!(made.primary.to_base64(), made.secondary.to_base64());
+            assert_eq!(generated.primary.to_base64(), read.primary.to_base64());
+            assert_eq!(generated.secondary.to_base64(), read.secondary.to_base64());
+            assert_eq!(generated.permissions, read.permissions);
+            assert_ne!(
+                generated.primary.to_base64(),
+                generated.secondary.to_base64()
+            );
         }
     }
 
@@ -235,7 +238,7 @@ mod tests {
         let path = folder.path().join("policies.toml");
         Policies::generate().save(&path).unwrap();
         let good = std::fs::read_to_string(&path).unwrap();
-        for (from, to, told) in [
+        for (from, to, expected) in [
             (
                 "ServiceConnect",
                 "ServiceDisconnect",
@@ -255,7 +258,7 @@ mod tests {
         ] {
             std::fs::write(&path, good.replacen(from, to, 1)).unwrap();
             let error = Policies::load(&path).unwrap_err().to_string();
-            assert!(error.contains(told), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 

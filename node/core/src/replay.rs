@@ -5,7 +5,7 @@
 //!  files of the base and the log ─► spool ─► those that the rows still name ──┘
 //! ```
 //!
-//! The result depends only on the archive and the time. The restore that reads it forks the history.
+//! The result depends only on the archive and the time. The restore that reads it starts a new timeline.
 
 mod spool;
 
@@ -125,10 +125,10 @@ impl Replay<'_> {
                 Ok(())
             }
             Shipped::LaterHub(mut record) => {
-                let noticed = format_time(std::mem::replace(&mut record.at, hub.at));
+                let archived_at = format_time(std::mem::replace(&mut record.at, hub.at));
                 if *record != hub {
                     bar.note(&format!(
-                        "a change of the hub's settings, policies or routes is left out: it was archived at {noticed}, but may be older than --at"
+                        "a change of the hub's settings, policies or routes is left out: it was archived at {archived_at}, but may be older than --at"
                     ));
                 }
                 Ok(())

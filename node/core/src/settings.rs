@@ -14,12 +14,12 @@ pub type Settings = BTreeMap<String, Value>;
 
 /// Flattens the JSON form of a configuration into its settings.
 pub fn each(configuration: &Value) -> Settings {
-    let members = configuration.as_object().into_iter().flatten();
-    members
+    let fields = configuration.as_object().into_iter().flatten();
+    fields
         .flat_map(|(name, value)| match value {
             Value::Object(section) => section
                 .iter()
-                .map(|(member, value)| (format!("{name}.{member}"), value.clone()))
+                .map(|(field, value)| (format!("{name}.{field}"), value.clone()))
                 .collect(),
             value => vec![(name.clone(), value.clone())],
         })
@@ -28,7 +28,7 @@ pub fn each(configuration: &Value) -> Settings {
 
 /// Returns the default settings of a hub with this name.
 pub fn defaults(name: HubName) -> Settings {
-    of(&HubConfiguration::new(name))
+    flatten_configuration(&HubConfiguration::new(name))
 }
 
 /// Returns the defaults of the sections that only `roost hub set` changes.
@@ -50,18 +50,18 @@ pub fn section_defaults() -> Settings {
 
 /// Returns the settings whose value in `file` is neither the default nor the hub's.
 pub(crate) fn ignored(file: &HubConfiguration, hub: &HubConfiguration) -> Vec<String> {
-    let now = of(hub);
+    let current = flatten_configuration(hub);
     let default_values = defaults(hub.name.clone());
-    let in_file = of(file).into_iter();
+    let in_file = flatten_configuration(file).into_iter();
     in_file
         .filter(|(name, value)| {
-            now.get(name) != Some(value) && default_values.get(name) != Some(value)
+            current.get(name) != Some(value) && default_values.get(name) != Some(value)
         })
         .map(|(name, _)| name)
         .collect()
 }
 
-fn of(configuration: &HubConfiguration) -> Settings {
+fn flatten_configuration(configuration: &HubConfiguration) -> Settings {
     // Serializing numbers, strings and lists of strings cannot fail.
     each(&serde_json::to_value(configuration).unwrap_or_default())
 }
@@ -75,18 +75,18 @@ mod tests {
         let mut hub = HubConfiguration::new(HubName::parse("hub.local").unwrap());
         let mut file = hub.clone();
         hub.limits.max_twin_depth = 12;
-        assert_eq!(ignored(&file, &hub), [""; 0], "it says nothing of depth");
+        assert_eq!(ignored(&file, &hub), [""; 0], "the file has the default");
         file.limits.max_twin_depth = 11;
         file.limits.max_policies = 20;
         file.retention.age *= 2;
         file.name = HubName::parse("old.local").unwrap();
-        let told = [
+        let expected = [
             "limits.max_policies",
             "limits.max_twin_depth",
             "name",
             "retention.age",
         ];
-        assert_eq!(ignored(&file, &hub), told);
+        assert_eq!(ignored(&file, &hub), expected);
         assert_eq!(ignored(&hub, &hub), [""; 0]);
     }
 }

@@ -1,4 +1,4 @@
-//! The events that end a node or a development cluster: signals, and the end of standard input if asked for.
+//! The events that stop a node or a development cluster: signals, and optionally the end of standard input.
 
 use std::io;
 
@@ -52,7 +52,7 @@ impl Signals {
         let input_ended = tokio::select! {
             _ = self.interrupt.recv() => false,
             _ = self.terminate.recv() => false,
-            () = hung_up(&mut self.hang_up) => false,
+            () = recv_optional(&mut self.hang_up) => false,
             () = self.input_ended.cancelled() => true,
         };
         if input_ended {
@@ -62,7 +62,7 @@ impl Signals {
     }
 }
 
-async fn hung_up(signal: &mut Option<Signal>) {
+async fn recv_optional(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),
         None => std::future::pending().await,

@@ -4,7 +4,7 @@
 //! [version: 1][length of the manifest: 4, little-endian][manifest][the file's bytes]
 //! ```
 //!
-//! The content names the manifest by its SHA-256, and the manifest each block, so an import checks every byte.
+//! A `FileContent` holds the manifest's SHA-256, and the manifest holds each block's, so an import checks every byte.
 
 mod decoder;
 mod extract;
@@ -23,7 +23,7 @@ use self::decoder::{Decoder, Part};
 pub use self::extract::Extract;
 use crate::block::UploadKey;
 use crate::disk::{BlockWriter, Disk};
-use crate::error::{Refusal, WriteError};
+use crate::error::{ReplicaError, WriteError};
 use crate::options::Options;
 use crate::quorum;
 use crate::read::{ByteStream, Reader};
@@ -33,7 +33,7 @@ use crate::write::{self, Fanout};
 /// The stamp of imported blocks. Any block that a client sends is newer.
 const IMPORT_STAMP: u64 = 0;
 
-/// Recreates an exported content in the folder of a store that is not open. Its calls block.
+/// Recreates an exported content in the folder of a store that is not open. Its methods do blocking I/O.
 pub struct Import {
     disk: Disk,
     key: UploadKey,
@@ -153,9 +153,9 @@ impl fmt::Debug for Import {
     }
 }
 
-fn disk_error(refusal: Refusal) -> io::Error {
-    match refusal {
-        Refusal::DiskFull => io::ErrorKind::StorageFull.into(),
+fn disk_error(error: ReplicaError) -> io::Error {
+    match error {
+        ReplicaError::DiskFull => io::ErrorKind::StorageFull.into(),
         other => io::Error::other(other),
     }
 }

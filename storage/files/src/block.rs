@@ -1,4 +1,4 @@
-//! Blocks: their ids, what a writer expects of one, and how a list names one.
+//! Block ids, write constraints and block list entries.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ pub struct BlockId(Vec<u8>);
 #[error("invalid block id of {0} bytes: must be 1 to {MAX_ID_BYTES} bytes")]
 pub struct InvalidBlockId(pub usize);
 
-/// What a write must satisfy.
+/// The constraints on a write.
 #[derive(Debug, Clone, Copy)]
 pub struct Expect {
     /// The limit of the body, and of the sum of the upload's unlisted blocks at each replica. With listed and replaced
@@ -49,7 +49,7 @@ pub struct Block {
 /// One entry of a block list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListEntry {
-    /// The newest block with this id, or else the one of a content that the same upload has committed.
+    /// The newest block with this id, falling back to the committed content if that is from the same upload.
     Latest(BlockId),
     /// The newest block with this id. It may have been listed before, so that a list can be sent again.
     Uncommitted(BlockId),
@@ -57,7 +57,7 @@ pub enum ListEntry {
     Committed(BlockId),
 }
 
-/// One version of a block. It names immutable bytes within an upload.
+/// One version of a block. It identifies immutable bytes within an upload.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct BlockRef {
     pub(crate) id: BlockId,
@@ -75,20 +75,20 @@ pub(crate) struct UploadKey {
 // === impl BlockId ===
 
 impl BlockId {
-    /// The id of the only block of a single PUT. No client can name it.
+    /// The id of the only block of a single PUT. It is empty, so no client can use it.
     pub(crate) const WHOLE: BlockId = BlockId(Vec::new());
 
-    /// An id from its bytes (not from their base64).
+    /// Creates an id from raw bytes, not base64.
     ///
     /// # Errors
-    /// [`InvalidBlockId`] if there are none, or more than 64.
+    /// [`InvalidBlockId`] if `bytes` is empty or longer than 64.
     pub fn new(bytes: &[u8]) -> Result<BlockId, InvalidBlockId> {
         BlockId::stored(bytes.to_vec())
             .filter(|id| *id != BlockId::WHOLE)
             .ok_or(InvalidBlockId(bytes.len()))
     }
 
-    /// The id's bytes.
+    /// Returns the id's bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }

@@ -25,7 +25,7 @@ pub(crate) struct Chunker {
     hasher: ring::digest::Context,
 }
 
-/// How many chunks a block of `size` bytes has.
+/// Returns how many chunks a block of `size` bytes has.
 pub(crate) fn chunk_count(size: u64) -> u64 {
     size.div_ceil(CHUNK_BYTES as u64)
 }
@@ -43,7 +43,7 @@ fn checksum(index: u64, data: &[u8]) -> [u8; CHECKSUM_BYTES] {
 // === impl Chunk ===
 
 impl Chunk {
-    /// A chunk from a message, if that has a chunk's prefix and length. The checksum is not checked.
+    /// Wraps a message if it has a valid prefix and length. The checksum is not checked.
     pub(crate) fn from_message(message: Bytes) -> Option<Chunk> {
         let data = message
             .len()
@@ -56,7 +56,7 @@ impl Chunk {
         self.0
     }
 
-    /// The data and the checksum, as a block's file holds them.
+    /// Returns the data and the checksum, as a block's file holds them.
     pub(crate) fn stored(&self) -> &[u8] {
         &self.0[CHUNK_PREFIX.len()..]
     }
@@ -66,7 +66,7 @@ impl Chunk {
             .slice(CHUNK_PREFIX.len()..self.0.len() - CHECKSUM_BYTES)
     }
 
-    /// Whether this is an undamaged chunk `index` of a block of `size` bytes.
+    /// Returns whether this is an undamaged chunk `index` of a block of `size` bytes.
     pub(crate) fn is_intact(&self, size: u64, index: u64) -> bool {
         let data = self.data();
         let span = chunk_span(size, index);
@@ -86,7 +86,7 @@ impl Chunker {
         }
     }
 
-    /// The bytes taken so far.
+    /// Returns the number of bytes consumed so far.
     pub(crate) fn size(&self) -> u64 {
         self.size
     }
@@ -99,7 +99,7 @@ impl Chunker {
         let filled = self.size as usize % CHUNK_BYTES;
         let (taken, rest) = input.split_at(input.len().min(CHUNK_BYTES - filled));
         if filled == 0 {
-            // Most files are small, so only a later chunk gets its full size at once.
+            // Most files are small, so the first chunk is not preallocated at full size.
             let expected = if self.chunks == 0 {
                 taken.len()
             } else {
@@ -111,18 +111,18 @@ impl Chunker {
         self.buffer.put_slice(taken);
         self.size += taken.len() as u64;
         *input = rest;
-        (filled + taken.len() == CHUNK_BYTES).then(|| self.cut())
+        (filled + taken.len() == CHUNK_BYTES).then(|| self.finish_chunk())
     }
 
     /// Returns the final partial chunk, if any, and the block's reference.
     pub(crate) fn finish(mut self, id: BlockId) -> (Option<Chunk>, BlockRef) {
-        let last = (!self.buffer.is_empty()).then(|| self.cut());
+        let last = (!self.buffer.is_empty()).then(|| self.finish_chunk());
         let digest = finish_digest(self.hasher);
         let size = self.size;
         (last, BlockRef { id, digest, size })
     }
 
-    fn cut(&mut self) -> Chunk {
+    fn finish_chunk(&mut self) -> Chunk {
         let mut message = std::mem::take(&mut self.buffer);
         let data = &message[CHUNK_PREFIX.len()..];
         self.hasher.update(data);

@@ -6,8 +6,8 @@
 //! {partition}/{shard}/{upload}/{digest}.manifest
 //! ```
 //!
-//! A file is synced under `tmp` and then renamed, so a name in an upload's folder always stands for complete bytes.
-//! A shard's lock covers every change of names in it, and the counters that follow from them.
+//! A file is synced under `tmp` and then renamed, so every file in an upload's folder is complete.
+//! A shard's lock covers every rename, link and deletion in it, and the derived counters.
 
 mod block_file;
 mod contents;
@@ -33,7 +33,7 @@ pub(crate) use self::block_file::Chunks;
 use self::ledger::Ledgers;
 pub(crate) use self::writer::{BlockWriter, Quota};
 use crate::block::UploadKey;
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::metrics;
 use crate::options::Options;
 
@@ -86,7 +86,7 @@ impl Disk {
         &self.root
     }
 
-    /// The free bytes of the file system on which the root is, or will be created.
+    /// Returns the free bytes of the file system on which the root is, or will be created.
     pub(crate) fn free_bytes(&self) -> io::Result<u64> {
         for folder in self.root.ancestors().chain([Path::new(".")]) {
             match rustix::fs::statvfs(folder) {
@@ -98,9 +98,9 @@ impl Disk {
         Err(io::ErrorKind::NotFound.into())
     }
 
-    fn check_room(&self, bytes: u64) -> Result<(), Refusal> {
+    fn check_free_space(&self, bytes: u64) -> Result<(), ReplicaError> {
         if self.free_bytes()? < self.min_free_bytes.saturating_add(bytes) {
-            return Err(Refusal::DiskFull);
+            return Err(ReplicaError::DiskFull);
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Makes the names in an upload's folder durable, and the folder itself.
+    /// Makes the entries of an upload's folder durable, and the folder itself.
     fn sync_folders(&self, key: UploadKey) -> io::Result<()> {
         if !self.syncs {
             return Ok(());
@@ -234,7 +234,7 @@ impl Temporary {
 impl Drop for Temporary {
     fn drop(&mut self) {
         if let Some(path) = &self.0 {
-            // What cannot be deleted now is deleted at the next start.
+            // On failure, the file is deleted at the next start.
             let _ = fs::remove_file(path);
         }
     }

@@ -16,10 +16,10 @@ pub enum WriteError {
     /// The upload has too many blocks or lists.
     #[error("the upload has too many blocks or block lists: start a new upload")]
     TooManyBlocks,
-    /// The body is not what [`Expect::md5`](crate::Expect::md5) says.
+    /// The body does not match [`Expect::md5`](crate::Expect::md5).
     #[error("the MD5 of the body differs from the one that the request states")]
     Md5Mismatch { computed: [u8; 16] },
-    /// The body failed, was silent for too long (`TimedOut`), or is no valid export (`InvalidData`).
+    /// The body failed, stalled (`TimedOut`), or is not a valid export (`InvalidData`).
     #[error("cannot read the body: {0}")]
     Body(io::Error),
     /// A full disk prevents a majority.
@@ -28,7 +28,7 @@ pub enum WriteError {
     /// No majority is reachable. The text gives each failed replica's reason. A retry may succeed.
     #[error("no majority of the replicas is reachable: {0}")]
     NoMajority(String),
-    /// The write waited too long for its turn. A retry may succeed.
+    /// The write timed out in the queue. A retry may succeed.
     #[error("too many uploads are being written at once: try again later")]
     Busy,
 }
@@ -79,9 +79,9 @@ impl From<ReadError> for io::Error {
     }
 }
 
-/// Why one replica did not do what it was asked. Part of the protocol: variants are only appended.
+/// The error of a request to one replica. Part of the protocol: variants are only appended.
 #[derive(Debug, Clone, PartialEq, Eq, Error, bincode::Encode, bincode::Decode)]
-pub(crate) enum Refusal {
+pub(crate) enum ReplicaError {
     #[error("it does not have the bytes")]
     Missing,
     #[error("its copy was damaged")]
@@ -96,56 +96,56 @@ pub(crate) enum Refusal {
     Failed(String),
 }
 
-impl Refusal {
-    pub(crate) fn failed(reason: &str) -> Refusal {
-        Refusal::Failed(reason.to_owned())
+impl ReplicaError {
+    pub(crate) fn failed(reason: &str) -> ReplicaError {
+        ReplicaError::Failed(reason.to_owned())
     }
 
-    pub(crate) fn timed_out() -> Refusal {
-        Refusal::failed("it did not answer in time")
+    pub(crate) fn timed_out() -> ReplicaError {
+        ReplicaError::failed("it did not answer in time")
     }
 
-    pub(crate) fn unexpected() -> Refusal {
-        Refusal::failed("it sent an unexpected message")
+    pub(crate) fn unexpected() -> ReplicaError {
+        ReplicaError::failed("it sent an unexpected message")
     }
 }
 
-impl From<io::Error> for Refusal {
-    fn from(error: io::Error) -> Refusal {
+impl From<io::Error> for ReplicaError {
+    fn from(error: io::Error) -> ReplicaError {
         match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Refusal::DiskFull,
-            _ => Refusal::Failed(error.to_string()),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ReplicaError::DiskFull,
+            _ => ReplicaError::Failed(error.to_string()),
         }
     }
 }
 
-/// A refusal of this node's own disk.
-impl From<Refusal> for ReadError {
-    fn from(refusal: Refusal) -> ReadError {
-        match refusal {
-            Refusal::DiskFull => ReadError::DiskFull,
+/// Converts an error of the local disk.
+impl From<ReplicaError> for ReadError {
+    fn from(error: ReplicaError) -> ReadError {
+        match error {
+            ReplicaError::DiskFull => ReadError::DiskFull,
             other => ReadError::Disk(other.to_string()),
         }
     }
 }
 
-impl From<ReadError> for Refusal {
-    fn from(error: ReadError) -> Refusal {
+impl From<ReadError> for ReplicaError {
+    fn from(error: ReadError) -> ReplicaError {
         match error {
-            ReadError::DiskFull => Refusal::DiskFull,
-            other => Refusal::Failed(other.to_string()),
+            ReadError::DiskFull => ReplicaError::DiskFull,
+            other => ReplicaError::Failed(other.to_string()),
         }
     }
 }
 
-/// Formats refusals as `node 2: reason; node 3: reason`.
-pub(crate) fn list_refusals(refusals: &[(NodeId, Refusal)]) -> String {
-    if refusals.is_empty() {
+/// Formats errors as `node 2: reason; node 3: reason`.
+pub(crate) fn format_errors(errors: &[(NodeId, ReplicaError)]) -> String {
+    if errors.is_empty() {
         return "the partition's replicas are not known yet".to_owned();
     }
-    let reasons: Vec<String> = refusals
+    let reasons: Vec<String> = errors
         .iter()
-        .map(|(node, refusal)| format!("node {node}: {refusal}"))
+        .map(|(node, error)| format!("node {node}: {error}"))
         .collect();
     reasons.join("; ")
 }

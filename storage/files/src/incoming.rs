@@ -1,11 +1,11 @@
-//! A block on its way to this node's disk, written on blocking threads and synced in small steps.
+//! Writes a received block to disk on blocking threads, syncing it incrementally.
 
 use std::sync::Arc;
 
 use crate::block::{BlockId, BlockRef, UploadKey};
 use crate::chunk::Chunk;
 use crate::disk::{BlockWriter, Disk, Quota};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::shared::Shared;
 
 /// Larger syncs are subject to a concurrency limit.
@@ -31,7 +31,7 @@ impl Incoming {
         }
     }
 
-    pub(crate) async fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), Refusal> {
+    pub(crate) async fn append(&mut self, chunks: Vec<Chunk>) -> Result<(), ReplicaError> {
         let mut writer = self.take_writer()?;
         let append = move |disk: &Disk| writer.append(disk, &chunks).map(|()| writer);
         self.writer = Some(self.shared.on_disk(append).await?);
@@ -44,25 +44,25 @@ impl Incoming {
                 writer.sync(disk)?;
                 Ok(writer)
             };
-            self.writer = Some(self.paced(sync).await?);
+            self.writer = Some(self.with_sync_permit(sync).await?);
         }
         Ok(())
     }
 
-    /// Makes the block durable under its name.
-    pub(crate) async fn finish(mut self, block: BlockRef, stamp: u64) -> Result<(), Refusal> {
-        self.paced(move |writer, disk| writer.finish(disk, &block, stamp))
+    /// Syncs the block and renames it into the upload's folder.
+    pub(crate) async fn finish(mut self, block: BlockRef, stamp: u64) -> Result<(), ReplicaError> {
+        self.with_sync_permit(move |writer, disk| writer.finish(disk, &block, stamp))
             .await
     }
 
     /// Runs an operation that syncs the block.
-    async fn paced<T: Send + 'static>(
+    async fn with_sync_permit<T: Send + 'static>(
         &mut self,
-        operation: impl FnOnce(BlockWriter, &Disk) -> Result<T, Refusal> + Send + 'static,
-    ) -> Result<T, Refusal> {
+        operation: impl FnOnce(BlockWriter, &Disk) -> Result<T, ReplicaError> + Send + 'static,
+    ) -> Result<T, ReplicaError> {
         let shared = self.shared.clone();
         let unsynced = self.writer.as_ref().map_or(0, BlockWriter::unsynced_bytes);
-        let _turn = if unsynced > LARGE_SYNC_BYTES {
+        let _permit = if unsynced > LARGE_SYNC_BYTES {
             shared.large_syncs.acquire().await.ok()
         } else {
             None
@@ -71,10 +71,10 @@ impl Incoming {
         shared.on_disk(move |disk| operation(writer, disk)).await
     }
 
-    fn take_writer(&mut self) -> Result<BlockWriter, Refusal> {
+    fn take_writer(&mut self) -> Result<BlockWriter, ReplicaError> {
         self.writer
             .take()
-            .ok_or_else(|| Refusal::failed("an earlier write of the block failed"))
+            .ok_or_else(|| ReplicaError::failed("an earlier write of the block failed"))
     }
 }
 
@@ -86,7 +86,7 @@ impl Drop for Incoming {
             self.shared.runtime.spawn(async move {
                 let delete = move |_: &Disk| {
                     drop(writer);
-                    Ok::<(), Refusal>(())
+                    Ok::<(), ReplicaError>(())
                 };
                 shared.on_disk(delete).await
             });

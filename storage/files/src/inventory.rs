@@ -9,14 +9,14 @@ use roost_model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
 use crate::block::{BlockId, BlockRef, UploadKey};
-use crate::error::{Refusal, WriteError};
+use crate::error::{ReplicaError, WriteError};
 use crate::protocol::{Reply, Request};
 use crate::quorum::{self, Tally};
 use crate::shared::Shared;
 
-/// The peer timeout divided by this is how long other nodes get to answer for a block that the majority lacks, as after
-/// a move.
-pub(crate) const MINORITY_SHARE: u32 = 8;
+/// Once a majority has responded, the other nodes get `peer_timeout` divided by this. After a partition has moved, they
+/// may have blocks that the majority lacks.
+pub(crate) const MINORITY_TIMEOUT_DIVISOR: u32 = 8;
 
 /// The newest block of each id, with its stamp.
 pub(crate) type Inventory = BTreeMap<BlockId, (u64, BlockRef)>;
@@ -31,26 +31,26 @@ pub(crate) async fn fetch(
     let mut tally = Tally::new(shared.peers.replicas(key.partition));
     let request = Request::Inventory(key);
     let voters = tally.replicas.all_voters();
-    let mut answers = quorum::broadcast(shared, &voters, &request, Duration::ZERO);
+    let mut responses = quorum::broadcast(shared, &voters, &request, Duration::ZERO);
     let mut inventory = Inventory::new();
     while !tally.has_majority()? {
-        let (node, answer) = answers.recv().await.ok_or_else(|| tally.error())?;
-        record(&mut inventory, &mut tally, node, answer);
+        let (node, response) = responses.recv().await.ok_or_else(|| tally.error())?;
+        record(&mut inventory, &mut tally, node, response);
     }
     if is_complete(&inventory) {
         return Ok(inventory);
     }
     let others = tally.replicas.nodes().split_off(voters.len());
     let others = quorum::broadcast(shared, &others, &request, Duration::ZERO);
-    let mut late = stream::select_all(
-        [answers, others]
-            .map(|mut answers| stream::poll_fn(move |context| answers.poll_recv(context))),
+    let mut remaining = stream::select_all(
+        [responses, others]
+            .map(|mut responses| stream::poll_fn(move |context| responses.poll_recv(context))),
     );
-    let deadline = Instant::now() + shared.options.peer_timeout / MINORITY_SHARE;
+    let deadline = Instant::now() + shared.options.peer_timeout / MINORITY_TIMEOUT_DIVISOR;
     while !is_complete(&inventory)
-        && let Ok(Some((node, answer))) = timeout_at(deadline, late.next()).await
+        && let Ok(Some((node, response))) = timeout_at(deadline, remaining.next()).await
     {
-        record(&mut inventory, &mut tally, node, answer);
+        record(&mut inventory, &mut tally, node, response);
     }
     Ok(inventory)
 }
@@ -59,12 +59,12 @@ fn record(
     inventory: &mut Inventory,
     tally: &mut Tally,
     node: NodeId,
-    answer: Result<Reply, Refusal>,
+    response: Result<Reply, ReplicaError>,
 ) {
-    let blocks = match answer {
+    let blocks = match response {
         Ok(Reply::Blocks(blocks)) => blocks,
-        Ok(_) => return tally.record(node, Err(Refusal::unexpected())),
-        Err(refusal) => return tally.record(node, Err(refusal)),
+        Ok(_) => return tally.record(node, Err(ReplicaError::unexpected())),
+        Err(error) => return tally.record(node, Err(error)),
     };
     tally.record(node, Ok(()));
     for version in blocks {

@@ -1,8 +1,8 @@
 //! The bytes of one hub's files on one node, replicated outside Raft.
 //!
 //! An upload is a set of immutable blocks. A manifest lists some of them in order, and a
-//! [`FileContent`](roost_model::file::FileContent) names a manifest by its SHA-256. The partition's log decides which
-//! contents are files; this crate keeps their bytes on a majority of the partition's replicas.
+//! [`FileContent`](roost_model::file::FileContent) (a "content") identifies a manifest by its SHA-256. The partition's
+//! log decides which contents are files; this crate keeps their bytes on a majority of the partition's replicas.
 //!
 //! ```text
 //!  put_block ─► write ──┬─► server ─► disk      on every voter, this node included; answered at a majority
@@ -10,7 +10,7 @@
 //!  read      ─► read ─► local, then remote
 //! ```
 //!
-//! [`FileStore`] is the entry point, [`Peers`] is what it needs of the cluster, and [`Import`] restores a backup into
+//! [`FileStore`] is the entry point, [`Peers`] is its interface to the cluster, and [`Import`] restores a backup into
 //! the folder of a stopped node. `docs/internals/files.md` describes the layout, the protocol and the bounds.
 
 mod archive;

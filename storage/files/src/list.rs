@@ -1,4 +1,4 @@
-//! Turns a block list into a content: finds the block that each entry means, and seals the manifest on a majority.
+//! Turns a block list into a content: resolves each entry to a block, and stores the manifest on a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::block::{BlockId, BlockRef, ListEntry, MAX_LIST_BLOCKS, UploadKey};
 use crate::error::{ListError, ReadError, WriteError};
-use crate::inventory::{self, Inventory, MINORITY_SHARE};
+use crate::inventory::{self, Inventory, MINORITY_TIMEOUT_DIVISOR};
 use crate::manifest::Manifest;
 use crate::metrics;
 use crate::protocol::Request;
@@ -131,7 +131,8 @@ async fn resolve(
         return Ok(blocks);
     }
     let committed = committed_blocks(shared, key, sources).await?;
-    // Never another upload's content: after a restore, not even the log knows of every block that has replaced it.
+    // Fall back only to this upload's committed blocks. Those of another upload may have been replaced, and after a
+    // restore the log does not record every replacement.
     for (upload, block) in &committed {
         if *upload == key.upload && sources.staged.allows_own(block.record(0)) {
             uploaded
@@ -217,8 +218,8 @@ async fn committed_blocks(
     }
 }
 
-/// Adds blocks of other uploads to `key` on every node that has them. The seal then fetches what a voter lacks, and
-/// fails if a block has been freed meanwhile.
+/// Adds blocks of other uploads to `key` on every node that has them. The following `Seal` fetches each voter's missing
+/// blocks, and fails if a block has been freed meanwhile.
 async fn link(
     shared: &Arc<Shared>,
     key: UploadKey,
@@ -231,12 +232,17 @@ async fn link(
         blocks,
         max_bytes,
     };
-    let mut answers = quorum::broadcast(shared, &tally.replicas.nodes(), &request, Duration::ZERO);
+    let mut responses =
+        quorum::broadcast(shared, &tally.replicas.nodes(), &request, Duration::ZERO);
     while !tally.has_majority()? {
-        let (node, answer) = answers.recv().await.ok_or_else(|| tally.error())?;
-        tally.record(node, answer.map(drop));
+        let (node, response) = responses.recv().await.ok_or_else(|| tally.error())?;
+        tally.record(node, response.map(drop));
     }
-    let others = async { while answers.recv().await.is_some() {} };
-    let _ = timeout(shared.options.peer_timeout / MINORITY_SHARE, others).await;
+    let others = async { while responses.recv().await.is_some() {} };
+    let _ = timeout(
+        shared.options.peer_timeout / MINORITY_TIMEOUT_DIVISOR,
+        others,
+    )
+    .await;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Reads from this node's disk, and starts the repair of what turns out to be damaged.
+//! Reads from this node's disk, and starts a repair if the data is damaged.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use roost_model::file::FileContent;
 
 use crate::block::{BlockRef, UploadKey};
 use crate::disk::{Chunks, Disk};
-use crate::error::{ReadError, Refusal};
+use crate::error::{ReadError, ReplicaError};
 use crate::manifest::Manifest;
 use crate::repair::{self, Ensured};
 use crate::shared::Shared;
@@ -17,18 +17,18 @@ pub(crate) async fn manifest(
     shared: &Arc<Shared>,
     partition: PartitionId,
     content: FileContent,
-) -> Result<Manifest, Refusal> {
+) -> Result<Manifest, ReplicaError> {
     let read = shared
         .on_disk(move |disk| disk.manifest(partition, content))
         .await;
     if read.is_err() {
         shared.record_failed_read(UploadKey::new(partition, content.upload));
     }
-    if matches!(read, Err(Refusal::Damaged)) {
+    if matches!(read, Err(ReplicaError::Damaged)) {
         let key = UploadKey::new(partition, content.upload);
-        let own = shared.clone();
+        let task_shared = shared.clone();
         shared.runtime.spawn(async move {
-            report(key, repair::ensure(&own, partition, content).await);
+            log_repair(key, repair::ensure(&task_shared, partition, content).await);
         });
     }
     read
@@ -39,25 +39,28 @@ pub(crate) async fn chunks(
     key: UploadKey,
     block: &BlockRef,
     indexes: Range<u64>,
-) -> Result<Chunks, Refusal> {
-    let wanted = block.clone();
+) -> Result<Chunks, ReplicaError> {
+    let requested = block.clone();
     let read = shared
-        .on_disk(move |disk: &Disk| disk.read(key, &wanted, indexes))
+        .on_disk(move |disk: &Disk| disk.read(key, &requested, indexes))
         .await;
     if read.is_err() {
         shared.record_failed_read(key);
     }
-    if matches!(read, Err(Refusal::Damaged)) {
+    if matches!(read, Err(ReplicaError::Damaged)) {
         let damaged = Arc::new(Manifest::new(vec![block.clone()]));
-        let own = shared.clone();
+        let task_shared = shared.clone();
         shared.runtime.spawn(async move {
-            report(key, repair::fetch_missing(&own, key, &damaged).await);
+            log_repair(
+                key,
+                repair::fetch_missing(&task_shared, key, &damaged).await,
+            );
         });
     }
     read
 }
 
-fn report(key: UploadKey, repaired: Result<Ensured, ReadError>) {
+fn log_repair(key: UploadKey, repaired: Result<Ensured, ReadError>) {
     let partition = key.partition;
     let upload = key.upload;
     match repaired {

@@ -9,7 +9,7 @@ const VERSION: u8 = 1;
 /// Upper bound on a manifest's size. An entry takes at most 106 bytes.
 pub(crate) const MAX_MANIFEST_BYTES: usize = MAX_LIST_BLOCKS * 128;
 
-/// Blocks in the order of the file, with the encoded form whose SHA-256 names them.
+/// Blocks in the order of the file, with the encoded form whose SHA-256 identifies the manifest.
 #[derive(Debug)]
 pub(crate) struct Manifest {
     blocks: Vec<BlockRef>,
@@ -57,7 +57,8 @@ impl Manifest {
         }
     }
 
-    /// Whether the manifest needs a file. One with at most one block follows from that block's name.
+    /// Returns whether the manifest needs a file. One with at most one block can be rebuilt from that block's file
+    /// name.
     pub(crate) fn needs_file(&self) -> bool {
         self.blocks.len() > 1
     }

@@ -85,6 +85,6 @@ pub(crate) fn slow_replica_dropped() {
     counter!(SLOW_REPLICAS).increment(1);
 }
 
-pub(crate) fn synced(took: Duration) {
-    histogram!(SYNC_SECONDS).record(took.as_secs_f64());
+pub(crate) fn synced(elapsed: Duration) {
+    histogram!(SYNC_SECONDS).record(elapsed.as_secs_f64());
 }

@@ -20,11 +20,11 @@ pub struct Options {
     pub max_writes: usize,
     /// Maximum bytes queued for one replica and not yet written by it.
     pub peer_buffer_bytes: usize,
-    /// How long a write waits for its turn before it fails with [`WriteError::Busy`](crate::WriteError::Busy).
+    /// How long a write may be queued before it fails with [`WriteError::Busy`](crate::WriteError::Busy).
     pub queue_timeout: Duration,
     /// How long a replica may take to respond before it counts as unreachable.
     pub peer_timeout: Duration,
-    /// How long a body may be silent before its write fails.
+    /// How long a body may stall before its write fails.
     pub body_timeout: Duration,
     /// Runs a disk operation where it may block. By default that is one of tokio's blocking threads.
     pub run_blocking: fn(Operation) -> BoxFuture<'static, io::Result<()>>,

@@ -1,11 +1,12 @@
-//! Records who owns a hub's folder, so that nothing is deleted because another state's rows do not name it.
+//! Records the owner of a hub's folder, so that a node with a different database does not delete its files as
+//! unreferenced.
 //!
 //! ```text
-//! owner                     the cluster, hub and node, and the node's last start on this folder
-//! {partition}.inherited     uploads that were there before this owner, and that none of its rows has named
+//! owner                     the cluster, hub and node, and the node's latest incarnation
+//! {partition}.inherited     uploads that predate this owner, and that its database has never referenced
 //! ```
 //!
-//! A folder without an `owner` file can be adopted by anyone, because inherited uploads are never deleted. Both files
+//! A folder without an `owner` file can be adopted by any node, because inherited uploads are never deleted. Both files
 //! are text, and start with a version line. Everything here blocks.
 
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ use crate::options::Options;
 const OWNER_FILE: &str = "owner";
 const VERSION_LINE: &str = "version 1\n";
 
-/// The state whose rows decide what is deleted from a folder.
+/// Identifies the database that determines which uploads in a folder are garbage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Owner {
@@ -40,12 +41,12 @@ pub struct Owner {
 pub struct HubFolder {
     path: PathBuf,
     options: Options,
-    /// Whether this value has claimed the folder before. Locked while the two kinds of files are changed.
+    /// Whether this value has claimed the folder before. Locked while the `owner` or `.inherited` files are changed.
     was_claimed: Mutex<bool>,
 }
 
 impl Owner {
-    /// Returns the owner that is this hub in this start of this node.
+    /// Creates the owner record for `hub` on `node`, whose current incarnation is `start`.
     pub fn new(cluster: u128, hub: UnitId, node: NodeId, start: Incarnation) -> Self {
         Self {
             cluster,
@@ -79,7 +80,7 @@ impl HubFolder {
         }
     }
 
-    /// Checks that the folder holds no uploads, or that `accepts` its recorded owner.
+    /// Checks that the folder holds no uploads, or that `accepts` returns `true` for its recorded owner.
     ///
     /// # Errors
     /// `AlreadyExists`, naming the folder and its owner; or the folder cannot be read.
@@ -102,7 +103,7 @@ impl HubFolder {
     }
 
     /// Records `owner`, after [`HubFolder::check`] has passed. Returns whether the folder was adopted, which makes all
-    /// its uploads inherited. It is, unless an earlier start of the same node owned it.
+    /// its uploads inherited. A folder is adopted unless an earlier incarnation of the same node owned it.
     ///
     /// # Errors
     /// The folder cannot be read or written.
@@ -112,8 +113,8 @@ impl HubFolder {
         if *was_claimed && previous == Some(owner) {
             return Ok(false);
         }
-        // A start that is not earlier means that the node's data is an old copy, which lacks the newer files' rows.
-        let is_own = previous.is_some_and(|old| {
+        // If the recorded incarnation is not older, the node's data is an old copy, which lacks the newer files' rows.
+        let is_same_owner = previous.is_some_and(|old| {
             old.start < owner.start
                 && owner
                     == Owner {
@@ -121,7 +122,7 @@ impl HubFolder {
                         ..old
                     }
         });
-        if !is_own {
+        if !is_same_owner {
             for partition in self.disk().partitions()? {
                 self.set_inherited(partition, &self.uploads(partition)?)?;
             }
@@ -140,14 +141,14 @@ impl HubFolder {
             ),
         ) {
             // The owner of a full disk must be able to free space.
-            Err(error) if is_own && error.kind() == io::ErrorKind::StorageFull => {}
+            Err(error) if is_same_owner && error.kind() == io::ErrorKind::StorageFull => {}
             written => written?,
         }
         *was_claimed = true;
-        Ok(!is_own)
+        Ok(!is_same_owner)
     }
 
-    /// Makes the uploads inherited that were written at or after `time`.
+    /// Marks the uploads written at or after `time` as inherited.
     ///
     /// # Errors
     /// The folder cannot be read or written. The folder is then released, which works even on a full disk,
@@ -182,23 +183,23 @@ impl HubFolder {
         removed.map_or(Ok(()), |()| folders::sync(&self.path))
     }
 
-    /// Returns the uploads of a partition that must not be deleted, after taking ownership of those in `named`.
+    /// Returns the uploads of a partition that must not be deleted, after taking ownership of those in `referenced`.
     ///
     /// # Errors
     /// The list cannot be read or written.
     pub fn inherited(
         &self,
         partition: PartitionId,
-        named: &[UploadId],
+        referenced: &[UploadId],
     ) -> io::Result<BTreeSet<UploadId>> {
-        let _changing = self.was_claimed.lock();
+        let _guard = self.was_claimed.lock();
         let name = list_name(partition);
         let text = self.read(&name)?.unwrap_or_default();
         let parsed = text
             .lines()
             .map(|line| line.parse().map_err(|_| self.unreadable(&name)));
         let mut inherited = parsed.collect::<io::Result<BTreeSet<UploadId>>>()?;
-        if named
+        if referenced
             .iter()
             .filter(|upload| inherited.remove(upload))
             .count()

@@ -1,4 +1,4 @@
-//! What the store needs of the cluster: who holds a partition, and a way to talk to them.
+//! The store's interface to the cluster: replica placement and connections to other nodes.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -15,7 +15,7 @@ pub const MAX_MESSAGE_BYTES: usize = 256 * 1024;
 
 /// The nodes of one hub, as this node sees them now.
 pub trait Peers: Send + Sync + 'static {
-    /// This node.
+    /// Returns this node.
     fn me(&self) -> NodeId;
 
     /// The nodes that hold a partition.
@@ -41,14 +41,14 @@ pub trait Peers: Send + Sync + 'static {
 pub struct Replicas {
     /// A write needs a majority of each of these sets. There are two during a move. Without any, writes fail.
     pub voters: Vec<Vec<NodeId>>,
-    /// The nodes that may hold something, for reads and repair. They are asked in this order, after the voters.
+    /// The nodes that may hold data, for reads and repair. They are asked in this order, after the voters.
     pub all: Vec<NodeId>,
 }
 
 /// Ordered messages in both directions, with back-pressure.
 ///
 /// Dropping a pipe must end the other side's receiver, with or without an error. Messages that are still in flight may
-/// be lost then: the store drops a pipe only after the last answer, or to abort.
+/// be lost then: the store drops a pipe only after the last response, or to abort.
 pub struct Pipe {
     pub(crate) sender: Sender,
     pub(crate) receiver: Receiver,
@@ -62,20 +62,20 @@ pub(crate) type Receiver = BoxStream<'static, io::Result<Bytes>>;
 // === impl Replicas ===
 
 impl Replicas {
-    /// The voters of all sets, each once.
+    /// Returns the voters of all sets, each once.
     pub(crate) fn all_voters(&self) -> Vec<NodeId> {
         distinct(self.voters.iter().flatten())
     }
 
-    /// The voters and then all other holders, each once.
+    /// Returns the voters and then all other holders, each once.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         distinct(self.voters.iter().flatten().chain(&self.all))
     }
 
-    /// Whether the nodes that satisfy `counts` are a majority of every set.
-    pub(crate) fn is_quorum(&self, counts: impl Fn(NodeId) -> bool) -> bool {
+    /// Returns whether the nodes that satisfy `predicate` are a majority of every set.
+    pub(crate) fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
         let has_majority =
-            |set: &Vec<NodeId>| set.iter().filter(|&&node| counts(node)).count() > set.len() / 2;
+            |set: &Vec<NodeId>| set.iter().filter(|&&node| predicate(node)).count() > set.len() / 2;
         !self.voters.is_empty() && self.voters.iter().all(has_majority)
     }
 }
@@ -88,7 +88,8 @@ fn distinct<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> Vec<NodeId> {
 // === impl Pipe ===
 
 impl Pipe {
-    /// A pipe from its halves. `futures::sink::unfold` and `futures::stream::unfold` make them from async functions.
+    /// Creates a pipe from its halves. `futures::sink::unfold` and `futures::stream::unfold` make them from async
+    /// functions.
     pub fn new(
         sender: impl Sink<Bytes, Error = io::Error> + Send + 'static,
         receiver: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
@@ -99,7 +100,7 @@ impl Pipe {
         }
     }
 
-    /// The two ends of a pipe in memory, which holds about `capacity` messages in each direction.
+    /// Returns the two ends of a pipe in memory, which holds about `capacity` messages in each direction.
     pub(crate) fn pair(capacity: usize) -> (Pipe, Pipe) {
         let (left_sender, right_receiver) = futures::channel::mpsc::channel(capacity);
         let (right_sender, left_receiver) = futures::channel::mpsc::channel(capacity);

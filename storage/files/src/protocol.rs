@@ -1,4 +1,4 @@
-//! The messages between stores. A pipe carries one request and its answer.
+//! The messages between stores. A pipe carries one request and its response.
 //!
 //! ```text
 //! Write, chunk…, End  ─►   ◄─ Written…, Done          Inventory ─►   ◄─ Working…, Blocks
@@ -7,8 +7,8 @@
 //! Link                ─►   ◄─ Working…, Done
 //! ```
 //!
-//! `Refused` may replace any answer. A message is `[version][kind][payload]`: a chunk, or a part of an encoded request
-//! or reply. The side that asked closes the pipe. Variants are only appended.
+//! `Refused` may replace any response. A message is `[version][kind][payload]`: a chunk, or a part of an encoded
+//! request or reply. The requester closes the pipe. Variants are only appended.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ use roost_model::{PartitionId, codec};
 
 use crate::block::{BlockId, BlockRef, UploadKey};
 use crate::chunk::Chunk;
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::peers::{MAX_MESSAGE_BYTES, Receiver, Sender};
 
 const VERSION: u8 = 1;
@@ -42,7 +42,7 @@ pub(crate) enum Request {
         stamp: u64,
         max_bytes: Option<u64>,
     },
-    /// The chunks of a `Write` are complete, and are this block.
+    /// Ends a `Write`, with the block's id, digest and size.
     End(BlockRef),
     /// List the newest block of each id.
     Inventory(UploadKey),
@@ -74,7 +74,7 @@ pub(crate) enum Request {
 
 #[derive(Debug, Encode, Decode)]
 pub(crate) enum Reply {
-    Refused(Refusal),
+    Refused(ReplicaError),
     /// The block or the manifest is durable.
     Done,
     /// A heartbeat: the request is still being processed.
@@ -103,36 +103,39 @@ pub(crate) fn encode(value: &impl Encode) -> Vec<Bytes> {
     parts.enumerate().map(message).collect()
 }
 
-pub(crate) async fn send_messages(sender: &mut Sender, messages: &[Bytes]) -> Result<(), Refusal> {
+pub(crate) async fn send_messages(
+    sender: &mut Sender,
+    messages: &[Bytes],
+) -> Result<(), ReplicaError> {
     for message in messages {
-        sender.send(message.clone()).await.map_err(broken)?;
+        sender.send(message.clone()).await.map_err(pipe_error)?;
     }
     Ok(())
 }
 
-pub(crate) async fn send_reply(sender: &mut Sender, reply: Reply) -> Result<(), Refusal> {
+pub(crate) async fn send_reply(sender: &mut Sender, reply: Reply) -> Result<(), ReplicaError> {
     let messages = encode(&reply);
     drop(reply);
     send_messages(sender, &messages).await
 }
 
 /// Receives the next message. Cancel-safe.
-pub(crate) async fn receive_message(receiver: &mut Receiver) -> Result<Bytes, Refusal> {
+pub(crate) async fn receive_message(receiver: &mut Receiver) -> Result<Bytes, ReplicaError> {
     let message = receiver.next().await;
     message
-        .ok_or_else(|| Refusal::failed("it closed the stream"))?
-        .map_err(broken)
+        .ok_or_else(|| ReplicaError::failed("it closed the stream"))?
+        .map_err(pipe_error)
 }
 
-pub(crate) async fn receive_chunk(receiver: &mut Receiver) -> Result<Chunk, Refusal> {
-    Chunk::from_message(receive_message(receiver).await?).ok_or_else(Refusal::unexpected)
+pub(crate) async fn receive_chunk(receiver: &mut Receiver) -> Result<Chunk, ReplicaError> {
+    Chunk::from_message(receive_message(receiver).await?).ok_or_else(ReplicaError::unexpected)
 }
 
 /// Receives the next reply, with `Refused` as an error.
-pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, Refusal> {
+pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, ReplicaError> {
     let first = receive_message(receiver).await?;
     match receive_value(first, receiver).await? {
-        Reply::Refused(refusal) => Err(refusal),
+        Reply::Refused(error) => Err(error),
         reply => Ok(reply),
     }
 }
@@ -141,28 +144,30 @@ pub(crate) async fn receive_reply(receiver: &mut Receiver) -> Result<Reply, Refu
 pub(crate) async fn receive_value<T: Decode<()>>(
     first: Bytes,
     receiver: &mut Receiver,
-) -> Result<T, Refusal> {
+) -> Result<T, ReplicaError> {
     let mut message = first;
     let mut encoded = Vec::new();
     loop {
         let [VERSION, kind @ (PART | LAST_PART), ref part @ ..] = message[..] else {
-            return Err(Refusal::failed("a message has an unknown version or kind"));
+            return Err(ReplicaError::failed(
+                "a message has an unknown version or kind",
+            ));
         };
         encoded.extend_from_slice(part);
         if kind == LAST_PART {
             let decoded = codec::decode(VERSION, &encoded);
             return decoded
                 .map(|(_, value)| value)
-                .map_err(|error| Refusal::Failed(error.to_string()));
+                .map_err(|error| ReplicaError::Failed(error.to_string()));
         }
         if encoded.len() > MAX_VALUE_BYTES {
-            return Err(Refusal::failed("a message is too long"));
+            return Err(ReplicaError::failed("a message is too long"));
         }
         message = receive_message(receiver).await?;
     }
 }
 
 /// Converts a pipe error, ignoring its kind so that it is never reported as a full disk.
-pub(crate) fn broken(error: std::io::Error) -> Refusal {
-    Refusal::Failed(error.to_string())
+pub(crate) fn pipe_error(error: std::io::Error) -> ReplicaError {
+    ReplicaError::Failed(error.to_string())
 }

@@ -1,4 +1,4 @@
-//! Sends one request to many replicas, and counts their answers.
+//! Sends one request to many replicas, and counts their responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,24 +9,24 @@ use roost_model::{NodeId, PartitionId};
 use tokio::sync::mpsc;
 
 use crate::block::UploadKey;
-use crate::error::{Refusal, WriteError, list_refusals};
+use crate::error::{ReplicaError, WriteError, format_errors};
 use crate::manifest::Manifest;
 use crate::peers::Replicas;
 use crate::protocol::{self, Reply, Request};
 use crate::server;
 use crate::shared::Shared;
 
-/// How long a `Seal` is still offered to a replica after the majority has answered.
+/// How long a `Seal` request continues after a majority has responded.
 const SEAL_LINGER: Duration = Duration::from_secs(2);
 
-/// The answers to one request, in the order of their arrival. Dropping it cancels those that are outstanding.
-pub(crate) type Answers = mpsc::Receiver<(NodeId, Result<Reply, Refusal>)>;
+/// The responses to one request, in the order of their arrival. Dropping it cancels those that are outstanding.
+pub(crate) type Responses = mpsc::Receiver<(NodeId, Result<Reply, ReplicaError>)>;
 
 /// Which replicas have succeeded, and which have failed.
 pub(crate) struct Tally {
     pub(crate) replicas: Replicas,
     succeeded: Vec<NodeId>,
-    failed: Vec<(NodeId, Refusal)>,
+    failed: Vec<(NodeId, ReplicaError)>,
 }
 
 // === impl Tally ===
@@ -41,11 +41,11 @@ impl Tally {
     }
 
     /// Records a node's outcome, unless it has failed before.
-    pub(crate) fn record(&mut self, node: NodeId, outcome: Result<(), Refusal>) {
+    pub(crate) fn record(&mut self, node: NodeId, outcome: Result<(), ReplicaError>) {
         match outcome {
             _ if self.has_failed(node) => {}
             Ok(()) => self.succeeded.push(node),
-            Err(refusal) => self.failed.push((node, refusal)),
+            Err(error) => self.failed.push((node, error)),
         }
     }
 
@@ -53,10 +53,10 @@ impl Tally {
         self.failed.iter().any(|(failed, _)| *failed == node)
     }
 
-    /// Whether a majority has succeeded.
+    /// Returns whether a majority has succeeded.
     ///
     /// # Errors
-    /// If too many have failed for that.
+    /// Too many replicas have failed for a majority to be possible.
     pub(crate) fn has_majority(&self) -> Result<bool, WriteError> {
         if !self.replicas.is_quorum(|node| !self.has_failed(node)) {
             return Err(self.error());
@@ -68,18 +68,18 @@ impl Tally {
 
     /// Returns why there is no majority, preferring an exceeded limit, then a full disk, then other reasons.
     pub(crate) fn error(&self) -> WriteError {
-        let limit = self.failed.iter().find_map(|(_, refusal)| match *refusal {
-            Refusal::TooLarge { max_bytes } => Some(WriteError::TooLarge { max_bytes }),
-            Refusal::TooManyBlocks => Some(WriteError::TooManyBlocks),
+        let limit = self.failed.iter().find_map(|(_, error)| match *error {
+            ReplicaError::TooLarge { max_bytes } => Some(WriteError::TooLarge { max_bytes }),
+            ReplicaError::TooManyBlocks => Some(WriteError::TooManyBlocks),
             _ => None,
         });
         let full = self
             .failed
             .iter()
-            .find(|(_, refusal)| *refusal == Refusal::DiskFull);
+            .find(|(_, error)| *error == ReplicaError::DiskFull);
         limit
             .or(full.map(|&(node, _)| WriteError::DiskFull { node }))
-            .unwrap_or_else(|| WriteError::NoMajority(list_refusals(&self.failed)))
+            .unwrap_or_else(|| WriteError::NoMajority(format_errors(&self.failed)))
     }
 }
 
@@ -89,11 +89,11 @@ pub(crate) fn broadcast(
     nodes: &[NodeId],
     request: &Request,
     linger: Duration,
-) -> Answers {
+) -> Responses {
     let request: Arc<[Bytes]> = protocol::encode(request).into();
-    let (sender, answers) = mpsc::channel(nodes.len().max(1));
+    let (sender, responses) = mpsc::channel(nodes.len().max(1));
     for &node in nodes {
-        let own = shared.clone();
+        let task_shared = shared.clone();
         let request = request.clone();
         let sender = sender.clone();
         shared.runtime.spawn(async move {
@@ -103,15 +103,19 @@ pub(crate) fn broadcast(
             };
             tokio::select! {
                 biased;
-                answer = ask(&own, node, &request) => drop(sender.try_send((node, answer))),
+                response = call(&task_shared, node, &request) => drop(sender.try_send((node, response))),
                 () = abandoned => {}
             }
         });
     }
-    answers
+    responses
 }
 
-async fn ask(shared: &Arc<Shared>, node: NodeId, request: &[Bytes]) -> Result<Reply, Refusal> {
+async fn call(
+    shared: &Arc<Shared>,
+    node: NodeId,
+    request: &[Bytes],
+) -> Result<Reply, ReplicaError> {
     let send = async {
         let mut pipe = server::connect(shared, node).await?;
         protocol::send_messages(&mut pipe.sender, request).await?;
@@ -127,7 +131,7 @@ async fn ask(shared: &Arc<Shared>, node: NodeId, request: &[Bytes]) -> Result<Re
     }
 }
 
-/// Returns when a majority of the present voters holds the manifest and all its blocks.
+/// Returns when a majority of the current voters holds the manifest and all its blocks.
 pub(crate) async fn seal(
     shared: &Arc<Shared>,
     key: UploadKey,
@@ -139,12 +143,12 @@ pub(crate) async fn seal(
     };
     loop {
         let mut tally = Tally::new(shared.peers.replicas(key.partition));
-        let mut answers = broadcast(shared, &tally.replicas.all_voters(), &request, SEAL_LINGER);
+        let mut responses = broadcast(shared, &tally.replicas.all_voters(), &request, SEAL_LINGER);
         while !tally.has_majority()? {
-            let (node, answer) = answers.recv().await.ok_or_else(|| tally.error())?;
-            let outcome = answer.and_then(|reply| match reply {
+            let (node, response) = responses.recv().await.ok_or_else(|| tally.error())?;
+            let outcome = response.and_then(|reply| match reply {
                 Reply::Done => Ok(()),
-                _ => Err(Refusal::unexpected()),
+                _ => Err(ReplicaError::unexpected()),
             });
             tally.record(node, outcome);
         }
@@ -160,15 +164,15 @@ pub(crate) async fn holders(
     content: FileContent,
 ) -> Vec<NodeId> {
     let nodes = shared.peers.replicas(partition).nodes();
-    let mut answers = broadcast(
+    let mut responses = broadcast(
         shared,
         &nodes,
         &Request::Holds(partition, content),
         Duration::ZERO,
     );
     let mut holders = Vec::new();
-    while let Some((node, answer)) = answers.recv().await {
-        if matches!(answer, Ok(Reply::Holds(true))) {
+    while let Some((node, response)) = responses.recv().await {
+        if matches!(response, Ok(Reply::Holds(true))) {
             holders.push(node);
         }
     }

@@ -1,6 +1,6 @@
 //! Streams a range of a content. Each step reads a few chunks from this node's disk, or else from another replica.
 //!
-//! Between steps a reader holds those chunks and nothing else, so a client that stops reading keeps nobody waiting.
+//! Between steps a reader holds those chunks and nothing else, so a client that stops reading blocks no other request.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,7 +15,7 @@ use roost_model::file::FileContent;
 
 use crate::block::UploadKey;
 use crate::chunk::{CHUNK_BYTES, chunk_count, chunk_span};
-use crate::error::{ReadError, Refusal};
+use crate::error::{ReadError, ReplicaError};
 use crate::manifest::Manifest;
 use crate::remote::Remote;
 use crate::shared::Shared;
@@ -61,7 +61,7 @@ pub(crate) async fn read(
 }
 
 impl Reader {
-    /// A reader of the whole content.
+    /// Opens a reader of the whole content.
     pub(crate) async fn open(
         shared: &Arc<Shared>,
         partition: PartitionId,
@@ -71,10 +71,10 @@ impl Reader {
         let mut remote = Remote::new(shared, key);
         let manifest = match local::manifest(shared, partition, content).await {
             Ok(manifest) => manifest,
-            Err(own) => remote
+            Err(local_error) => remote
                 .manifest(content)
                 .await
-                .map_err(|others| combine(own, others))?,
+                .map_err(|remote_error| combine(local_error, remote_error))?,
         };
         Ok(Reader {
             shared: shared.clone(),
@@ -110,16 +110,16 @@ impl Reader {
         }
         let block = &blocks[self.block.0];
         let offset = self.block.1;
-        let wanted = self.unread.start - offset..(self.unread.end - offset).min(block.size);
-        let first = wanted.start / CHUNK_BYTES as u64;
-        let end = chunk_count(wanted.end);
+        let block_range = self.unread.start - offset..(self.unread.end - offset).min(block.size);
+        let first = block_range.start / CHUNK_BYTES as u64;
+        let end = chunk_count(block_range.end);
         let indexes = |count: u64| first..end.min(first + count);
         let read = match local::chunks(&self.shared, self.key, block, indexes(LOCAL_CHUNKS)).await {
             Ok(read) => read,
-            Err(own) => {
+            Err(local_error) => {
                 let mut read = self.remote.chunks(block, indexes(REMOTE_CHUNKS)).await;
                 if matches!(read, Err(ReadError::Missing))
-                    || (read.is_err() && own == Refusal::Damaged)
+                    || (read.is_err() && local_error == ReplicaError::Damaged)
                 {
                     // No replica has the whole block, but together they may have all its chunks.
                     let damaged = Arc::new(Manifest::new(vec![block.clone()]));
@@ -134,15 +134,15 @@ impl Reader {
                             );
                     }
                 }
-                read.map_err(|others| combine(own, others))?
+                read.map_err(|remote_error| combine(local_error, remote_error))?
             }
         };
         for (index, chunk) in (first..).zip(read.chunks) {
             let span = chunk_span(block.size, index);
-            let from = wanted.start.max(span.start);
-            let to = wanted.end.min(span.end);
-            let within = (from - span.start) as usize..(to - span.start) as usize;
-            self.ready.push_back(chunk.data().slice(within));
+            let from = block_range.start.max(span.start);
+            let to = block_range.end.min(span.end);
+            let chunk_range = (from - span.start) as usize..(to - span.start) as usize;
+            self.ready.push_back(chunk.data().slice(chunk_range));
             self.unread.start = offset + to;
         }
         Ok(())
@@ -150,9 +150,9 @@ impl Reader {
 }
 
 /// Combines the local and remote errors. Data is not reported as missing if the local disk failed.
-fn combine(own: Refusal, others: ReadError) -> ReadError {
-    match (own, others) {
-        (Refusal::Failed(reason), ReadError::Missing) => ReadError::Disk(reason),
-        (_, others) => others,
+fn combine(local_error: ReplicaError, remote_error: ReadError) -> ReadError {
+    match (local_error, remote_error) {
+        (ReplicaError::Failed(reason), ReadError::Missing) => ReadError::Disk(reason),
+        (_, remote_error) => remote_error,
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::block::{BlockRef, UploadKey};
 use crate::chunk::chunk_count;
 use crate::disk::Chunks;
-use crate::error::{ReadError, Refusal, list_refusals};
+use crate::error::{ReadError, ReplicaError, format_errors};
 use crate::manifest::Manifest;
 use crate::peers::Pipe;
 use crate::protocol::{self, Reply, Request};
@@ -44,12 +44,12 @@ impl Remote {
         let receive = move |mut pipe: Pipe| async move {
             match protocol::receive_reply(&mut pipe.receiver).await? {
                 Reply::Manifest(bytes) => {
-                    Manifest::decode_for(content, bytes).ok_or(Refusal::Damaged)
+                    Manifest::decode_for(content, bytes).ok_or(ReplicaError::Damaged)
                 }
-                _ => Err(Refusal::unexpected()),
+                _ => Err(ReplicaError::unexpected()),
             }
         };
-        self.first_answer(request, receive).await
+        self.first_success(request, receive).await
     }
 
     /// Fetches and verifies the block's chunks within `indexes`.
@@ -94,30 +94,30 @@ impl Remote {
         let Range { start: first, end } = indexes;
         let receive = move |mut pipe: Pipe| async move {
             let Reply::Chunks { stamp } = protocol::receive_reply(&mut pipe.receiver).await? else {
-                return Err(Refusal::unexpected());
+                return Err(ReplicaError::unexpected());
             };
             let mut chunks = Vec::new();
             for index in first..end {
                 let chunk = protocol::receive_chunk(&mut pipe.receiver).await?;
                 if !chunk.is_intact(size, index) {
-                    return Err(Refusal::Damaged);
+                    return Err(ReplicaError::Damaged);
                 }
                 chunks.push(chunk);
             }
             Ok(Chunks { stamp, chunks })
         };
-        self.first_answer(request, receive).await
+        self.first_success(request, receive).await
     }
 
     /// Sends a hedged request to one node after another, and returns the first success.
-    async fn first_answer<T, F: Future<Output = Result<T, Refusal>>>(
+    async fn first_success<T, F: Future<Output = Result<T, ReplicaError>>>(
         &mut self,
         request: Request,
         receive: impl Fn(Pipe) -> F,
     ) -> Result<T, ReadError> {
         let shared = self.shared.clone();
         let mut nodes = shared.peers.replicas(self.key.partition).nodes();
-        let is_placed = !nodes.is_empty();
+        let has_replicas = !nodes.is_empty();
         nodes.retain(|&node| node != shared.peers.me());
         nodes.sort_by_cached_key(|&node| {
             (
@@ -128,38 +128,42 @@ impl Remote {
         let shared = &shared;
         let request = &protocol::encode(&request);
         let receive = &receive;
-        let ask = |node: NodeId| async move {
-            let answer = async {
-                let mut pipe = shared.peers.open(node).await.map_err(protocol::broken)?;
+        let call = |node: NodeId| async move {
+            let response = async {
+                let mut pipe = shared
+                    .peers
+                    .open(node)
+                    .await
+                    .map_err(protocol::pipe_error)?;
                 protocol::send_messages(&mut pipe.sender, request).await?;
                 receive(pipe).await
             };
-            (node, shared.within_peer_timeout(node, answer).await)
+            (node, shared.within_peer_timeout(node, response).await)
         };
-        let mut unasked = nodes.into_iter();
-        let mut asked = FuturesUnordered::new();
-        let mut refusals = Vec::new();
+        let mut untried = nodes.into_iter();
+        let mut pending = FuturesUnordered::new();
+        let mut errors = Vec::new();
         loop {
-            let newest = unasked.next();
+            let newest = untried.next();
             if let Some(node) = newest {
-                asked.push(ask(node));
+                pending.push(call(node));
             }
-            match timeout(HEDGE_DELAY, asked.next()).await {
-                Ok(Some((node, Ok(answer)))) => {
+            match timeout(HEDGE_DELAY, pending.next()).await {
+                Ok(Some((node, Ok(response)))) => {
                     self.preferred = Some(node);
-                    return Ok(answer);
+                    return Ok(response);
                 }
-                Ok(Some((node, Err(refusal)))) => refusals.push((node, refusal)),
+                Ok(Some((node, Err(error)))) => errors.push((node, error)),
                 Ok(None) => break,
                 Err(_) => newest
                     .into_iter()
                     .for_each(|node| shared.replica(node).mark_suspect()),
             }
         }
-        refusals.retain(|(_, refusal)| !matches!(refusal, Refusal::Missing | Refusal::Damaged));
-        if is_placed && refusals.is_empty() {
+        errors.retain(|(_, error)| !matches!(error, ReplicaError::Missing | ReplicaError::Damaged));
+        if has_replicas && errors.is_empty() {
             return Err(ReadError::Missing);
         }
-        Err(ReadError::Unavailable(list_refusals(&refusals)))
+        Err(ReadError::Unavailable(format_errors(&errors)))
     }
 }

@@ -1,4 +1,4 @@
-//! Checks this node's copy of a content, and fetches what it lacks.
+//! Checks this node's copy of a content, and fetches the missing blocks.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::block::{BlockRef, UploadKey, finish_digest, new_hasher};
 use crate::chunk::chunk_count;
 use crate::disk::{Chunks, Disk};
-use crate::error::{ReadError, Refusal};
+use crate::error::{ReadError, ReplicaError};
 use crate::incoming::Incoming;
 use crate::manifest::Manifest;
 use crate::metrics;
@@ -24,7 +24,7 @@ use crate::shared::Shared;
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(2);
 const ARRIVAL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// What [`FileStore::ensure`](crate::FileStore::ensure) had to do.
+/// The outcome of [`FileStore::ensure`](crate::FileStore::ensure).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ensured {
     /// This node had all of the content.
@@ -33,7 +33,7 @@ pub enum Ensured {
     Fetched(u64),
 }
 
-/// What [`FileStore::verify`](crate::FileStore::verify) found.
+/// The outcome of [`FileStore::verify`](crate::FileStore::verify).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verified {
     /// This node has all of the content, undamaged.
@@ -55,7 +55,7 @@ pub(crate) async fn ensure(
         .await
     {
         Ok(manifest) => return fetch_missing(shared, key, &Arc::new(manifest)).await,
-        Err(Refusal::Missing | Refusal::Damaged) => {
+        Err(ReplicaError::Missing | ReplicaError::Damaged) => {
             Remote::new(shared, key).manifest(content).await?
         }
         Err(other) => return Err(other.into()),
@@ -88,7 +88,7 @@ pub(crate) async fn fetch_missing(
 ) -> Result<Ensured, ReadError> {
     let find_missing = || {
         let manifest = manifest.clone();
-        shared.on_disk(move |disk| disk.missing(key, &manifest).map_err(Refusal::from))
+        shared.on_disk(move |disk| disk.missing(key, &manifest).map_err(ReplicaError::from))
     };
     if find_missing().await?.is_empty() {
         return Ok(Ensured::WasHere);
@@ -118,7 +118,7 @@ async fn fetch_block(
     key: UploadKey,
     block: BlockRef,
 ) -> Result<(), ReadError> {
-    let _turn = shared.fetches.acquire().await;
+    let _permit = shared.fetches.acquire().await;
     let mut incoming = Incoming::new(shared, key, block.id.clone(), None);
     let mut hasher = new_hasher();
     let mut stamp = 0;
@@ -184,12 +184,12 @@ pub(crate) async fn verify(
         .await
     {
         Ok(manifest) => manifest,
-        Err(refusal) => return finding(refusal),
+        Err(error) => return classify_error(error),
     };
     let mut verified = Verified::Intact;
     for block in manifest.blocks().iter().collect::<BTreeSet<_>>() {
-        if let Err(refusal) = verify_block(shared, key, block).await {
-            let found = finding(refusal)?;
+        if let Err(error) = verify_block(shared, key, block).await {
+            let found = classify_error(error)?;
             if verified != Verified::Damaged {
                 verified = found;
             }
@@ -202,7 +202,7 @@ async fn verify_block(
     shared: &Arc<Shared>,
     key: UploadKey,
     block: &BlockRef,
-) -> Result<(), Refusal> {
+) -> Result<(), ReplicaError> {
     let mut hasher = new_hasher();
     for first in batches(block) {
         let block = block.clone();
@@ -211,7 +211,7 @@ async fn verify_block(
             read.chunks
                 .iter()
                 .for_each(|chunk| hasher.update(&chunk.data()));
-            Ok::<_, Refusal>(hasher)
+            Ok::<_, ReplicaError>(hasher)
         };
         hasher = shared.on_disk(hash).await?;
     }
@@ -222,13 +222,13 @@ async fn verify_block(
     shared
         .on_disk(move |disk| disk.quarantine(key, &block))
         .await?;
-    Err(Refusal::Damaged)
+    Err(ReplicaError::Damaged)
 }
 
-fn finding(refusal: Refusal) -> io::Result<Verified> {
-    match refusal {
-        Refusal::Missing => Ok(Verified::Incomplete),
-        Refusal::Damaged => Ok(Verified::Damaged),
+fn classify_error(error: ReplicaError) -> io::Result<Verified> {
+    match error {
+        ReplicaError::Missing => Ok(Verified::Incomplete),
+        ReplicaError::Damaged => Ok(Verified::Damaged),
         other => Err(io::Error::other(other)),
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::block::{BlockId, UploadKey};
 use crate::chunk::Chunk;
 use crate::disk::{Chunks, Disk, Quota};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::incoming::Incoming;
 use crate::manifest::Manifest;
 use crate::peers::Pipe;
@@ -20,47 +20,49 @@ use crate::shared::Shared;
 use crate::{local, repair};
 
 /// Maximum chunks per disk write.
-const STEP_CHUNKS: usize = 8;
+const MAX_WRITE_CHUNKS: usize = 8;
 /// How long a block may wait for its next chunk. The sender times out silent clients; this cleans up after a frozen
 /// sender.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Capacity of a pipe to the local node.
-const LOCAL_PIPE_MESSAGES: usize = 2 * STEP_CHUNKS;
+const LOCAL_PIPE_MESSAGES: usize = 2 * MAX_WRITE_CHUNKS;
 
 /// Opens a pipe to the store of `node`, which may be this one.
-pub(crate) async fn connect(shared: &Arc<Shared>, node: NodeId) -> Result<Pipe, Refusal> {
+pub(crate) async fn connect(shared: &Arc<Shared>, node: NodeId) -> Result<Pipe, ReplicaError> {
     if node != shared.peers.me() {
-        return shared.peers.open(node).await.map_err(protocol::broken);
+        return shared.peers.open(node).await.map_err(protocol::pipe_error);
     }
-    let (near, far) = Pipe::pair(LOCAL_PIPE_MESSAGES);
-    shared.runtime.spawn(serve(shared.clone(), node, far));
-    Ok(near)
+    let (client_end, server_end) = Pipe::pair(LOCAL_PIPE_MESSAGES);
+    shared
+        .runtime
+        .spawn(serve(shared.clone(), node, server_end));
+    Ok(client_end)
 }
 
 pub(crate) async fn serve(shared: Arc<Shared>, from: NodeId, mut pipe: Pipe) {
-    let last = Box::pin(answer(&shared, from, &mut pipe))
+    let last = Box::pin(handle_request(&shared, from, &mut pipe))
         .await
         .unwrap_or_else(|refusal| {
             tracing::debug!(%from, %refusal, "refused a request of the file store");
             Some(Reply::Refused(refusal))
         });
-    // Dropping the pipe may discard the answer, so the side that asked closes it.
+    // Dropping the pipe may discard the response, so the requester closes it.
     let close = async {
         if let Some(reply) = last {
             protocol::send_reply(&mut pipe.sender, reply).await?;
         }
         while protocol::receive_message(&mut pipe.receiver).await.is_ok() {}
-        Ok::<(), Refusal>(())
+        Ok::<(), ReplicaError>(())
     };
     let _ = timeout(shared.options.peer_timeout, close).await;
 }
 
 /// Carries out the pipe's request. Returns the last reply, unless that is sent already.
-async fn answer(
+async fn handle_request(
     shared: &Arc<Shared>,
     from: NodeId,
     pipe: &mut Pipe,
-) -> Result<Option<Reply>, Refusal> {
+) -> Result<Option<Reply>, ReplicaError> {
     let request = async {
         let first = protocol::receive_message(&mut pipe.receiver).await?;
         protocol::receive_value(first, &mut pipe.receiver).await
@@ -75,7 +77,7 @@ async fn answer(
             receive_block(shared, pipe, key, id, stamp, max_bytes).await?;
             Reply::Done
         }
-        Request::End(_) => return Err(Refusal::unexpected()),
+        Request::End(_) => return Err(ReplicaError::unexpected()),
         Request::Inventory(key) => {
             let blocks = shared.on_disk(move |disk| disk.newest_blocks(key));
             Reply::Blocks(with_heartbeat(shared, pipe, blocks).await?)
@@ -101,9 +103,9 @@ async fn answer(
             indexes,
         } => {
             if indexes.end.saturating_sub(indexes.start) > MAX_READ_CHUNKS {
-                return Err(Refusal::unexpected());
+                return Err(ReplicaError::unexpected());
             }
-            let _turn = shared.served_reads.acquire().await;
+            let _permit = shared.served_reads.acquire().await;
             let read = local::chunks(shared, key, &block, indexes).await?;
             return send_chunks(shared, from, pipe, read).await.map(|()| None);
         }
@@ -132,7 +134,7 @@ async fn send_chunks(
     to: NodeId,
     pipe: &mut Pipe,
     read: Chunks,
-) -> Result<(), Refusal> {
+) -> Result<(), ReplicaError> {
     let mut messages = protocol::encode(&Reply::Chunks { stamp: read.stamp });
     messages.extend(read.chunks.into_iter().map(Chunk::into_message));
     shared
@@ -148,7 +150,7 @@ async fn receive_block(
     id: BlockId,
     stamp: u64,
     max_bytes: Option<u64>,
-) -> Result<(), Refusal> {
+) -> Result<(), ReplicaError> {
     let activity = shared.activity(key);
     let in_flight = activity.in_flight.clone();
     let quota = max_bytes.map(|max_bytes| Quota {
@@ -158,12 +160,12 @@ async fn receive_block(
     let mut incoming = Incoming::new(shared, key, id, quota);
     loop {
         let first = timeout(CHUNK_TIMEOUT, protocol::receive_message(&mut pipe.receiver)).await;
-        let mut next = Some(first.map_err(|_| Refusal::timed_out())??);
+        let mut next = Some(first.map_err(|_| ReplicaError::timed_out())??);
         let mut chunks = Vec::new();
         while let Some(chunk) = next.clone().and_then(Chunk::from_message) {
             chunks.push(chunk);
             next = None;
-            if chunks.len() < STEP_CHUNKS {
+            if chunks.len() < MAX_WRITE_CHUNKS {
                 next = protocol::receive_message(&mut pipe.receiver)
                     .now_or_never()
                     .transpose()?;
@@ -177,32 +179,33 @@ async fn receive_block(
             let sent = protocol::send_reply(&mut pipe.sender, Reply::Written(written));
             timeout(CHUNK_TIMEOUT, sent)
                 .await
-                .map_err(|_| Refusal::timed_out())??;
+                .map_err(|_| ReplicaError::timed_out())??;
             continue;
         };
         return match protocol::receive_value(message, &mut pipe.receiver).await? {
             Request::End(block) => incoming.finish(block, stamp).await,
-            _ => Err(Refusal::unexpected()),
+            _ => Err(ReplicaError::unexpected()),
         };
     }
 }
 
-async fn seal(shared: &Arc<Shared>, key: UploadKey, manifest: Vec<u8>) -> Result<(), Refusal> {
-    let busy = |_| Refusal::failed("it is storing too many block lists");
-    let _turn = shared.seals.try_acquire().map_err(busy)?;
-    let manifest = Arc::new(Manifest::decode(manifest).ok_or_else(Refusal::unexpected)?);
+async fn seal(shared: &Arc<Shared>, key: UploadKey, manifest: Vec<u8>) -> Result<(), ReplicaError> {
+    let busy = |_| ReplicaError::failed("it is storing too many block lists");
+    let _permit = shared.seals.try_acquire().map_err(busy)?;
+    let manifest = Arc::new(Manifest::decode(manifest).ok_or_else(ReplicaError::unexpected)?);
     let checked = manifest.clone();
     if !shared
         .on_disk(move |disk: &Disk| disk.has_room_for(key, &checked))
         .await?
     {
-        return Err(Refusal::TooManyBlocks);
+        return Err(ReplicaError::TooManyBlocks);
     }
     repair::complete(shared, key, manifest).await?;
     Ok(())
 }
 
-/// Sends `Working` while `work` lasts. The work continues if the other side leaves, as it does once it has a majority.
+/// Sends `Working` while `work` lasts. The work continues if the requester disconnects, as it does once it has a
+/// majority.
 async fn with_heartbeat<T>(shared: &Shared, pipe: &mut Pipe, work: impl Future<Output = T>) -> T {
     let interval = shared.options.peer_timeout / 4;
     let mut work = pin!(work);

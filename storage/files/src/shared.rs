@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::block::UploadKey;
 use crate::disk::Disk;
-use crate::error::{Refusal, WriteError};
+use crate::error::{ReplicaError, WriteError};
 use crate::options::Options;
 use crate::peers::{MAX_MESSAGE_BYTES, Peers};
 
@@ -31,7 +31,7 @@ const MAX_SERVED_READS: usize = 32;
 const MAX_SEALS: usize = 4096;
 /// Failed reads that are remembered for one partition. The periodic check finds any others.
 const MAX_FAILED_READS: usize = 1024;
-/// How long a replica that was slow or silent is not waited for.
+/// How long writes avoid waiting for a replica after it was slow or timed out.
 const SUSPECT_PERIOD: Duration = Duration::from_secs(5);
 
 pub(crate) struct Shared {
@@ -132,17 +132,17 @@ impl Shared {
         result.await.map_err(io::Error::other)?
     }
 
-    /// Applies the peer timeout to `answer`, and marks `node` as suspect if it expires.
+    /// Applies the peer timeout to `response`, and marks `node` as suspect if it expires.
     pub(crate) async fn within_peer_timeout<T>(
         &self,
         node: NodeId,
-        answer: impl Future<Output = Result<T, Refusal>>,
-    ) -> Result<T, Refusal> {
-        timeout(self.options.peer_timeout, answer)
+        response: impl Future<Output = Result<T, ReplicaError>>,
+    ) -> Result<T, ReplicaError> {
+        timeout(self.options.peer_timeout, response)
             .await
             .unwrap_or_else(|_| {
                 self.replica(node).mark_suspect();
-                Err(Refusal::timed_out())
+                Err(ReplicaError::timed_out())
             })
     }
 
@@ -155,9 +155,9 @@ impl Shared {
         let activity = self.activity(key);
         let weight = u32::try_from(weight.min(self.options.max_writes)).unwrap_or(u32::MAX);
         let permits = async {
-            let of_upload = activity.writes.clone().acquire_owned().await.ok()?;
-            let of_store = self.writes.clone().acquire_many_owned(weight).await.ok()?;
-            Some([of_upload, of_store])
+            let upload_permit = activity.writes.clone().acquire_owned().await.ok()?;
+            let store_permit = self.writes.clone().acquire_many_owned(weight).await.ok()?;
+            Some([upload_permit, store_permit])
         };
         let permits = timeout(self.options.queue_timeout, permits).await;
         Ok(WriteSlot {
@@ -224,7 +224,7 @@ impl Replica {
 // === impl Activity ===
 
 impl Activity {
-    /// Whether this node is receiving a block of the upload.
+    /// Returns whether this node is receiving a block of the upload.
     pub(crate) fn is_receiving(&self) -> bool {
         Arc::strong_count(&self.in_flight) > 1
     }

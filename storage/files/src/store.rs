@@ -31,7 +31,7 @@ pub struct FileStore {
 }
 
 impl FileStore {
-    /// Opens the store in `folder`, and deletes what an earlier process left half-written. Creates nothing.
+    /// Opens the store in `folder`, and deletes leftover temporary files. Creates nothing.
     ///
     /// Background tasks and disk operations run on the tokio runtime of this call, wherever the store is used later.
     ///
@@ -101,8 +101,8 @@ impl FileStore {
         write::put_whole(&self.shared, key, body, expect).await
     }
 
-    /// Makes a content of the listed blocks, and returns when a majority holds all of it. `committed` is the upload's
-    /// earlier content. The same blocks give the same content.
+    /// Creates a content from the listed blocks, and returns when a majority holds all of it. `committed` is the
+    /// upload's earlier content. The same blocks give the same content.
     ///
     /// # Errors
     /// [`ListError`].
@@ -165,7 +165,7 @@ impl FileStore {
         read::read(&self.shared, partition, content, range).await
     }
 
-    /// Fetches what this node lacks of a content.
+    /// Fetches the parts of a content that are missing on this node.
     ///
     /// # Errors
     /// [`ReadError`]. The blocks that were fetched stay.
@@ -177,14 +177,14 @@ impl FileStore {
         repair::ensure(&self.shared, partition, content).await
     }
 
-    /// Whether this node has the manifest and every block of a content. The blocks are not read.
+    /// Returns whether this node has the manifest and every block of a content. The blocks are not read.
     pub async fn holds(&self, partition: PartitionId, content: FileContent) -> bool {
         let holds = move |disk: &Disk| disk.holds(partition, content);
         self.shared.on_disk(holds).await.unwrap_or(false)
     }
 
-    /// Reads this node's copy of a content, checks all its checksums and digests, and drops what is damaged.
-    /// [`FileStore::ensure`] restores that.
+    /// Reads this node's copy of a content, checks all its checksums and digests, and discards damaged parts.
+    /// [`FileStore::ensure`] fetches them again.
     ///
     /// # Errors
     /// If the disk fails for another reason than damage.
@@ -212,7 +212,7 @@ impl FileStore {
         )
     }
 
-    /// The reachable nodes that hold all of a content, in ascending order.
+    /// Returns the reachable nodes that hold all of a content, in ascending order.
     pub async fn holders(&self, partition: PartitionId, content: FileContent) -> Vec<NodeId> {
         quorum::holders(&self.shared, partition, content).await
     }
@@ -225,7 +225,7 @@ impl FileStore {
         (self.shared.on_disk(move |disk| disk.uploads(partition))).await
     }
 
-    /// Deletes all that this node has of an upload.
+    /// Deletes all local data of an upload.
     ///
     /// # Errors
     /// If the disk fails.
@@ -234,8 +234,8 @@ impl FileStore {
         (self.shared.on_disk(move |disk| disk.remove_upload(key))).await
     }
 
-    /// Deletes this node's blocks and manifests of an upload that no content of `keep` names. That includes blocks
-    /// that wait for a list, so the upload must take no more writes. Deletes nothing while this node lacks the manifest
+    /// Deletes this node's blocks and manifests of an upload that no content of `keep` references. That includes
+    /// uncommitted blocks, so the upload must accept no more writes. Deletes nothing while this node lacks the manifest
     /// of a kept content.
     ///
     /// # Errors
@@ -251,7 +251,7 @@ impl FileStore {
         (self.shared.on_disk(move |disk| disk.trim(key, &keep))).await
     }
 
-    /// The partitions that have a folder on this node, in ascending order.
+    /// Returns the partitions that have a folder on this node, in ascending order.
     ///
     /// # Errors
     /// If the disk fails.
@@ -259,7 +259,7 @@ impl FileStore {
         self.shared.on_disk(Disk::partitions).await
     }
 
-    /// Deletes all that this node has of a partition.
+    /// Deletes all local data of a partition.
     ///
     /// # Errors
     /// If the disk fails.
@@ -276,7 +276,8 @@ impl FileStore {
         self.shared.on_disk(Disk::remove_all).await
     }
 
-    /// The length of all blocks and manifests on this node. The first call visits every file; later ones are quick.
+    /// Returns the length of all blocks and manifests on this node. The first call visits every file; later ones are
+    /// quick.
     ///
     /// # Errors
     /// If the disk fails.
@@ -284,10 +285,10 @@ impl FileStore {
         self.shared.on_disk(Disk::bytes_used).await
     }
 
-    /// The free bytes of the store's file system. This is one system call.
+    /// Returns the free bytes of the store's file system. This is one system call.
     ///
     /// # Errors
-    /// If the file system does not answer.
+    /// If `statvfs` fails.
     pub fn free_bytes(&self) -> io::Result<u64> {
         self.shared.disk.free_bytes()
     }

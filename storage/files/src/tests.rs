@@ -36,7 +36,7 @@ fn id(text: &str) -> BlockId {
     BlockId::new(text.as_bytes()).unwrap()
 }
 
-/// Bytes in which no two chunks are alike.
+/// Generates bytes in which all chunks differ.
 fn data(seed: u64, length: usize) -> Bytes {
     let mut pattern = vec![0; length.min(10_007)];
     SmallRng::seed_from_u64(seed).fill_bytes(&mut pattern);
@@ -45,7 +45,7 @@ fn data(seed: u64, length: usize) -> Bytes {
     bytes.into()
 }
 
-/// A body in pieces that do not end where chunks do.
+/// Returns a body whose pieces are not aligned with chunks.
 fn body(bytes: &Bytes) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
     let bytes = bytes.clone();
     let starts = (0..bytes.len()).step_by(50_000);
@@ -81,7 +81,7 @@ async fn put_block(
         .await
 }
 
-/// Lists the latest blocks of upload 1.
+/// Stores a block list with the latest blocks of upload 1.
 async fn put_list(store: &FileStore, names: &[&str]) -> Result<FileContent, ListError> {
     let entries: Vec<_> = names
         .iter()
@@ -92,7 +92,7 @@ async fn put_list(store: &FileStore, names: &[&str]) -> Result<FileContent, List
         .await
 }
 
-/// Upload 1 as a file of three blocks, the second of them empty.
+/// Writes upload 1 as a file of three blocks, the second of them empty.
 async fn put_blocks(store: &FileStore) -> (FileContent, Bytes) {
     let bytes = data(9, 9 * CHUNK_BYTES + 77);
     let cut = 6 * CHUNK_BYTES + 5;
@@ -130,12 +130,13 @@ async fn assert_reads(store: &FileStore, content: FileContent, expected: &[u8]) 
     );
 }
 
-async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
-    let met = tokio::time::timeout(Duration::from_secs(60), async {
+async fn eventually(description: &str, condition: impl AsyncFn() -> bool) {
+    let result = tokio::time::timeout(Duration::from_secs(60), async {
         while !condition().await {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
-    met.await
-        .unwrap_or_else(|_| panic!("timed out waiting until {what}"));
+    result
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }

@@ -54,7 +54,7 @@ pub(super) struct Footer {
 pub(super) struct Object {
     archive: Archive,
     pub(super) footer: Footer,
-    /// The SHA-256 of the footer, which covers the body's.
+    /// The SHA-256 of the footer, which includes the body's hash.
     pub(super) digest: String,
     pub(super) size: u64,
     body_bytes: u64,
@@ -62,7 +62,7 @@ pub(super) struct Object {
     small_body: Option<Bytes>,
 }
 
-/// An object could be read, but is not what was written.
+/// The error for an object that is readable but corrupt.
 #[derive(Debug, thiserror::Error)]
 #[error("{key} {reason}")]
 pub(super) struct Damaged {
@@ -124,7 +124,7 @@ pub(super) fn write_body(
 }
 
 impl Footer {
-    /// Ends an object, and returns its digest.
+    /// Writes the footer and trailer, and returns the footer's digest.
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<String> {
         let json = serde_json::to_vec(self)?;
         let hash = digest(&SHA256, &json);

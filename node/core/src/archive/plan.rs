@@ -33,7 +33,7 @@ pub struct RestorePlan {
     pub bytes: u64,
     archive: Archive,
     base: Object,
-    /// Numbers and sizes.
+    /// The number and size of each segment.
     segments: Vec<(u64, u64)>,
     /// Hub records that were read after this time are not restored.
     records_until: Timestamp,
@@ -86,14 +86,15 @@ impl Archive {
         timeline: Option<&str>,
     ) -> anyhow::Result<RestorePlan> {
         let timelines = self.timelines().await?;
-        let only = timeline.map(str::to_owned);
+        let timeline_id = timeline.map(str::to_owned);
         self.run(move |archive| {
-            let (timeline, chain) = select(&timelines, at, only.as_deref()).map_err(|reason| {
-                anyhow!(
-                    "cannot restore from {archive}: {reason}{}",
-                    describe(&timelines)
-                )
-            })?;
+            let (timeline, chain) =
+                select(&timelines, at, timeline_id.as_deref()).map_err(|reason| {
+                    anyhow!(
+                        "cannot restore from {archive}: {reason}{}",
+                        describe(&timelines)
+                    )
+                })?;
             RestorePlan::new(archive, timeline, chain, at)
         })
         .await
@@ -103,17 +104,17 @@ impl Archive {
 fn select<'a>(
     timelines: &'a [Timeline],
     at: RestoreTime,
-    only: Option<&str>,
+    timeline_id: Option<&str>,
 ) -> anyhow::Result<(&'a Timeline, &'a Chain)> {
     let candidates = Vec::from_iter(
         timelines
             .iter()
-            .filter(|timeline| only.is_none_or(|id| id == timeline.id)),
+            .filter(|timeline| timeline_id.is_none_or(|id| id == timeline.id)),
     );
     ensure!(
         !candidates.is_empty(),
         "it has no timeline {}",
-        only.unwrap_or_default()
+        timeline_id.unwrap_or_default()
     );
     let time = match at {
         RestoreTime::At(time) => time,
@@ -133,13 +134,13 @@ fn select<'a>(
     let mut found = candidates
         .iter()
         .filter_map(|&timeline| Some((timeline, timeline.chains.iter().rfind(covers)?)));
-    let shown = format_time(time);
+    let time_text = format_time(time);
     let (timeline, chain) = found
         .next()
-        .with_context(|| format!("{shown} is in no restorable range"))?;
+        .with_context(|| format!("{time_text} is in no restorable range"))?;
     ensure!(
         found.next().is_none(),
-        "several timelines have {shown}: choose one with --timeline"
+        "several timelines have {time_text}: choose one with --timeline"
     );
     let is_complete = timeline.last_damaged <= *chain.numbers.end()
         && candidates
@@ -147,7 +148,7 @@ fn select<'a>(
             .is_some_and(|newest| newest.id == timeline.id || newest.damage.is_empty());
     ensure!(
         at != RestoreTime::Latest || is_complete,
-        "its end is damaged, and the last restorable time is {shown}"
+        "its end is damaged, and the last restorable time is {time_text}"
     );
     Ok((timeline, chain))
 }
@@ -215,20 +216,20 @@ impl RestorePlan {
         progress: impl Fn(u64),
         visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
-        let unusable = format!("cannot use {}", self.base.footer.key);
+        let error_context = format!("cannot use {}", self.base.footer.key);
         let count = Rc::new(Cell::new(0));
         let body = CountingReader {
             input: self.base.body(),
             count: Rc::clone(&count),
         };
-        let input = decode(body, key).context(unusable.clone())?;
-        read_frames(input, &unusable, |_| progress(count.get()), visit)
+        let input = decode(body, key).context(error_context.clone())?;
+        read_frames(input, &error_context, |_| progress(count.get()), visit)
     }
 
     /// Passes the log to `visit`. Its entries may begin before the base and end after the planned time. Blocks.
     ///
     /// # Errors
-    /// A segment is unreadable, damaged or foreign, or `visit` fails.
+    /// A segment is unreadable, damaged or from another archive, or `visit` fails.
     pub fn read_log(
         &self,
         key: Option<&Path>,
@@ -236,7 +237,7 @@ impl RestorePlan {
         mut visit: impl FnMut(Shipped) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let base_time = self.base.footer.time;
-        // The first segment may begin inside a file, which the base then has.
+        // The first segment may begin inside a file, in which case the base contains that file.
         let mut has_file_begun = false;
         // Whether the writer has checked the hub's revision since the planned time.
         let mut is_record_checked = false;
@@ -262,7 +263,7 @@ impl RestorePlan {
         let mut previous: Option<Object> = None;
         for &(number, size) in &self.segments {
             let name = object::key(&self.timeline, LOG, number);
-            let unusable = || match previous.as_ref().map(|segment| segment.footer.time) {
+            let error_context = || match previous.as_ref().map(|segment| segment.footer.time) {
                 Some(time) if time >= base_time => format!(
                     "cannot use {name} (the last restorable time is {})",
                     format_time(Timestamp(time))
@@ -272,11 +273,13 @@ impl RestorePlan {
                     format_time(Timestamp(base_time))
                 ),
             };
-            let segment = Object::open(&self.archive, &name, size).with_context(unusable)?;
+            let segment = Object::open(&self.archive, &name, size).with_context(error_context)?;
             if let Some(previous) = &previous {
-                segment.require_follows(previous).with_context(unusable)?;
+                segment
+                    .require_follows(previous)
+                    .with_context(error_context)?;
             }
-            read_segment(&segment, key, &mut filter).with_context(unusable)?;
+            read_segment(&segment, key, &mut filter).with_context(error_context)?;
             position += size;
             progress(position);
             if segment.footer.time >= self.at.0 {
@@ -288,7 +291,7 @@ impl RestorePlan {
     }
 }
 
-/// Decodes a segment, and checks that it has exactly the entries that its footer names.
+/// Decodes a segment, and checks that it has exactly the entries that its footer lists.
 pub(super) fn read_segment(
     segment: &Object,
     key: Option<&Path>,

@@ -65,7 +65,7 @@ impl Archive {
     /// Creates the archive if necessary, and prepares it for a writer.
     ///
     /// # Errors
-    /// It belongs to another hub, has a writer, or does not support create-only writes.
+    /// The archive belongs to another hub, has a writer, or does not support create-only writes.
     pub async fn lock(&self, hub: &str) -> anyhow::Result<WriteLock> {
         let hub = hub.to_owned();
         let locked = self.run(move |archive| archive.lock_blocking(&hub)).await;
@@ -152,7 +152,7 @@ impl Archive {
             for file in fs::read_dir(folder.path())? {
                 let file = file?;
                 match fs::metadata(file.path()) {
-                    // It has just been pruned.
+                    // The file was pruned after the listing.
                     Err(error) if error.kind() == ErrorKind::NotFound => {}
                     metadata => visit(
                         &timeline,
@@ -193,7 +193,7 @@ impl Archive {
         Ok(bytes.into())
     }
 
-    /// Stores what `write` writes, atomically and durably. Returns `false` if the key exists.
+    /// Stores the output of `write` atomically and durably. Returns `false` if the key exists.
     pub(super) fn create(
         &self,
         key: &str,

@@ -13,7 +13,7 @@ use crate::backup::{Frame, Kind, Recipient, generate_key};
 /// An archive of one partition, whose entry N completes the log up to second N.
 struct Fixture {
     folder: TempDir,
-    to: TimelineWriter,
+    writer: TimelineWriter,
 }
 
 fn page(index: u64) -> LogPage {
@@ -40,18 +40,18 @@ fn new_recipient() -> Recipient {
 impl Fixture {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let to = TimelineWriter {
+        let writer = TimelineWriter {
             archive: Archive::open(folder.path(), &StoreArgs::default()).unwrap(),
             timeline: "a".repeat(32),
             hub: "hub".to_owned(),
             recipients: Vec::new(),
         };
-        Self { folder, to }
+        Self { folder, writer }
     }
 
     /// Starts a writer whose slot is at `slot`, and stores one segment for each entry up to `last`.
     async fn ship(&self, slot: u64, last: u64) {
-        let mut log = self.to.resume(&[slot]).await.unwrap();
+        let mut log = self.writer.resume(&[slot]).await.unwrap();
         for index in log.positions()[0] + 1..=last {
             log.push_page(PartitionId(0), &page(index)).unwrap();
             log.flush().await.unwrap();
@@ -60,18 +60,18 @@ impl Fixture {
 
     /// Stores a base without contents. It is marked as encrypted, so that only its checksum is verified.
     fn add_base(&self, number: u64, ended: u64) {
-        let name = key(&self.to.timeline, BASE, number);
+        let name = key(&self.writer.timeline, BASE, number);
         let end = Frame {
             kind: Kind::End,
             partition: PartitionId(0),
             payload: Bytes::new(),
         };
-        let created = self.to.archive.create(&name, |out| {
+        let created = self.writer.archive.create(&name, |out| {
             let footer = Footer {
                 key: name.clone(),
                 time: ended * 1000,
                 encrypted: true,
-                recipients_sha256: hash_recipients(&self.to.recipients),
+                recipients_sha256: hash_recipients(&self.writer.recipients),
                 body_sha256: write_body(out, &[], std::iter::once(end))?,
                 ..Footer::default()
             };
@@ -81,12 +81,14 @@ impl Fixture {
     }
 
     fn segment(&self, number: u64) -> PathBuf {
-        self.folder.path().join(key(&self.to.timeline, LOG, number))
+        self.folder
+            .path()
+            .join(key(&self.writer.timeline, LOG, number))
     }
 
     async fn indexes(&self, at: RestoreTime, key: Option<&Path>) -> anyhow::Result<Vec<u64>> {
         let mut indexes = Vec::new();
-        self.to.archive.resolve(at, None).await?.read_log(
+        self.writer.archive.resolve(at, None).await?.read_log(
             key,
             |_| {},
             |item| {
@@ -99,13 +101,13 @@ impl Fixture {
         Ok(indexes)
     }
 
-    async fn refusal(&self, at: RestoreTime) -> String {
+    async fn restore_error(&self, at: RestoreTime) -> String {
         format!("{:#}", self.indexes(at, None).await.unwrap_err())
     }
 
     async fn problems(&self) -> String {
-        let timelines = self.to.archive.timelines().await.unwrap();
-        self.to
+        let timelines = self.writer.archive.timelines().await.unwrap();
+        self.writer
             .archive
             .verify(timelines, None)
             .await
@@ -120,14 +122,14 @@ async fn a_writer_resumes_an_encrypted_archive_without_the_secret_key() {
     let mut fixture = Fixture::new();
     let (secret, public) = generate_key();
     fixture
-        .to
+        .writer
         .recipients
         .push(Recipient::parse(&public).unwrap());
     fixture.ship(0, 3).await;
     fixture.add_base(1, 2);
     fixture.ship(1, 5).await;
     assert_eq!(fixture.problems().await, "");
-    assert!(fixture.refusal(second(4)).await.contains("--key"));
+    assert!(fixture.restore_error(second(4)).await.contains("--key"));
     let key = fixture.folder.path().join("key");
     fs::write(&key, secret).unwrap();
     assert_eq!(
@@ -140,13 +142,13 @@ async fn a_writer_resumes_an_encrypted_archive_without_the_secret_key() {
 async fn encryption_can_be_turned_on_but_not_off() {
     let mut fixture = Fixture::new();
     fixture.ship(0, 1).await;
-    fixture.to.recipients.push(new_recipient());
-    fixture.to.check_target(None).await.unwrap();
+    fixture.writer.recipients.push(new_recipient());
+    fixture.writer.check_target(None).await.unwrap();
     fixture.ship(1, 2).await;
-    fixture.to.recipients.clear();
+    fixture.writer.recipients.clear();
     for id in ["a", "b"] {
-        fixture.to.timeline = id.repeat(32);
-        let error = fixture.to.check_target(None).await.unwrap_err();
+        fixture.writer.timeline = id.repeat(32);
+        let error = fixture.writer.check_target(None).await.unwrap_err();
         assert!(error.to_string().contains("--encrypt-to"), "{error}");
     }
 }
@@ -154,25 +156,25 @@ async fn encryption_can_be_turned_on_but_not_off() {
 #[tokio::test]
 async fn a_change_of_keys_is_detected_regardless_of_their_order() {
     let mut fixture = Fixture::new();
-    fixture.to.recipients = vec![new_recipient(), new_recipient()];
+    fixture.writer.recipients = vec![new_recipient(), new_recipient()];
     fixture.ship(0, 1).await;
     fixture.add_base(1, 1);
-    fixture.to.recipients.reverse();
-    let base = fixture.to.newest_base().await.unwrap().unwrap();
+    fixture.writer.recipients.reverse();
+    let base = fixture.writer.newest_base().await.unwrap().unwrap();
     assert!(base.has_current_keys);
-    fixture.to.recipients[0] = new_recipient();
-    let base = fixture.to.newest_base().await.unwrap().unwrap();
+    fixture.writer.recipients[0] = new_recipient();
+    let base = fixture.writer.newest_base().await.unwrap().unwrap();
     assert!(!base.has_current_keys);
 }
 
 #[tokio::test]
 async fn an_empty_folder_is_refused_if_the_slot_has_an_archive() {
     let fixture = Fixture::new();
-    fixture.to.check_target(None).await.unwrap();
-    let error = fixture.to.check_target(Some("a")).await.unwrap_err();
+    fixture.writer.check_target(None).await.unwrap();
+    let error = fixture.writer.check_target(Some("a")).await.unwrap_err();
     assert!(error.to_string().contains("mounted"), "{error}");
     fixture.ship(0, 1).await;
-    fixture.to.check_target(Some("a")).await.unwrap();
+    fixture.writer.check_target(Some("a")).await.unwrap();
 }
 
 #[tokio::test]
@@ -183,13 +185,13 @@ async fn a_time_outside_the_ranges_is_refused_with_the_ranges() {
     fixture.ship(4, 7).await;
     fixture.add_base(4, 6);
     for time in [1, 4, 5, 8] {
-        let refusal = fixture.refusal(second(time)).await;
+        let restore_error = fixture.restore_error(second(time)).await;
         for part in [
             "02.000Z to 1970-01-01T00:00:03",
             "06.000Z to 1970-01-01T00:00:07",
             "gap after",
         ] {
-            assert!(refusal.contains(part), "{refusal}");
+            assert!(restore_error.contains(part), "{restore_error}");
         }
     }
     assert_eq!(
@@ -201,27 +203,27 @@ async fn a_time_outside_the_ranges_is_refused_with_the_ranges() {
 #[tokio::test]
 async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restorable_time() {
     let mut other = Fixture::new();
-    other.to.hub = "other".to_owned();
+    other.writer.hub = "other".to_owned();
     other.ship(0, 4).await;
     for number in [3, 4] {
         let fixture = Fixture::new();
         fixture.ship(0, 4).await;
         fixture.add_base(1, 1);
         let path = fixture.segment(number);
-        let whole = fs::read(&path).unwrap();
-        let mut changed = whole.clone();
+        let intact = fs::read(&path).unwrap();
+        let mut changed = intact.clone();
         changed[20] ^= 1;
-        let cut = whole[..whole.len() - 1].to_vec();
+        let truncated = intact[..intact.len() - 1].to_vec();
         let foreign = fs::read(other.segment(number)).unwrap();
         let renamed = fs::read(fixture.segment(2)).unwrap();
-        for bytes in [changed, cut, foreign, renamed, Vec::new()] {
+        for bytes in [changed, truncated, foreign, renamed, Vec::new()] {
             fs::write(&path, bytes).unwrap();
-            let name = key(&fixture.to.timeline, LOG, number);
+            let name = key(&fixture.writer.timeline, LOG, number);
             let time = format!("time is {}", format_time(Timestamp::from_secs(number - 1)));
-            let refusal = fixture.refusal(RestoreTime::Latest).await;
+            let restore_error = fixture.restore_error(RestoreTime::Latest).await;
             assert!(
-                refusal.contains(&name) && refusal.contains(&time),
-                "{refusal}"
+                restore_error.contains(&name) && restore_error.contains(&time),
+                "{restore_error}"
             );
             assert!(fixture.problems().await.contains(&name));
             assert_eq!(fixture.indexes(second(2), None).await.unwrap(), [1, 2]);
@@ -229,11 +231,11 @@ async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restora
         fs::remove_file(fixture.segment(2)).unwrap();
         assert!(
             fixture
-                .refusal(RestoreTime::Latest)
+                .restore_error(RestoreTime::Latest)
                 .await
                 .contains("2 is missing")
         );
-        assert_eq!(fixture.to.newest_base().await.unwrap(), None);
+        assert_eq!(fixture.writer.newest_base().await.unwrap(), None);
     }
 }
 
@@ -241,15 +243,20 @@ async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restora
 async fn a_time_that_two_timelines_have_needs_a_choice() {
     let mut fixture = Fixture::new();
     for id in ["a", "b"] {
-        fixture.to.timeline = id.repeat(32);
+        fixture.writer.timeline = id.repeat(32);
         fixture.ship(0, 2).await;
         fixture.add_base(1, 1);
     }
-    assert!(fixture.refusal(second(2)).await.contains("--timeline"));
-    let id = fixture.to.timeline.as_str();
+    assert!(
+        fixture
+            .restore_error(second(2))
+            .await
+            .contains("--timeline")
+    );
+    let id = fixture.writer.timeline.as_str();
     assert_eq!(
         fixture
-            .to
+            .writer
             .archive
             .resolve(second(2), Some(id))
             .await
@@ -266,8 +273,11 @@ async fn pruning_keeps_the_newest_restorable_base_before_the_cutoff() {
     for number in [1, 3, 5] {
         fixture.add_base(number, number + 1);
     }
-    assert_eq!(fixture.to.prune(Timestamp::from_secs(3)).await.unwrap(), 0);
-    assert_eq!(fixture.to.prune(Timestamp::MAX).await.unwrap(), 3);
+    assert_eq!(
+        fixture.writer.prune(Timestamp::from_secs(3)).await.unwrap(),
+        0
+    );
+    assert_eq!(fixture.writer.prune(Timestamp::MAX).await.unwrap(), 3);
     assert_eq!(fixture.problems().await, "");
     assert_eq!(fixture.indexes(second(5), None).await.unwrap(), [3, 4, 5]);
 }
@@ -275,21 +285,27 @@ async fn pruning_keeps_the_newest_restorable_base_before_the_cutoff() {
 #[tokio::test]
 async fn a_second_writer_another_hub_and_a_hole_in_the_log_are_refused() {
     let fixture = Fixture::new();
-    let _lock = fixture.to.archive.lock("hub").await.unwrap();
+    let _lock = fixture.writer.archive.lock("hub").await.unwrap();
     for (hub, reason) in [("hub", "in use"), ("other", "another hub")] {
-        let error = fixture.to.archive.lock(hub).await.unwrap_err();
+        let error = fixture.writer.archive.lock(hub).await.unwrap_err();
         assert!(format!("{error:#}").contains(reason), "{error:#}");
     }
-    let mut late = fixture.to.resume(&[0]).await.unwrap();
+    let mut second_writer = fixture.writer.resume(&[0]).await.unwrap();
     fixture.ship(0, 1).await;
-    assert!(late.push_page(PartitionId(0), &page(2)).is_err());
-    assert!(late.flush().await.unwrap_err().is::<SecondWriter>());
+    assert!(second_writer.push_page(PartitionId(0), &page(2)).is_err());
+    assert!(
+        second_writer
+            .flush()
+            .await
+            .unwrap_err()
+            .is::<SecondWriter>()
+    );
 }
 
 #[tokio::test]
 async fn an_abandoned_base_leaves_nothing_behind() {
     let fixture = Fixture::new();
-    fixture.to.create_base(1).close().await.unwrap();
+    fixture.writer.create_base(1).close().await.unwrap();
     assert_eq!(fs::read_dir(fixture.folder.path()).unwrap().count(), 0);
 }
 

@@ -18,15 +18,15 @@ pub struct Timeline {
     pub hub: String,
     /// Oldest first.
     pub ranges: Vec<RestorableRange>,
-    /// Where the writer could not continue the log.
+    /// Descriptions of the points at which the log is interrupted.
     pub gaps: Vec<String>,
     /// The objects that are known to be missing or damaged.
     pub damage: Vec<String>,
     /// The highest number among those objects.
     pub(super) last_damaged: u64,
-    /// Sizes by number.
+    /// Maps each object's number to its size.
     pub(super) bases: BTreeMap<u64, u64>,
-    /// Sizes by number.
+    /// Maps each object's number to its size.
     pub(super) segments: BTreeMap<u64, u64>,
     /// Oldest first.
     pub(super) chains: Vec<Chain>,

@@ -18,11 +18,11 @@ use crate::output::{Bar, reasons};
 /// The result of [`Archive::verify`].
 #[derive(Debug, Default)]
 pub struct Verification {
-    /// The objects that are missing, damaged or foreign.
+    /// The objects that are missing, damaged or from another archive.
     pub problems: Vec<String>,
-    /// The encrypted objects of which only the checksum was verified, for lack of a key.
+    /// The number of encrypted objects that were only checksummed, because no key was given.
     pub undecrypted: u64,
-    /// The files that no node could read when they were archived.
+    /// The number of files that no node could read when they were archived.
     pub unreadable_files: u64,
 }
 
@@ -121,8 +121,8 @@ impl Verifier<'_> {
             |_| {},
             check_rows,
         )?;
-        let (_, lacking) = backup.count_files();
-        self.result.unreadable_files += lacking;
+        let (_, missing_count) = backup.count_files();
+        self.result.unreadable_files += missing_count;
         Ok(())
     }
 

@@ -32,14 +32,14 @@ pub struct Base {
     /// The number of the segment from which it is replayed.
     pub number: u64,
     pub ended: Timestamp,
-    /// Whether it has the same recipients as the writer.
+    /// Whether the base has the same recipients as the writer.
     pub has_current_keys: bool,
 }
 
 /// Buffers the next segment, and stores it.
 #[derive(Debug)]
 pub struct LogWriter {
-    to: TimelineWriter,
+    destination: TimelineWriter,
     number: u64,
     footer: Footer,
     /// The time up to which each partition's log is complete.
@@ -128,7 +128,7 @@ impl TimelineWriter {
         }
         footer.after.clone_from(&footer.through);
         Ok(LogWriter {
-            to: self.clone(),
+            destination: self.clone(),
             number,
             times: vec![footer.time; positions.len()],
             footer,
@@ -156,10 +156,10 @@ impl TimelineWriter {
 
     /// Starts a base. Segment `number` must be stored before any row is read.
     pub fn create_base(&self, number: u64) -> Output {
-        let to = self.clone();
+        let destination = self.clone();
         let name = key(&self.timeline, BASE, number);
         Output::spawn(name.clone().into(), move |mut queue| {
-            let is_created = to.archive.create(&name, |out| {
+            let is_created = destination.archive.create(&name, |out| {
                 let mut records = HubRecordReader::default();
                 let mut ended = None;
                 let frames = std::iter::from_fn(|| queue.blocking_recv()).inspect(|frame| {
@@ -169,13 +169,13 @@ impl TimelineWriter {
                         ended = Some(hub.at.0);
                     }
                 });
-                let body_sha256 = write_body(out, &to.recipients, frames)?;
+                let body_sha256 = write_body(out, &destination.recipients, frames)?;
                 let time = ended.ok_or_else(|| io::Error::other("it holds no hub"))?;
                 let footer = Footer {
                     key: name.clone(),
                     time,
                     body_sha256,
-                    ..to.footer()
+                    ..destination.footer()
                 };
                 footer.write(out).map(drop)
             })?;
@@ -290,13 +290,13 @@ impl LogWriter {
     /// # Errors
     /// [`SecondWriter`], or the store fails. Retry before pushing more.
     pub async fn flush(&mut self) -> anyhow::Result<u64> {
-        let name = key(&self.to.timeline, LOG, self.number);
+        let name = key(&self.destination.timeline, LOG, self.number);
         let sealed = match self.sealed.take() {
             Some(sealed) => sealed,
             None => self.seal(name.clone()).await?,
         };
         let (bytes, digest) = self.sealed.insert(sealed).clone();
-        let stored = self.to.archive.run(move |archive| {
+        let stored = self.destination.archive.run(move |archive| {
             let is_created = archive
                 .create(&name, |out| {
                     bytes
@@ -329,9 +329,9 @@ impl LogWriter {
             time: self.time().0,
             ..self.footer.clone()
         };
-        let recipients = self.to.recipients.clone();
+        let recipients = self.destination.recipients.clone();
         let sealed = self
-            .to
+            .destination
             .archive
             .run(move |_| {
                 let mut bytes = Vec::<u8>::new();

@@ -35,7 +35,7 @@ pub struct Contents {
 #[derive(Debug)]
 pub struct Backup {
     pub hub: HubRecord,
-    /// Everything that was acknowledged before this is in it.
+    /// The start time. The backup includes every write acknowledged before it.
     pub(super) begun: Timestamp,
     pub partitions: Vec<PartitionBackup>,
 }
@@ -49,7 +49,7 @@ pub enum Found {
     Rows(PartitionId, Vec<BackupRow>),
     /// The partition's rows so far must be discarded; they will be sent again.
     Discard(PartitionId),
-    /// A piece of one of its files.
+    /// A piece of one of the partition's files.
     File(PartitionId, FilePiece),
 }
 
@@ -153,11 +153,14 @@ impl Contents {
 // === impl Backup ===
 
 impl Backup {
-    /// Returns the numbers of files whose bytes it holds, and of those that it lacks.
+    /// Returns the number of included files and the number of missing files.
     pub fn count_files(&self) -> (u64, u64) {
         let files = self.partitions.iter().map(PartitionBackup::files);
-        files.fold((0, 0), |(held, lacking), one| {
-            (held + one.received(), lacking + one.missing().len() as u64)
+        files.fold((0, 0), |(included, missing_count), partition_files| {
+            (
+                included + partition_files.received(),
+                missing_count + partition_files.missing().len() as u64,
+            )
         })
     }
 }
@@ -190,14 +193,14 @@ impl fmt::Display for Backup {
         let hub = &self.hub;
         let files = match self.count_files() {
             (0, 0) => String::new(),
-            (held, 0) => held.to_string(),
-            (held, lacking) => format!("{held}; {lacking} more are left out"),
+            (included, 0) => included.to_string(),
+            (included, missing_count) => format!("{included}; {missing_count} more are left out"),
         };
         let lists = [
             ("files", files),
-            ("aliases", listed(&settings.configuration.aliases)),
-            ("home", listed(&hub.home)),
-            ("addresses", listed(&hub.addresses)),
+            ("aliases", comma_separated(&settings.configuration.aliases)),
+            ("home", comma_separated(&hub.home)),
+            ("addresses", comma_separated(&hub.addresses)),
         ];
         let endpoints = hub
             .routing
@@ -211,7 +214,7 @@ impl fmt::Display for Backup {
             };
             let target = match endpoint.servers() {
                 servers if servers.is_empty() => endpoint.url.clone().unwrap_or_default(),
-                servers => listed(servers),
+                servers => comma_separated(servers),
             };
             ("endpoint", format!("{} to {target}{paused}", endpoint.name))
         });
@@ -221,16 +224,16 @@ impl fmt::Display for Backup {
             .flat_map(|partition| partition.files().missing_names())
             .take(MAX_LISTED_FILES)
             .map(|name| ("left out", name.to_string()));
-        let mut further = lists
+        let mut extra_lines = lists
             .into_iter()
             .filter(|(_, list)| !list.is_empty())
             .chain(endpoints)
             .chain(missing);
-        further.try_for_each(|(label, value)| line(f, label, &value))
+        extra_lines.try_for_each(|(label, value)| line(f, label, &value))
     }
 }
 
-fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+fn comma_separated(items: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }
 
@@ -247,7 +250,7 @@ mod tests {
             partition: PartitionId(0),
             payload: codec::encode(u8::MAX, &0_u8).into(),
         };
-        let told = Contents::default().add(frame).unwrap_err().to_string();
-        assert_eq!(told, "its hub is of a later release: use that release");
+        let message = Contents::default().add(frame).unwrap_err().to_string();
+        assert_eq!(message, "its hub is of a later release: use that release");
     }
 }

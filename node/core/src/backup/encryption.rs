@@ -48,7 +48,7 @@ pub fn generate_key() -> (String, String) {
     )
 }
 
-/// Encrypts what `write` writes, if there are recipients.
+/// Encrypts the output of `write` if there are recipients.
 pub(crate) fn encrypt(
     mut out: impl Write,
     recipients: &[Recipient],
@@ -71,13 +71,13 @@ pub(crate) fn decrypt(
     mut input: impl Read + 'static,
     key: Option<&Path>,
 ) -> anyhow::Result<Box<dyn Read>> {
-    let mut front = Vec::new();
+    let mut prefix = Vec::new();
     input
         .by_ref()
         .take(MAGIC.len() as u64)
-        .read_to_end(&mut front)?;
-    let is_encrypted = front == MAGIC;
-    let input = BufReader::new(io::Cursor::new(front).chain(input));
+        .read_to_end(&mut prefix)?;
+    let is_encrypted = prefix == MAGIC;
+    let input = BufReader::new(io::Cursor::new(prefix).chain(input));
     if !is_encrypted {
         return Ok(Box::new(input));
     }

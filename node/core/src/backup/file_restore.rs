@@ -52,7 +52,7 @@ impl FileRestore {
         Ok(())
     }
 
-    /// Removes what was written, after a failure.
+    /// Removes the created folders after a failed restore.
     pub fn discard(mut self) {
         self.import = None;
         for folder in &self.created {
@@ -63,15 +63,15 @@ impl FileRestore {
 
     fn prepare(&mut self, hub: UnitId, size: u64) -> anyhow::Result<PathBuf> {
         let folder = FileStorage::folder_of(&self.storage.dir, hub);
-        let unusable = || format!("cannot write files to {}", folder.display());
+        let error_context = || format!("cannot write files to {}", folder.display());
         for new in [&self.storage.dir, &folder]
             .into_iter()
-            .filter(|one| !one.exists())
+            .filter(|path| !path.exists())
         {
-            std::fs::create_dir_all(new).with_context(unusable)?;
+            std::fs::create_dir_all(new).with_context(error_context)?;
             self.created.push(new.clone());
         }
-        let disk = rustix::fs::statvfs(&folder).with_context(unusable)?;
+        let disk = rustix::fs::statvfs(&folder).with_context(error_context)?;
         let reserve = self.storage.options.min_free_bytes;
         ensure!(
             disk.f_bavail.saturating_mul(disk.f_frsize) >= size.saturating_add(reserve),

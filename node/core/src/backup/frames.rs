@@ -52,7 +52,7 @@ pub(crate) enum FrameError {
         "it is not a Roost backup; unpack it if it is compressed, and give a file of `roost export` to `roost import`"
     )]
     Foreign,
-    /// No checksum covers the format's byte.
+    /// May also indicate damage, because no checksum covers the format byte.
     #[error(
         "it has the unknown format {0}: it is of a later release, or damaged; use that release, or take another backup"
     )]
@@ -90,14 +90,14 @@ impl<W: Write> FrameWriter<W> {
 
     pub(crate) fn write(&mut self, frame: &Frame) -> io::Result<()> {
         let length = u32::try_from(frame.payload.len()).map_err(io::Error::other)?;
-        let head = [
+        let header = [
             &[frame.kind as u8][..],
             &frame.partition.get().to_le_bytes(),
             &length.to_le_bytes(),
         ]
         .concat();
-        self.checksum = crc32c_append(crc32c_append(self.checksum, &head), &frame.payload);
-        self.out.write_all(&head)?;
+        self.checksum = crc32c_append(crc32c_append(self.checksum, &header), &frame.payload);
+        self.out.write_all(&header)?;
         self.out.write_all(&frame.payload)?;
         self.out.write_all(&self.checksum.to_le_bytes())
     }
@@ -130,8 +130,8 @@ impl<R: Read> FrameReader<R> {
 
     /// Returns the next frame, or `None` at the end marker.
     pub(crate) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
-        let head = self.read_array::<7>()?;
-        let [kind, low, high, length @ ..] = head;
+        let header = self.read_array::<7>()?;
+        let [kind, low, high, length @ ..] = header;
         let length = u32::from_le_bytes(length) as usize;
         let kinds = [
             Kind::Hub,
@@ -148,12 +148,12 @@ impl<R: Read> FrameReader<R> {
             .ok_or(FrameError::Damaged(self.verified_bytes))?;
         let mut payload = vec![0; length];
         self.fill(&mut payload)?;
-        self.checksum = crc32c_append(crc32c_append(self.checksum, &head), &payload);
+        self.checksum = crc32c_append(crc32c_append(self.checksum, &header), &payload);
         let checksum = self.read_array()?;
         if u32::from_le_bytes(checksum) != self.checksum {
             return Err(FrameError::Damaged(self.verified_bytes));
         }
-        self.verified_bytes += (head.len() + length + checksum.len()) as u64;
+        self.verified_bytes += (header.len() + length + checksum.len()) as u64;
         if kind == Kind::End {
             return match self.input.read(&mut [0]) {
                 Ok(0) => Ok(None),
@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    fn written() -> Vec<u8> {
+    fn sample_backup() -> Vec<u8> {
         let mut bytes = Vec::new();
         let mut writer = FrameWriter::new(&mut bytes).unwrap();
         for frame in [
@@ -218,42 +218,42 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_back_as_they_were_written() {
-        assert!(written().starts_with(b"roost-backup\n\x01\x02\x03\0\x03\0\0\0one"));
+    fn frames_round_trip() {
+        assert!(sample_backup().starts_with(b"roost-backup\n\x01\x02\x03\0\x03\0\0\0one"));
         assert_eq!(
-            read(&written()).unwrap(),
+            read(&sample_backup()).unwrap(),
             [frame(Kind::Rows, b"one"), frame(Kind::Events, b"two")]
         );
     }
 
     #[test]
-    fn every_cut_and_every_changed_bit_is_noticed() {
-        let whole = written();
-        for length in 0..whole.len() {
+    fn every_truncation_and_bit_flip_is_detected() {
+        let intact = sample_backup();
+        for length in 0..intact.len() {
             assert!(
-                matches!(read(&whole[..length]), Err(FrameError::CutOff(_))),
+                matches!(read(&intact[..length]), Err(FrameError::CutOff(_))),
                 "{length}"
             );
         }
-        for bit in 0..whole.len() * 8 {
-            let mut changed = whole.clone();
+        for bit in 0..intact.len() * 8 {
+            let mut changed = intact.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
             assert!(read(&changed).is_err(), "bit {bit}");
         }
     }
 
     #[test]
-    fn frames_that_are_missing_swapped_or_behind_the_end_are_damage() {
-        let whole = written();
-        let front = &whole[..14];
-        let one = &whole[14..28];
-        let two = &whole[28..42];
-        let end = &whole[42..];
+    fn missing_swapped_or_trailing_frames_are_reported_as_damage() {
+        let intact = sample_backup();
+        let prefix = &intact[..14];
+        let one = &intact[14..28];
+        let two = &intact[28..42];
+        let end = &intact[42..];
         for parts in [
-            &[front, two, end][..],
-            &[front, two, one, end],
-            &[front, one, end],
-            &[&whole, one],
+            &[prefix, two, end][..],
+            &[prefix, two, one, end],
+            &[prefix, one, end],
+            &[&intact, one],
         ] {
             assert!(matches!(read(&parts.concat()), Err(FrameError::Damaged(_))));
         }
@@ -262,10 +262,13 @@ mod tests {
     #[test]
     fn an_unknown_format_is_distinguished_from_a_foreign_file() {
         for bit in 0..8 {
-            let mut changed = written();
+            let mut changed = sample_backup();
             changed[MAGIC.len()] ^= 1 << bit;
-            let told = read(&changed).unwrap_err().to_string();
-            assert!(told.contains("of a later release, or damaged"), "{told}");
+            let message = read(&changed).unwrap_err().to_string();
+            assert!(
+                message.contains("of a later release, or damaged"),
+                "{message}"
+            );
         }
         assert!(matches!(
             read(br#"{"id":"thermostat-1"}"#),

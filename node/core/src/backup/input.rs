@@ -25,7 +25,7 @@ pub struct InputArgs {
 }
 
 impl InputArgs {
-    /// Another backup, read with the same key file.
+    /// Returns options that read `file` with the same key file.
     pub fn with_file(&self, file: &Path) -> Self {
         Self {
             file: file.to_owned(),
@@ -47,43 +47,43 @@ impl InputArgs {
         copy: impl Write,
         visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
-        let unusable = format!("cannot use {}", files::shown(&self.file, "input"));
-        let input =
-            decrypt(files::open(&self.file)?, self.key.as_deref()).context(unusable.clone())?;
+        let error_context = format!("cannot use {}", files::shown(&self.file, "input"));
+        let input = decrypt(files::open(&self.file)?, self.key.as_deref())
+            .context(error_context.clone())?;
         let bar = Bar::of_file(&self.file);
-        read_frames(Tee { input, copy }, &unusable, |at| bar.at(at), visit)
+        read_frames(Tee { input, copy }, &error_context, |at| bar.at(at), visit)
     }
 }
 
-/// Reads an unencrypted backup, and validates its hub records for a restore. `unusable` is the context for errors in
-/// the backup, and `progress` receives the number of bytes read.
+/// Reads an unencrypted backup, and validates its hub records for a restore. `error_context` is the context for errors
+/// in the backup, and `progress` receives the number of bytes read.
 ///
 /// # Errors
 /// As [`InputArgs::read`].
 pub fn read_frames(
     input: impl Read,
-    unusable: &str,
+    error_context: &str,
     progress: impl Fn(u64),
     mut visit: impl FnMut(Found) -> anyhow::Result<()>,
 ) -> anyhow::Result<Backup> {
-    let unusable = || unusable.to_owned();
-    let mut frames = FrameReader::new(input).with_context(unusable)?;
+    let error_context = || error_context.to_owned();
+    let mut frames = FrameReader::new(input).with_context(error_context)?;
     let mut contents = Contents::default();
-    while let Some(frame) = frames.next().with_context(unusable)? {
-        if let Some(found) = contents.add(frame).with_context(unusable)? {
+    while let Some(frame) = frames.next().with_context(error_context)? {
+        if let Some(found) = contents.add(frame).with_context(error_context)? {
             if let Found::Hub(hub) = &found {
-                hub.validate().with_context(unusable)?;
+                hub.validate().with_context(error_context)?;
             }
             visit(found)?;
         }
         progress(frames.position());
     }
-    let backup = contents.finish().with_context(unusable)?;
-    backup.hub.validate().with_context(unusable)?;
+    let backup = contents.finish().with_context(error_context)?;
+    backup.hub.validate().with_context(error_context)?;
     Ok(backup)
 }
 
-/// Copies what is read.
+/// A reader that also writes all bytes to `copy`.
 struct Tee<R, W> {
     input: R,
     copy: W,
@@ -97,10 +97,11 @@ impl<R: Read, W: Write> Read for Tee<R, W> {
     }
 }
 
-/// Returns whether a regular file begins as a backup does, encrypted or not.
+/// Returns whether a regular file starts with the magic bytes of a backup, encrypted or not.
 pub fn is_backup(path: &Path) -> bool {
-    let mut front = [0; 32];
+    let mut prefix = [0; 32];
     path.is_file()
-        && std::fs::File::open(path).is_ok_and(|mut file| file.read_exact(&mut front).is_ok())
-        && (front.starts_with(super::frames::MAGIC) || front.starts_with(super::encryption::MAGIC))
+        && std::fs::File::open(path).is_ok_and(|mut file| file.read_exact(&mut prefix).is_ok())
+        && (prefix.starts_with(super::frames::MAGIC)
+            || prefix.starts_with(super::encryption::MAGIC))
 }

@@ -14,7 +14,7 @@ use crate::files::{self, FileError, PartFile, Target};
 /// Frames buffered ahead of the disk.
 const BUFFERED_FRAMES: usize = 32;
 
-/// Where a backup goes.
+/// The destination of a backup.
 #[derive(Debug)]
 pub struct Output {
     path: PathBuf,
@@ -24,19 +24,19 @@ pub struct Output {
 
 impl Output {
     /// # Errors
-    /// The file cannot be made.
+    /// The file cannot be created.
     pub fn open(path: &Path, recipients: Vec<Recipient>) -> Result<Self, FileError> {
-        let cannot = |error| FileError::new("write", path, error);
-        Ok(match files::target(path).map_err(cannot)? {
+        let write_error = |error| FileError::new("write", path, error);
+        Ok(match files::target(path).map_err(write_error)? {
             Target::Stream => {
-                let stream = files::open_stream(path).map_err(cannot)?;
+                let stream = files::open_stream(path).map_err(write_error)?;
                 Self::spawn(path.to_owned(), move |queue| {
                     write_frames(stream, &recipients, queue)
                 })
             }
             Target::File(target) => {
                 let part = PartFile::of(target);
-                let file = part.create().map_err(cannot)?;
+                let file = part.create().map_err(write_error)?;
                 Self::spawn(path.to_owned(), move |queue| {
                     write_frames(file, &recipients, queue)?;
                     part.commit()
@@ -68,10 +68,10 @@ impl Output {
             .context("the backup cannot be written")
     }
 
-    /// Waits until everything is written. A file that has not had its last frame is removed.
+    /// Waits until everything is written. A file without an end marker is removed.
     ///
     /// # Errors
-    /// Something could not be written.
+    /// A write failed.
     pub async fn close(self) -> anyhow::Result<()> {
         drop(self.frames);
         match self.writer.await? {

@@ -110,7 +110,7 @@ fn copy_files(
     Ok(())
 }
 
-/// Creates a file with the frames that `fill` writes, and a final one.
+/// Creates a file with the frames that `fill` writes, followed by the end marker.
 fn write_file<T>(
     path: &Path,
     fill: impl FnOnce(&mut Writer<'_>) -> anyhow::Result<T>,

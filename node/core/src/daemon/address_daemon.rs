@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The node reads untrusted input, so it gets no such privilege. The daemon decides nothing: it holds an address until
-//! the time that the node names, or until the node's process exits. If the daemon dies, the kernel takes the address
-//! away within the same time.
+//! the deadline that the node requests, or until the node's process exits. If the daemon dies, the kernel removes the
+//! address by the same deadline.
 
 mod client;
 mod holdings;

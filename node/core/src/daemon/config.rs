@@ -9,7 +9,7 @@
 //!                             NodeConfig
 //! ```
 //!
-//! A key that no component knows is an error that names the key, so that a misspelt setting cannot
+//! An unknown key is an error, so that a misspelt setting cannot
 //! silently keep its default.
 
 mod addresses;
@@ -144,7 +144,7 @@ impl NodeConfig {
         }
     }
 
-    /// Fills in what follows from other settings: relative paths start at the folder of the
+    /// Fills in derived settings: relative paths start at the folder of the
     /// configuration file and `~` is the home folder, the advertised address is the one in the list of peers,
     /// and MQTT and AMQP over WebSocket come through sockets in the data folder.
     fn complete(&mut self, folder: &Path) -> Result<(), ConfigError> {

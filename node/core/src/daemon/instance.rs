@@ -1,4 +1,4 @@
-//! One running node per data folder: a lock file that also tells which process holds it.
+//! One running node per data folder: a lock file that also records the holder's PID.
 //!
 //! The lock is released however its process exits, so the PID in the file is valid exactly while the file is locked.
 
@@ -14,11 +14,11 @@ use crate::daemon::owner_socket;
 
 const FILE: &str = "roost.pid";
 
-/// The entries that a node makes in its data folder before it joins a cluster.
-const FIRST_FOLDERS: [&str; 3] = ["log", "state", "staging"];
-const FIRST_FILES: [&str; 4] = ["mqtt.sock", "amqp.sock", owner_socket::FILE, FILE];
+/// The entries that a node creates in its data folder before it joins a cluster.
+const INITIAL_FOLDERS: [&str; 3] = ["log", "state", "staging"];
+const INITIAL_FILES: [&str; 4] = ["mqtt.sock", "amqp.sock", owner_socket::FILE, FILE];
 
-/// How long a node waits for the lock: a killed predecessor may still be giving back its memory, and
+/// How long a node waits for the lock: a killed predecessor may still be freeing its memory, and
 /// [`running`] holds the lock for an instant.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -61,9 +61,9 @@ impl Instance {
     /// Like [`Instance::claim`], for a command that writes to the folder in place of its node.
     ///
     /// # Errors
-    /// Also when the folder is another user's.
+    /// Also fails if another user owns the folder.
     pub async fn claim_for_repair(directory: &Path) -> Result<Self, InstanceError> {
-        let owner = directory.metadata().ok().map(|found| found.uid());
+        let owner = directory.metadata().ok().map(|metadata| metadata.uid());
         if let Some(owner) = owner.filter(|owner| *owner != rustix::process::geteuid().as_raw()) {
             let directory = directory.to_owned();
             return Err(InstanceError::OtherUser { directory, owner });
@@ -77,12 +77,12 @@ impl Instance {
             directory: directory.to_owned(),
             source,
         };
-        let made = DirBuilder::new()
+        let created = DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(directory);
-        made.map_err(unusable)?;
-        let was_empty = FIRST_FOLDERS
+        created.map_err(unusable)?;
+        let was_empty = INITIAL_FOLDERS
             .iter()
             .all(|name| !directory.join(name).exists());
         let mut file = open(directory).map_err(unusable)?;
@@ -118,17 +118,17 @@ impl Instance {
 
     /// Empties the folder again if it was empty when claimed, so that it can be used with another node id. Call this
     /// only if the node has never taken part in a cluster.
-    pub(crate) fn leave_no_trace(&self) {
+    pub(crate) fn remove_created_files(&self) {
         if !self.was_empty {
             return;
         }
         let path = |name| self.directory.join(name);
-        let folders = FIRST_FOLDERS.map(|name| std::fs::remove_dir_all(path(name)));
-        let files = FIRST_FILES.map(|name| std::fs::remove_file(path(name)));
+        let folders = INITIAL_FOLDERS.map(|name| std::fs::remove_dir_all(path(name)));
+        let files = INITIAL_FILES.map(|name| std::fs::remove_file(path(name)));
         let failures = folders.into_iter().chain(files).filter_map(Result::err);
         for error in failures.filter(|error| error.kind() != io::ErrorKind::NotFound) {
             let folder = self.directory.display();
-            tracing::warn!(%folder, %error, "cannot delete what this start has made");
+            tracing::warn!(%folder, %error, "cannot delete the files created during startup");
         }
     }
 }
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nobody_else_reads_a_folder_with_keys() {
+    async fn a_new_data_folder_has_owner_only_permissions() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("node-1");
         Instance::claim(&directory).await.unwrap();
@@ -180,17 +180,17 @@ mod tests {
         let log = directory.join("log");
         let first = Instance::claim(&directory).await.unwrap();
         std::fs::create_dir(&log).unwrap();
-        first.leave_no_trace();
+        first.remove_created_files();
         assert_eq!(directory.read_dir().unwrap().count(), 0);
         std::fs::create_dir(&log).unwrap();
         drop(first);
         let second = Instance::claim(&directory).await.unwrap();
-        second.leave_no_trace();
-        assert!(log.exists(), "it was there before");
+        second.remove_created_files();
+        assert!(log.exists(), "existing data must be kept");
     }
 
     #[tokio::test]
-    async fn a_folder_belongs_to_one_node_until_it_ends() {
+    async fn a_folder_is_locked_until_the_instance_is_dropped() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("node-1");
         assert_eq!(running(&directory), None);

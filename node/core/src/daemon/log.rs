@@ -41,7 +41,7 @@ pub use metrics::describe;
 /// The target of audit lines.
 const AUDIT: &str = "audit";
 /// The target of the log's lines about itself. No filter hides them.
-const OWN: &str = "roost::log";
+const INTERNAL: &str = "roost::log";
 /// The file in the data folder that receives the lines still unwritten at exit.
 const FALLBACK_FILE: &str = "unwritten.log";
 /// The time between two summaries of one cause.
@@ -62,15 +62,15 @@ pub struct Log {
 struct RepeatFilter;
 
 /// Hands formatted lines to the queue.
-struct ToQueue;
+struct QueueWriter;
 
-/// Like [`ToQueue`], with the escapes of JSON.
-struct ToQueueAsJson;
+/// Like [`QueueWriter`], but escapes control characters in JSON.
+struct JsonQueueWriter;
 
 // === impl Log ===
 
 impl Log {
-    /// Starts logging to standard output, once per process. `RUST_LOG` wins over the configured filter.
+    /// Starts logging to standard output, once per process. `RUST_LOG` overrides the configured filter.
     ///
     /// # Errors
     /// The filter is malformed, a thread cannot be started, or logging has been started before.
@@ -82,16 +82,16 @@ impl Log {
             LogFormat::Text => {
                 let colours = output::colours_wanted() && io::stdout().is_terminal();
                 let text = fmt::layer().fmt_fields(OneLineFields).with_ansi(colours);
-                registry.with(text.with_writer(ToQueue)).try_init()
+                registry.with(text.with_writer(QueueWriter)).try_init()
             }
             LogFormat::Json => {
                 let json = fmt::layer().json().flatten_event(true);
-                registry.with(json.with_writer(ToQueueAsJson)).try_init()
+                registry.with(json.with_writer(JsonQueueWriter)).try_init()
             }
         };
         started.map_err(|error| anyhow!("cannot start logging: {error}"))?;
         start_threads().context("cannot start logging")?;
-        flush_at_panics();
+        install_panic_hook();
         Ok(Self {
             format: config.format,
             fallback: None,
@@ -107,9 +107,9 @@ impl Log {
     /// Flushes the log and reports why the process exits: as a log line in JSON format, and otherwise on standard
     /// error. That is often the same pipe, so it is avoided while the log is blocked.
     pub fn finish_with(self, error: &anyhow::Error) {
-        let for_programs = self.format == LogFormat::Json && tracing::enabled!(Level::ERROR);
+        let log_as_json = self.format == LogFormat::Json && tracing::enabled!(Level::ERROR);
         report();
-        if for_programs || !QUEUE.flush() {
+        if log_as_json || !QUEUE.flush() {
             tracing::error!(reason = output::reasons(error), "the node has exited");
         } else {
             output::print_error(error);
@@ -129,19 +129,19 @@ impl Drop for Log {
     }
 }
 
-// === impl RepeatFilter, ToQueue ===
+// === impl RepeatFilter, QueueWriter ===
 
 impl<S: Subscriber> Layer<S> for RepeatFilter {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
         // Debug and trace lines are never suppressed.
         *metadata.level() > Level::INFO
-            || [AUDIT, OWN].contains(&metadata.target())
+            || [AUDIT, INTERNAL].contains(&metadata.target())
             || cause::with_cause(event, |cause| REPEATS.admit(metadata, cause))
     }
 }
 
-impl MakeWriter<'_> for ToQueue {
+impl MakeWriter<'_> for QueueWriter {
     type Writer = LineWriter<'static>;
 
     fn make_writer(&self) -> Self::Writer {
@@ -153,15 +153,15 @@ impl MakeWriter<'_> for ToQueue {
     }
 }
 
-impl MakeWriter<'_> for ToQueueAsJson {
+impl MakeWriter<'_> for JsonQueueWriter {
     type Writer = JsonLines<LineWriter<'static>>;
 
     fn make_writer(&self) -> Self::Writer {
-        JsonLines::new(ToQueue.make_writer())
+        JsonLines::new(QueueWriter.make_writer())
     }
 
     fn make_writer_for(&self, metadata: &Metadata<'_>) -> Self::Writer {
-        JsonLines::new(ToQueue.make_writer_for(metadata))
+        JsonLines::new(QueueWriter.make_writer_for(metadata))
     }
 }
 
@@ -184,7 +184,7 @@ fn filter(config: &LogConfig) -> anyhow::Result<EnvFilter> {
         _ => config.filter.clone(),
     };
     let filter = EnvFilter::try_new(filter).context("log.filter is malformed")?;
-    Ok(filter.add_directive(format!("{OWN}=info").parse()?))
+    Ok(filter.add_directive(format!("{INTERNAL}=info").parse()?))
 }
 
 fn start_threads() -> io::Result<()> {
@@ -207,13 +207,13 @@ fn start_threads() -> io::Result<()> {
 
 /// Installs a hook that flushes the log before a panic message. If the log is blocked, the message is queued instead,
 /// since standard error may be blocked too and the panicking thread may be serving clients.
-fn flush_at_panics() {
+fn install_panic_hook() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if QUEUE.flush() {
             print(panic);
         } else {
-            tracing::error!(target: OWN, "a thread {panic}");
+            tracing::error!(target: INTERNAL, "a thread {panic}");
         }
     }));
 }
@@ -222,7 +222,7 @@ fn flush_at_panics() {
 fn report() {
     let summaries = REPEATS.end_interval();
     if let Some(lines) = QUEUE.take_unreported_drops() {
-        tracing::warn!(target: OWN, lines, "log lines were dropped: the output did not take them in time");
+        tracing::warn!(target: INTERNAL, lines, "log lines were dropped: the output was too slow");
     }
     summaries.iter().for_each(log_summary);
 }
@@ -234,15 +234,15 @@ fn log_summary(summary: &Summary) {
         example,
         ..
     } = summary;
-    macro_rules! at {
+    macro_rules! log_at {
         ($level:expr) => {
-            tracing::event!(target: OWN, $level, count, source, "repeated lines were summed up, such as: {example}")
+            tracing::event!(target: INTERNAL, $level, count, source, "repeated lines were summed up, such as: {example}")
         };
     }
     match summary.level {
-        Level::ERROR => at!(Level::ERROR),
-        Level::WARN => at!(Level::WARN),
-        _ => at!(Level::INFO),
+        Level::ERROR => log_at!(Level::ERROR),
+        Level::WARN => log_at!(Level::WARN),
+        _ => log_at!(Level::INFO),
     }
 }
 
@@ -264,10 +264,10 @@ mod tests {
     fn the_lines_before_a_panic_are_written_ahead_of_its_message() {
         const CHILD: &str = "LOG_TEST_CHILD";
         if std::env::var_os(CHILD).is_some() {
-            // Forgotten, so that the hook alone writes the lines.
+            // Skip the destructor, so that only the panic hook writes the lines.
             std::mem::forget(Log::start(&LogConfig::default()).unwrap());
             (0..5_000).for_each(|number| tracing::info!(target: AUDIT, number, "a change"));
-            panic!("the last word");
+            panic!("deliberate panic");
         }
         let file = tempfile::NamedTempFile::new().unwrap();
         let output = || OpenOptions::new().append(true).open(file.path()).unwrap();
@@ -280,7 +280,7 @@ mod tests {
             .status();
         assert!(!status.unwrap().success());
         let text = std::fs::read_to_string(file.path()).unwrap();
-        let (before, _) = text.split_once("the last word").unwrap();
+        let (before, _) = text.split_once("deliberate panic").unwrap();
         assert_eq!(before.matches("a change").count(), 5_000);
     }
 }

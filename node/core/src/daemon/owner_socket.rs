@@ -28,7 +28,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REQUEST_BYTES: u64 = 4096;
 
-/// Names the connection string that is wanted.
+/// A request for a connection string.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct KeyRequest {
     /// A hub's name or alias, which becomes `HostName`; by default the first hub's name.
@@ -63,7 +63,7 @@ pub enum NoSuchKey {
 }
 
 impl KeyRequest {
-    /// Asks for the cluster key.
+    /// Creates a request for the cluster key.
     pub fn cluster_key() -> Self {
         Self {
             hub: None,
@@ -71,17 +71,17 @@ impl KeyRequest {
         }
     }
 
-    /// Asks the node that runs on a data folder. Blocks.
+    /// Sends the request to the node whose data folder is `dir`. Blocks.
     ///
     /// # Errors
-    /// No node runs there, this user may not ask it, or it does not answer in time.
+    /// No node runs there, permission is denied, or the request times out.
     pub fn send(
         &self,
         dir: &Path,
         timeout: Duration,
     ) -> anyhow::Result<Result<ConnectionString, NoSuchKey>> {
-        let answer: Result<String, NoSuchKey> = exchange(dir, self, timeout)?;
-        Ok(match answer {
+        let response: Result<String, NoSuchKey> = exchange(dir, self, timeout)?;
+        Ok(match response {
             Ok(text) => Ok(text.parse()?),
             Err(missing) => Err(missing),
         })
@@ -183,11 +183,11 @@ pub(crate) fn serve_with(
     tokio::spawn(stop.run_until_cancelled_owned(async move {
         loop {
             match listener.accept().await {
-                // A failure concerns only the caller, who sees the connection end.
+                // A failure only closes this connection.
                 Ok((stream, _)) => drop(
                     tokio::time::timeout(
                         REQUEST_TIMEOUT,
-                        answer_request(stream, &cluster, edge.as_ref()),
+                        handle_request(stream, &cluster, edge.as_ref()),
                     )
                     .await,
                 ),
@@ -225,7 +225,7 @@ async fn apply_reset(
     Ok(reset.await??)
 }
 
-async fn answer_request(
+async fn handle_request(
     mut stream: UnixStream,
     cluster: &Cluster,
     edge: Option<&Edge>,
@@ -248,15 +248,15 @@ async fn answer_request(
         request.look_up(&cluster.meta().borrow())
     };
     if let Ok(found) = &found {
-        let whose = if request.is_for_cluster() {
+        let key_name = if request.is_for_cluster() {
             "cluster"
         } else {
             request.policy.as_deref().unwrap_or("owner")
         };
-        tracing::info!(target: "audit", result = "done", by = "local user", uid, hub = %found.host, "recover {whose} key");
+        tracing::info!(target: "audit", result = "done", by = "local user", uid, hub = %found.host, "recover {key_name} key");
     }
-    let answer = serde_json::to_vec(&found.map(|found| found.to_string()))?;
-    Ok(stream.write_all(&answer).await?)
+    let response = serde_json::to_vec(&found.map(|found| found.to_string()))?;
+    Ok(stream.write_all(&response).await?)
 }
 
 fn bind(dir: &Path) -> anyhow::Result<UnixListener> {

@@ -34,12 +34,12 @@ use crate::daemon::{scheduling, telemetry};
 use crate::policies::Policies;
 use crate::signals::Signals;
 
-use crate::daemon::stop_timeouts::{DRAIN_GRACE, HAND_OVER};
+use crate::daemon::stop_timeouts::{DRAIN_GRACE, HANDOVER_TIMEOUT};
 use files::FileLimit;
 use listeners::Listeners;
 use probes::State;
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it receives a stop signal.
 ///
 /// # Errors
 /// The node cannot start, or the cluster layer or a listener has failed.
@@ -53,7 +53,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let mut signals = Signals::listen()
         .context("cannot listen for signals")?
         .without_hang_up();
-    // All keys will be in the node's files, and the folder may have been made by somebody else.
+    // The node's files contain keys, and an existing folder may be readable by other users.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     folders::check(&config)?;
     // The locks last until the process exits: it holds its ports and databases for a moment after this has returned.
@@ -81,7 +81,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         Err(error) => {
             cluster.shutdown().await;
             if !cluster.has_taken_part() {
-                instance.leave_no_trace();
+                instance.remove_created_files();
             }
             return Err(error);
         }
@@ -104,7 +104,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
         cluster.hand_over_addresses().await;
     }
     shutdown.cancel();
-    // A failed node cannot hand over what it has read, so skip draining: the sooner its sockets close, the sooner its
+    // A failed node cannot forward received messages, so skip draining: the sooner its sockets close, the sooner its
     // devices reconnect elsewhere.
     if outcome.is_ok()
         && !ended.is_finished()
@@ -114,14 +114,14 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     {
         tracing::warn!("the listeners did not drain in time");
     }
-    if tokio::time::timeout(HAND_OVER, cluster.shutdown())
+    if tokio::time::timeout(HANDOVER_TIMEOUT, cluster.shutdown())
         .await
         .is_err()
     {
         tracing::warn!("the cluster layer did not stop in time; its log will be replayed");
     }
     if outcome.is_err() && !cluster.has_taken_part() {
-        instance.leave_no_trace();
+        instance.remove_created_files();
     }
     tracing::info!("stopped");
     outcome
@@ -148,7 +148,7 @@ pub async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>
 
 async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
     let policies = match &config.hub.policies_file {
-        // A node that joins a cluster needs none, so it does not matter whether the file is there.
+        // A node that joins a cluster needs no policies, so the file may be absent.
         _ if !config.is_among_peers() => Policies::none(),
         Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
         // If the cluster turns out not to be formed yet, `roost policy recover` prints the generated owner key.

@@ -1,8 +1,9 @@
 //! The node's scheduling policy.
 //!
 //! A message passes through four threads on each node. By default Linux lets a thread that wakes up preempt the one
-//! that woke it, so on busy cores every message is handed on alone. Under `SCHED_BATCH` (`sched(7)`) the waker first
-//! finishes its time slice, and hands on a batch. Idle cores and the threads' shares of busy ones are not affected.
+//! that woke it, so on busy cores every message is passed on individually. Under `SCHED_BATCH` (`sched(7)`) the waker
+//! first finishes its time slice, and passes on a batch. Idle cores and the threads' shares of busy ones are not
+//! affected.
 
 use std::{fs, io};
 
@@ -25,7 +26,7 @@ fn use_batch_policy() -> io::Result<()> {
         let name = entry?.file_name();
         let thread = name.to_string_lossy().parse().map_err(io::Error::other)?;
         match set_batch_policy(thread) {
-            // The thread has ended meanwhile.
+            // The thread has already exited.
             Err(error) if error.raw_os_error() == Some(libc::ESRCH) => {}
             result => result?,
         }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use roost_actors::Timings;
 
-/// How long the listeners may take to hand over what they have read, after the last session is drained.
+/// How long the listeners may take to forward received messages, after the last session is drained.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long the cluster layer may take to transfer its leaderships and to flush.
-pub(crate) const HAND_OVER: Duration = Duration::from_secs(8);
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The maximum time from the stop signal to exit, with the default `sessions.drain`.
 pub const LONGEST_STOP: Duration = Timings::DRAIN
     .saturating_add(DRAIN_GRACE)
-    .saturating_add(HAND_OVER);
+    .saturating_add(HANDOVER_TIMEOUT);

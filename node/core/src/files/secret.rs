@@ -12,20 +12,20 @@ use super::{FileError, is_standard, read};
 ///
 /// # Errors
 /// The file cannot be read. Errors never quote a value that may be the secret.
-pub fn secret(given: &str) -> Result<Cow<'_, str>, FileError> {
-    let plain = tidy(given);
-    let named = match plain.strip_prefix('@') {
+pub fn secret(value: &str) -> Result<Cow<'_, str>, FileError> {
+    let plain = tidy(value);
+    let file_name = match plain.strip_prefix('@') {
         Some(file) => file,
         // A path can look like base64, so an existing file takes precedence.
         None if is_standard(Path::new(plain)) || is_file(Path::new(plain)) => plain,
-        None => return Ok(Cow::Borrowed(given)),
+        None => return Ok(Cow::Borrowed(value)),
     };
-    read(Path::new(named)).map(Cow::Owned)
+    read(Path::new(file_name)).map(Cow::Owned)
 }
 
 /// Returns whether `path` is a file or a pipe, such as a shell creates for `<(…)`.
 fn is_file(path: &Path) -> bool {
-    path.metadata().is_ok_and(|found| !found.is_dir())
+    path.metadata().is_ok_and(|metadata| !metadata.is_dir())
 }
 
 #[cfg(test)]
@@ -35,22 +35,22 @@ mod tests {
     const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 
     #[test]
-    fn a_secret_is_given_or_in_a_file() {
+    fn a_secret_is_a_literal_or_read_from_a_file() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("key");
         std::fs::write(&file, format!("\u{feff}{KEY}\r\n")).unwrap();
         let path = file.to_str().unwrap();
-        for given in [path, &format!("@{path}"), &format!("\"{path}\"")] {
-            assert_eq!(secret(given).unwrap().trim(), KEY, "{given}");
+        for value in [path, &format!("@{path}"), &format!("\"{path}\"")] {
+            assert_eq!(secret(value).unwrap().trim(), KEY, "{value}");
         }
         assert!(matches!(secret(KEY).unwrap(), Cow::Borrowed(KEY)));
     }
 
     #[test]
     fn a_missing_file_is_named_only_if_marked_as_a_file() {
-        let refused = secret("@/no/such/key").unwrap_err().to_string();
-        assert!(refused.contains("/no/such/key"), "{refused}");
-        // It may be a key that was typed wrongly.
+        let error = secret("@/no/such/key").unwrap_err().to_string();
+        assert!(error.contains("/no/such/key"), "{error}");
+        // Without `@`, the value may be a mistyped key.
         assert_eq!(secret("/no/such/key").unwrap(), "/no/such/key");
     }
 }

@@ -21,36 +21,40 @@ fn a_failure_names_the_file() {
     let folder = tempfile::tempdir().unwrap();
     let error = read(folder.path()).unwrap_err().to_string();
     assert!(error.ends_with("it is a folder, not a file"), "{error}");
-    let refused = write(folder.path(), "", Access::Everyone).unwrap_err();
-    assert!(refused.to_string().contains("folder"), "{refused}");
+    let error = write(folder.path(), "", Access::Everyone).unwrap_err();
+    assert!(error.to_string().contains("folder"), "{error}");
 }
 
 #[test]
-fn text_is_read_as_windows_saves_it_and_ansi_is_named() {
+fn utf16_is_decoded_and_ansi_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("text");
     fs::write(&path, b"\xff\xfea\x00\r\x00\n\x00").unwrap();
     assert_eq!(read(&path).unwrap(), "a\n");
     fs::write(&path, b"K\xf6ln").unwrap();
-    let refused = read(&path).unwrap_err().to_string();
-    assert!(refused.contains("text: line 1 is not UTF-8"), "{refused}");
+    let error = read(&path).unwrap_err().to_string();
+    assert!(error.contains("text: line 1 is not UTF-8"), "{error}");
 }
 
 #[test]
 fn a_write_follows_a_symlink_and_keeps_it() {
     let folder = tempfile::tempdir().unwrap();
-    let within = |name: &str| folder.path().join(name);
-    fs::create_dir(within("backup")).unwrap();
-    symlink("backup/today", within("latest")).unwrap();
-    symlink("latest", within("link")).unwrap();
+    let path_of = |name: &str| folder.path().join(name);
+    fs::create_dir(path_of("backup")).unwrap();
+    symlink("backup/today", path_of("latest")).unwrap();
+    symlink("latest", path_of("link")).unwrap();
     for content in ["made", "replaced"] {
-        write(&within("link"), content, Access::Owner).unwrap();
-        assert!(fs::symlink_metadata(within("latest")).unwrap().is_symlink());
-        assert_eq!(read(&within("backup/today")).unwrap(), content);
+        write(&path_of("link"), content, Access::Owner).unwrap();
+        assert!(
+            fs::symlink_metadata(path_of("latest"))
+                .unwrap()
+                .is_symlink()
+        );
+        assert_eq!(read(&path_of("backup/today")).unwrap(), content);
     }
-    symlink("circle", within("circle")).unwrap();
-    let refused = write(&within("circle"), "", Access::Owner).unwrap_err();
-    assert!(refused.to_string().contains("form a loop"), "{refused}");
+    symlink("circle", path_of("circle")).unwrap();
+    let error = write(&path_of("circle"), "", Access::Owner).unwrap_err();
+    assert!(error.to_string().contains("form a loop"), "{error}");
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Bar {
         }
     }
 
-    /// A progress bar for reading a file, or a pipe.
+    /// Creates a bar for reading a file, or a pipe.
     pub fn of_file(path: &Path) -> Self {
         let file = path.metadata().ok().filter(Metadata::is_file);
         Self::bytes(file.map(|file| file.len()))

@@ -80,15 +80,15 @@ fn escape(
     if !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
-    let mut shown = String::with_capacity(text.len() + 16);
+    let mut output = String::with_capacity(text.len() + 16);
     for character in text.chars() {
         if is_escaped(character) {
-            shown.push_str(&escaped(character));
+            output.push_str(&escaped(character));
         } else {
-            shown.push(character);
+            output.push(character);
         }
     }
-    Cow::Owned(shown)
+    Cow::Owned(output)
 }
 
 /// A writer that escapes newline-delimited JSON, since it may be read on a terminal.
@@ -146,10 +146,10 @@ mod tests {
 
     #[test]
     fn plain_text_escapes_control_characters() {
-        let shown =
+        let output =
             r"a\u{1b}[2Jb\u{7f}c\u{9b}31md\u{61c}e\u{200e}f\u{202e}g\u{2066}h\u{2069}i\u{2028}j";
-        assert_eq!(one_line(CONTROLS), shown);
-        assert_eq!(lines(CONTROLS), shown);
+        assert_eq!(one_line(CONTROLS), output);
+        assert_eq!(lines(CONTROLS), output);
         assert_eq!(one_line("a\n\tb\r"), r"a\n\tb\r");
         assert_eq!(lines("a\n\tb\r"), "a\n\tb\\r");
     }
@@ -194,12 +194,12 @@ mod tests {
 
     #[test]
     fn raw_json_stays_on_one_line() {
-        let kept = RawValue::from_string("{\"a\":\r\n1,\t\"b\":\"\u{202e}\"}".to_owned()).unwrap();
-        assert_eq!(json(&kept).unwrap(), r#"{"a":  1, "b":"\u202e"}"#);
+        let raw = RawValue::from_string("{\"a\":\r\n1,\t\"b\":\"\u{202e}\"}".to_owned()).unwrap();
+        assert_eq!(json(&raw).unwrap(), r#"{"a":  1, "b":"\u202e"}"#);
     }
 
     #[test]
-    fn a_stream_has_the_same_lines_however_it_is_cut() {
+    fn output_does_not_depend_on_chunk_boundaries() {
         let lines = "{\"a\":\"\u{9b}\u{202e}ö\"}\r\n{\"b\":1}\r\n\"\u{7f}";
         let expected = "{\"a\":\"\\u009b\\u202eö\"}\r\n{\"b\":1}\r\n\"\\u007f";
         for size in 1..=lines.len() {

@@ -62,10 +62,10 @@ impl Decoder {
                 Err(self.invalid("bytes follow its end"))
             };
         };
-        let wanted = (block.size - self.chunker.size()).min(input.len() as u64) as usize;
-        let mut offered = &input[..wanted];
-        let chunk = self.chunker.push(&mut offered);
-        *input = &input[wanted - offered.len()..];
+        let length = (block.size - self.chunker.size()).min(input.len() as u64) as usize;
+        let mut unconsumed = &input[..length];
+        let chunk = self.chunker.push(&mut unconsumed);
+        *input = &input[length - unconsumed.len()..];
         let id = block.id.clone();
         if chunk.is_some() {
             return Ok(Some(Part {
@@ -90,7 +90,7 @@ impl Decoder {
         }))
     }
 
-    /// The manifest, if all its blocks have been decoded.
+    /// Returns the manifest, if all its blocks have been decoded.
     pub(super) fn finish(mut self) -> io::Result<Manifest> {
         let complete = self
             .manifest

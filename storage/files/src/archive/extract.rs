@@ -9,7 +9,7 @@ use roost_model::file::FileContent;
 use super::decoder::Decoder;
 use crate::block::{finish_digest, new_hasher};
 
-/// Checks an exported content and writes its bytes to a file. Its calls block.
+/// Checks an exported content and writes its bytes to a file. Its methods do blocking I/O.
 pub struct Extract {
     decoder: Decoder,
     hasher: ring::digest::Context,

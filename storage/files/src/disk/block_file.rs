@@ -13,7 +13,7 @@ use std::path::Path;
 use super::folders;
 use crate::block::BlockRef;
 use crate::chunk::{CHECKSUM_BYTES, CHUNK_BYTES, CHUNK_PREFIX, Chunk, chunk_count, chunk_span};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 53;
@@ -36,12 +36,12 @@ pub(super) fn header(block: &BlockRef, stamp: u64) -> Vec<u8> {
     header
 }
 
-/// The length of a file with `size` bytes of data, which is also the offset of the chunk that follows them.
+/// Returns the length of a file with `size` bytes of data, which is also the offset of the chunk that follows them.
 pub(super) fn file_length(size: u64) -> u64 {
     size.saturating_add(HEADER_BYTES as u64 + chunk_count(size) * CHECKSUM_BYTES as u64)
 }
 
-/// The bytes of data in a file of this length.
+/// Returns the bytes of data in a file of this length.
 pub(super) fn data_size(file_length: u64) -> u64 {
     let stored = file_length.saturating_sub(HEADER_BYTES as u64);
     let chunks = stored.div_ceil((CHUNK_BYTES + CHECKSUM_BYTES) as u64);
@@ -49,15 +49,19 @@ pub(super) fn data_size(file_length: u64) -> u64 {
 }
 
 /// Reads and checks the header, and those chunks of `indexes` that the block has.
-pub(super) fn read(path: &Path, block: &BlockRef, indexes: Range<u64>) -> Result<Chunks, Refusal> {
-    let file = folders::optional(File::open(path))?.ok_or(Refusal::Missing)?;
+pub(super) fn read(
+    path: &Path,
+    block: &BlockRef,
+    indexes: Range<u64>,
+) -> Result<Chunks, ReplicaError> {
+    let file = folders::optional(File::open(path))?.ok_or(ReplicaError::Missing)?;
     let mut stored = [0; HEADER_BYTES];
     file.read_exact_at(&mut stored, 0).map_err(classify)?;
     let mut stamp = [0; 8];
     stamp.copy_from_slice(&stored[STAMP]);
     let stamp = u64::from_le_bytes(stamp);
     if stored[..] != header(block, stamp) || file.metadata()?.len() != file_length(block.size) {
-        return Err(Refusal::Damaged);
+        return Err(ReplicaError::Damaged);
     }
     let chunks = (indexes.start..indexes.end.min(chunk_count(block.size)))
         .map(|index| read_chunk(&file, block.size, index))
@@ -66,10 +70,10 @@ pub(super) fn read(path: &Path, block: &BlockRef, indexes: Range<u64>) -> Result
 }
 
 /// Reads and checks one chunk, whatever the state of the rest of the file.
-pub(super) fn salvage(path: &Path, block: &BlockRef, index: u64) -> Result<Chunks, Refusal> {
-    let file = folders::optional(File::open(path))?.ok_or(Refusal::Missing)?;
+pub(super) fn salvage(path: &Path, block: &BlockRef, index: u64) -> Result<Chunks, ReplicaError> {
+    let file = folders::optional(File::open(path))?.ok_or(ReplicaError::Missing)?;
     if index >= chunk_count(block.size) {
-        return Err(Refusal::unexpected());
+        return Err(ReplicaError::unexpected());
     }
     Ok(Chunks {
         stamp: read(path, block, 0..0).map_or(0, |header| header.stamp),
@@ -77,7 +81,7 @@ pub(super) fn salvage(path: &Path, block: &BlockRef, index: u64) -> Result<Chunk
     })
 }
 
-fn read_chunk(file: &File, size: u64, index: u64) -> Result<Chunk, Refusal> {
+fn read_chunk(file: &File, size: u64, index: u64) -> Result<Chunk, ReplicaError> {
     let span = chunk_span(size, index);
     let mut message =
         vec![0; CHUNK_PREFIX.len() + (span.end - span.start) as usize + CHECKSUM_BYTES];
@@ -87,14 +91,14 @@ fn read_chunk(file: &File, size: u64, index: u64) -> Result<Chunk, Refusal> {
         .map_err(classify)?;
     Chunk::from_message(message.into())
         .filter(|chunk| chunk.is_intact(size, index))
-        .ok_or(Refusal::Damaged)
+        .ok_or(ReplicaError::Damaged)
 }
 
 /// A short file and an unreadable sector are damage. A lack of memory or descriptors is not.
-fn classify(error: io::Error) -> Refusal {
+fn classify(error: io::Error) -> ReplicaError {
     let is_unreadable = rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::IO);
     if is_unreadable || error.kind() == io::ErrorKind::UnexpectedEof {
-        return Refusal::Damaged;
+        return ReplicaError::Damaged;
     }
     error.into()
 }

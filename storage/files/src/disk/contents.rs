@@ -10,7 +10,7 @@ use roost_model::file::FileContent;
 
 use super::{Chunks, Disk, block_file, folders, names, shard_of};
 use crate::block::{BlockRef, UploadKey};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::manifest::Manifest;
 use crate::metrics;
 
@@ -20,34 +20,34 @@ impl Disk {
         &self,
         partition: PartitionId,
         content: FileContent,
-    ) -> Result<Manifest, Refusal> {
+    ) -> Result<Manifest, ReplicaError> {
         let key = UploadKey::new(partition, content.upload);
         let folder = self.upload_folder(key);
         let path = folder.join(names::manifest(&content.manifest));
         let Some(bytes) = folders::optional(fs::read(&path))? else {
             let blocks = folders::names(&folder)?.into_iter();
-            let singles = blocks.filter_map(|name| {
+            let single_blocks = blocks.filter_map(|name| {
                 names::parse_block(name.trim_end_matches(names::DAMAGED_SUFFIX), content.size)
             });
-            let candidates = singles.map(|block| vec![block]).chain([Vec::new()]);
+            let candidates = single_blocks.map(|block| vec![block]).chain([Vec::new()]);
             let found = candidates
                 .map(Manifest::new)
                 .find(|manifest| manifest.describes(content));
-            return found.ok_or(Refusal::Missing);
+            return found.ok_or(ReplicaError::Missing);
         };
         match Manifest::decode(bytes) {
             Some(manifest) if manifest.describes(content) => Ok(manifest),
-            Some(manifest) if *manifest.digest() == content.manifest => Err(Refusal::Missing),
+            Some(manifest) if *manifest.digest() == content.manifest => Err(ReplicaError::Missing),
             _ => {
                 metrics::damage_found();
                 tracing::warn!(file = %path.display(), "deleted a damaged manifest of an uploaded file");
                 self.shard(shard_of(key)).lock().delete(&path)?;
-                Err(Refusal::Damaged)
+                Err(ReplicaError::Damaged)
             }
         }
     }
 
-    /// The blocks of a manifest that are absent or have the wrong length, each once.
+    /// Returns the blocks of a manifest that are absent or have the wrong length, each once.
     pub(crate) fn missing(&self, key: UploadKey, manifest: &Manifest) -> io::Result<Vec<BlockRef>> {
         let folder = self.upload_folder(key);
         let mut missing = Vec::new();
@@ -64,11 +64,11 @@ impl Disk {
         &self,
         partition: PartitionId,
         content: FileContent,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, ReplicaError> {
         let key = UploadKey::new(partition, content.upload);
         match self.manifest(partition, content) {
             Ok(manifest) => Ok(self.missing(key, &manifest)?.is_empty()),
-            Err(Refusal::Missing | Refusal::Damaged) => Ok(false),
+            Err(ReplicaError::Missing | ReplicaError::Damaged) => Ok(false),
             Err(other) => Err(other),
         }
     }
@@ -79,7 +79,7 @@ impl Disk {
         key: UploadKey,
         block: &BlockRef,
         indexes: Range<u64>,
-    ) -> Result<Chunks, Refusal> {
+    ) -> Result<Chunks, ReplicaError> {
         let path = self.upload_folder(key).join(names::block(block));
         let read = block_file::read(&path, block, indexes);
         match &read {
@@ -89,19 +89,19 @@ impl Disk {
                     .map(|chunk| chunk.data().len() as u64)
                     .sum(),
             ),
-            Err(Refusal::Damaged) => self.quarantine(key, block)?,
+            Err(ReplicaError::Damaged) => self.quarantine(key, block)?,
             Err(_) => {}
         }
         read
     }
 
-    /// Reads one chunk of a block that may be quarantined. Only the digest of the whole block proves the chunk right.
+    /// Reads one chunk of a block that may be quarantined. Only the digest of the whole block can verify the chunk.
     pub(crate) fn salvage(
         &self,
         key: UploadKey,
         block: &BlockRef,
         index: u64,
-    ) -> Result<Chunks, Refusal> {
+    ) -> Result<Chunks, ReplicaError> {
         let read = |name| block_file::salvage(&self.upload_folder(key).join(name), block, index);
         // A repair that finishes in between publishes the block, and then deletes the quarantined file.
         read(names::block(block))
@@ -124,8 +124,11 @@ impl Disk {
         Ok(())
     }
 
-    /// The newest block of each id of an upload, with its stamp.
-    pub(crate) fn newest_blocks(&self, key: UploadKey) -> Result<Vec<(u64, BlockRef)>, Refusal> {
+    /// Returns the newest block of each id of an upload, with its stamp.
+    pub(crate) fn newest_blocks(
+        &self,
+        key: UploadKey,
+    ) -> Result<Vec<(u64, BlockRef)>, ReplicaError> {
         let mut newest = BTreeMap::new();
         for (name, metadata) in folders::entries(&self.upload_folder(key))? {
             let Some(block) = names::parse_block(&name, block_file::data_size(metadata.len()))
@@ -134,7 +137,7 @@ impl Disk {
             };
             let version = match self.read(key, &block, 0..0) {
                 Ok(read) => Some((read.stamp, block.clone())),
-                Err(Refusal::Missing | Refusal::Damaged) => None,
+                Err(ReplicaError::Missing | ReplicaError::Damaged) => None,
                 Err(other) => return Err(other),
             };
             let known: &mut Option<_> = newest.entry(block.id).or_default();
@@ -143,7 +146,7 @@ impl Disk {
         Ok(newest.into_values().flatten().collect())
     }
 
-    /// Whether the upload may store this manifest.
+    /// Returns whether the upload may store this manifest.
     pub(crate) fn has_room_for(&self, key: UploadKey, manifest: &Manifest) -> io::Result<bool> {
         let folder = self.upload_folder(key);
         if !manifest.needs_file() || folder.join(names::manifest(manifest.digest())).exists() {
@@ -157,12 +160,12 @@ impl Disk {
             .has_room_for_manifest())
     }
 
-    /// Stores a manifest, and makes it durable together with the names of its blocks.
+    /// Stores a manifest, and makes it durable together with the directory entries of its blocks.
     pub(crate) fn store_manifest(
         &self,
         key: UploadKey,
         manifest: &Manifest,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ReplicaError> {
         if manifest.blocks().is_empty() {
             return Ok(());
         }

@@ -13,7 +13,7 @@ pub(crate) fn optional<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Creates a folder and those above it, for the node's user alone.
+/// Creates a folder and its parents, with owner-only permissions.
 pub(crate) fn create(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
@@ -30,7 +30,7 @@ pub(super) fn length(file: &Path) -> io::Result<Option<u64>> {
     Ok(optional(fs::metadata(file))?.map(|metadata| metadata.len()))
 }
 
-/// The names in a folder, sorted.
+/// Returns the names in a folder, sorted.
 pub(super) fn names(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in optional(fs::read_dir(folder))?.into_iter().flatten() {
@@ -40,7 +40,7 @@ pub(super) fn names(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// The names in a folder, sorted, each with its metadata.
+/// Returns the names in a folder, sorted, each with its metadata.
 pub(super) fn entries(folder: &Path) -> io::Result<Vec<(String, Metadata)>> {
     let mut entries = Vec::new();
     for name in names(folder)? {
@@ -50,7 +50,7 @@ pub(super) fn entries(folder: &Path) -> io::Result<Vec<(String, Metadata)>> {
     Ok(entries)
 }
 
-/// The length of all files below a folder.
+/// Returns the total size of all files below a folder.
 pub(super) fn total_length(folder: &Path) -> io::Result<u64> {
     let mut total = 0;
     for (name, metadata) in entries(folder)? {

@@ -8,9 +8,9 @@ use roost_model::file::UploadId;
 
 use super::{block_file, folders, names};
 use crate::block::{BlockId, BlockRef};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 
-/// Maximum blocks per upload, replaced ones included. The Blob protocol allows as many uncommitted blocks.
+/// Maximum blocks per upload, replaced ones included. The Blob protocol has the same limit for uncommitted blocks.
 const MAX_BLOCKS: usize = 100_000;
 /// Maximum total size of an upload's manifests, each counted as at least one page.
 const MAX_MANIFESTS_BYTES: u64 = 64 << 20;
@@ -26,7 +26,7 @@ pub(super) struct Ledger {
     blocks: usize,
     block_bytes: u64,
     manifest_bytes: u64,
-    /// The sizes of the blocks that were written since the last list.
+    /// The sizes of the blocks that were written since the last block list was stored.
     unlisted: BTreeMap<BlockId, u64>,
     unlisted_bytes: u64,
 }
@@ -60,16 +60,16 @@ impl Ledger {
         size: u64,
         in_flight: u64,
         max_bytes: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ReplicaError> {
         let others = match id {
             id if *id == BlockId::WHOLE => 0,
             id => self.unlisted_bytes - self.unlisted.get(id).copied().unwrap_or(0),
         };
         if others + size > max_bytes || self.block_bytes + in_flight > max_bytes.saturating_mul(2) {
-            return Err(Refusal::TooLarge { max_bytes });
+            return Err(ReplicaError::TooLarge { max_bytes });
         }
         if self.blocks >= MAX_BLOCKS {
-            return Err(Refusal::TooManyBlocks);
+            return Err(ReplicaError::TooManyBlocks);
         }
         Ok(())
     }

@@ -8,16 +8,16 @@ use roost_model::file::UploadId;
 
 use super::{Disk, Temporary, folders, names, shard_of};
 use crate::block::{BlockId, BlockRef, UploadKey};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 
 impl Disk {
-    /// Adds blocks of other uploads to `key`. Storing a manifest makes their names durable.
+    /// Adds blocks of other uploads to `key`. Storing a manifest makes the links durable.
     pub(crate) fn link_blocks(
         &self,
         key: UploadKey,
         blocks: &[(UploadId, BlockRef)],
         max_bytes: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ReplicaError> {
         let folder = self.upload_folder(key);
         let shard = self.shard(shard_of(key));
         for (upload, block) in blocks {
@@ -30,7 +30,7 @@ impl Disk {
             if folders::length(&folder.join(&name))?.is_some() {
                 continue;
             }
-            // The block is being listed, so only the limits of the whole upload apply.
+            // The block is part of a block list, so only the limits of the whole upload apply.
             let ledger = shard.ledgers.load(key.upload, &folder)?;
             ledger.check_block(&BlockId::WHOLE, block.size, block.size, max_bytes)?;
             let is_new = shard.publish(file, &folder, &name)?;
@@ -42,14 +42,14 @@ impl Disk {
     }
 
     /// Returns `None` if `source` is absent. Copies it on a file system without hard links.
-    fn link_or_copy(&self, source: &Path, size: u64) -> Result<Option<Temporary>, Refusal> {
+    fn link_or_copy(&self, source: &Path, size: u64) -> Result<Option<Temporary>, ReplicaError> {
         let Some(mut original) = folders::optional(File::open(source))? else {
             return Ok(None);
         };
         let (temporary, _) = self.create_temporary()?;
         fs::remove_file(temporary.path())?;
         if fs::hard_link(source, temporary.path()).is_err() {
-            self.check_room(size)?;
+            self.check_free_space(size)?;
             let mut copy = File::create_new(temporary.path())?;
             io::copy(&mut original, &mut copy)?;
             self.sync_file(&copy)?;

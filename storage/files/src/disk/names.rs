@@ -29,7 +29,7 @@ pub(super) fn is_manifest(name: &str) -> bool {
     name.ends_with(MANIFEST_SUFFIX)
 }
 
-/// The block that a file of this name holds, if it has `size` bytes of data.
+/// Parses the name of a block file with `size` bytes of data.
 pub(super) fn parse_block(name: &str, size: u64) -> Option<BlockRef> {
     let (digest, id) = name.strip_suffix(BLOCK_SUFFIX)?.split_once('-')?;
     Some(BlockRef {

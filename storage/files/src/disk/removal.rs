@@ -1,6 +1,6 @@
 //! Lists and deletes stored uploads.
 //!
-//! Deletions are not synced. What a power cut brings back is listed again, and deleted again.
+//! Deletions are not synced. Uploads that reappear after a power cut are deleted again.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use roost_model::file::{FileContent, UploadId};
 
 use super::{Disk, Shard, ShardKey, folders, names, shard_of};
 use crate::block::UploadKey;
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 
 impl Disk {
     pub(crate) fn partitions(&self) -> io::Result<Vec<PartitionId>> {
@@ -59,7 +59,7 @@ impl Disk {
         for &content in keep.iter().filter(|content| content.upload == key.upload) {
             let manifest = match self.manifest(key.partition, content) {
                 Ok(manifest) => manifest,
-                Err(Refusal::Missing | Refusal::Damaged) => return Ok(()),
+                Err(ReplicaError::Missing | ReplicaError::Damaged) => return Ok(()),
                 Err(other) => return Err(io::Error::other(other)),
             };
             kept.insert(names::manifest(manifest.digest()));

@@ -1,4 +1,4 @@
-//! Writes one block, in steps between which it holds no file open.
+//! Writes one block incrementally, without keeping its file open between calls.
 
 use std::fs::File;
 use std::io;
@@ -9,21 +9,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{Disk, Temporary, block_file, names, shard_of};
 use crate::block::{BlockId, BlockRef, UploadKey};
 use crate::chunk::{CHUNK_BYTES, Chunk};
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::metrics;
 
 /// Every write is synced while the unsynced bytes of all blocks reach this multiple of `sync_bytes`.
-const UNSYNCED_STEPS: u64 = 8;
+const MAX_UNSYNCED_FACTOR: u64 = 8;
 
-/// A block that is being written. Dropping it leaves nothing behind.
+/// A block that is being written. Dropping it deletes the temporary file.
 pub(crate) struct BlockWriter {
     key: UploadKey,
     id: BlockId,
     /// The limit, and this block's part of the upload's unfinished bytes.
-    quota: Option<(u64, Share)>,
+    quota: Option<(u64, CounterGuard)>,
     file: Option<Temporary>,
     size: u64,
-    unsynced: Share,
+    unsynced: CounterGuard,
 }
 
 /// The limit of a client's write. Repairs and imports have none.
@@ -34,9 +34,9 @@ pub(crate) struct Quota {
 }
 
 /// A contribution to a shared counter, subtracted on drop.
-struct Share {
+struct CounterGuard {
     sum: Arc<AtomicU64>,
-    part: u64,
+    amount: u64,
 }
 
 // === impl BlockWriter ===
@@ -51,27 +51,28 @@ impl BlockWriter {
         BlockWriter {
             key,
             id,
-            quota: quota.map(|quota| (quota.max_bytes, Share::new(quota.in_flight))),
+            quota: quota.map(|quota| (quota.max_bytes, CounterGuard::new(quota.in_flight))),
             file: None,
             size: 0,
-            unsynced: Share::new(disk.unsynced.clone()),
+            unsynced: CounterGuard::new(disk.unsynced.clone()),
         }
     }
 
     pub(crate) fn unsynced_bytes(&self) -> u64 {
-        self.unsynced.part
+        self.unsynced.amount
     }
 
     pub(crate) fn needs_sync(&self, disk: &Disk) -> bool {
-        let is_full_step = self.size.is_multiple_of(CHUNK_BYTES as u64);
-        let is_backlog = self.unsynced.total() >= disk.sync_bytes.saturating_mul(UNSYNCED_STEPS);
+        let is_chunk_aligned = self.size.is_multiple_of(CHUNK_BYTES as u64);
+        let is_backlog =
+            self.unsynced.total() >= disk.sync_bytes.saturating_mul(MAX_UNSYNCED_FACTOR);
         // A short chunk is the last one, and the sync of `finish` follows it.
-        is_full_step && (self.unsynced.part >= disk.sync_bytes || is_backlog)
+        is_chunk_aligned && (self.unsynced.amount >= disk.sync_bytes || is_backlog)
     }
 
-    pub(crate) fn append(&mut self, disk: &Disk, chunks: &[Chunk]) -> Result<(), Refusal> {
+    pub(crate) fn append(&mut self, disk: &Disk, chunks: &[Chunk]) -> Result<(), ReplicaError> {
         let bytes: u64 = chunks.iter().map(|chunk| chunk.data().len() as u64).sum();
-        disk.check_room(bytes)?;
+        disk.check_free_space(bytes)?;
         if let Some((max_bytes, in_flight)) = &mut self.quota {
             in_flight.add(bytes);
             let shard = disk.shard(shard_of(self.key));
@@ -84,7 +85,7 @@ impl BlockWriter {
         let file = self.open(disk)?;
         for chunk in chunks {
             if !self.size.is_multiple_of(CHUNK_BYTES as u64) {
-                return Err(Refusal::failed(
+                return Err(ReplicaError::failed(
                     "a chunk follows the last chunk of its block",
                 ));
             }
@@ -102,20 +103,20 @@ impl BlockWriter {
         Ok(())
     }
 
-    /// Makes the block durable under its name.
+    /// Syncs the block and renames it into the upload's folder.
     pub(crate) fn finish(
         mut self,
         disk: &Disk,
         block: &BlockRef,
         stamp: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ReplicaError> {
         if (&block.id, block.size) != (&self.id, self.size) {
-            return Err(Refusal::failed(
+            return Err(ReplicaError::failed(
                 "a block differs from its stated id or size",
             ));
         }
         if self.file.is_none() {
-            disk.check_room(0)?;
+            disk.check_free_space(0)?;
         }
         let file = self.open(disk)?;
         file.write_all_at(&block_file::header(block, stamp), 0)?;
@@ -126,7 +127,7 @@ impl BlockWriter {
         Ok(disk.sync_folders(self.key)?)
     }
 
-    fn publish(&mut self, disk: &Disk, block: &BlockRef, stamp: u64) -> Result<(), Refusal> {
+    fn publish(&mut self, disk: &Disk, block: &BlockRef, stamp: u64) -> Result<(), ReplicaError> {
         let folder = disk.upload_folder(self.key);
         let name = names::block(block);
         let shard = disk.shard(shard_of(self.key));
@@ -157,16 +158,16 @@ impl BlockWriter {
     }
 }
 
-// === impl Share ===
+// === impl CounterGuard ===
 
-impl Share {
-    fn new(sum: Arc<AtomicU64>) -> Share {
-        Share { sum, part: 0 }
+impl CounterGuard {
+    fn new(sum: Arc<AtomicU64>) -> CounterGuard {
+        CounterGuard { sum, amount: 0 }
     }
 
     fn add(&mut self, bytes: u64) {
         self.sum.fetch_add(bytes, Ordering::Relaxed);
-        self.part += bytes;
+        self.amount += bytes;
     }
 
     fn total(&self) -> u64 {
@@ -175,11 +176,11 @@ impl Share {
 
     fn clear(&mut self) {
         self.sum
-            .fetch_sub(std::mem::take(&mut self.part), Ordering::Relaxed);
+            .fetch_sub(std::mem::take(&mut self.amount), Ordering::Relaxed);
     }
 }
 
-impl Drop for Share {
+impl Drop for CounterGuard {
     fn drop(&mut self) {
         self.clear();
     }

@@ -6,8 +6,8 @@ use super::network::{Network, State, options};
 use super::*;
 use crate::Options;
 
-/// A write that sends two chunks and a half, and then nothing.
-fn spawn_stopped_client(
+/// Spawns a write that stalls after two and a half chunks.
+fn spawn_stalled_client(
     store: &FileStore,
     number: u16,
 ) -> tokio::task::JoinHandle<Result<Block, WriteError>> {
@@ -79,27 +79,27 @@ async fn a_full_disk_is_distinguished_from_an_unreachable_node() {
     ));
 
     network.restart_with(2, full);
-    let refused = put_whole(&network.store(1), 2, &bytes).await;
+    let result = put_whole(&network.store(1), 2, &bytes).await;
     assert!(
-        matches!(refused, Err(WriteError::DiskFull { .. })),
-        "{refused:?}"
+        matches!(result, Err(WriteError::DiskFull { .. })),
+        "{result:?}"
     );
     assert_reads(&network.store(3), content, &bytes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_clients_do_not_block_a_thousand_concurrent_uploads() {
-    let network = Network::with(Options {
+    let network = Network::with_options(Options {
         max_writes: 100,
         peer_buffer_bytes: 4 * CHUNK_BYTES,
         sync: false,
         ..options()
     });
     let store = network.store(1);
-    let stopped: Vec<_> = (2000..2040)
-        .map(|number| spawn_stopped_client(&store, number))
+    let stalled: Vec<_> = (2000..2040)
+        .map(|number| spawn_stalled_client(&store, number))
         .collect();
-    eventually("the stopped clients' blocks are begun", async || {
+    eventually("the stalled writes have started", async || {
         network.files(1, "tmp/").len() >= 20
     })
     .await;
@@ -117,7 +117,7 @@ async fn stalled_clients_do_not_block_a_thousand_concurrent_uploads() {
         })
     });
     join_all(uploads).await.into_iter().for_each(Result::unwrap);
-    assert!(stopped.iter().all(|client| !client.is_finished()));
+    assert!(stalled.iter().all(|client| !client.is_finished()));
     let open_files = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
     let held = open_files.flat_map(|entry| std::fs::read_link(entry.path()));
     assert!(
@@ -129,11 +129,11 @@ async fn stalled_clients_do_not_block_a_thousand_concurrent_uploads() {
 
 #[tokio::test]
 async fn a_silent_client_times_out() {
-    let network = Network::with(Options {
+    let network = Network::with_options(Options {
         body_timeout: Duration::from_millis(50),
         ..options()
     });
-    let silent = spawn_stopped_client(&network.store(1), 1).await.unwrap();
+    let silent = spawn_stalled_client(&network.store(1), 1).await.unwrap();
     assert!(
         matches!(silent, Err(WriteError::Body(error)) if error.kind() == io::ErrorKind::TimedOut)
     );
@@ -141,14 +141,14 @@ async fn a_silent_client_times_out() {
 
 #[tokio::test]
 async fn a_write_that_waits_too_long_is_refused_as_busy() {
-    let network = Network::with(Options {
+    let network = Network::with_options(Options {
         max_writes: 1,
         queue_timeout: Duration::from_millis(50),
         ..options()
     });
     let store = network.store(1);
-    let stopped = spawn_stopped_client(&store, 1);
-    eventually("the first write is begun", async || {
+    let stalled = spawn_stalled_client(&store, 1);
+    eventually("the first write has started", async || {
         !network.files(1, "tmp/").is_empty()
     })
     .await;
@@ -156,8 +156,8 @@ async fn a_write_that_waits_too_long_is_refused_as_busy() {
         put_whole(&store, 2, &data(1, 1)).await,
         Err(WriteError::Busy)
     ));
-    stopped.abort();
-    assert!(stopped.await.is_err());
+    stalled.abort();
+    assert!(stalled.await.is_err());
     put_whole(&store, 2, &data(1, 1)).await.unwrap();
 }
 
@@ -168,13 +168,13 @@ async fn a_body_is_read_no_faster_than_the_majority_writes() {
         queue_timeout: Duration::from_millis(200),
         ..options()
     };
-    let network = Network::with(limits);
+    let network = Network::with_options(limits);
     network.set(2, State::Stalled);
     network.set(3, State::Stalled);
-    let taken = AtomicUsize::new(0);
+    let chunks_read = AtomicUsize::new(0);
     let chunk = data(1, CHUNK_BYTES);
     let endless = stream::repeat_with(|| {
-        taken.fetch_add(1, Ordering::Relaxed);
+        chunks_read.fetch_add(1, Ordering::Relaxed);
         Ok(chunk.clone())
     });
     let put = network
@@ -182,5 +182,5 @@ async fn a_body_is_read_no_faster_than_the_majority_writes() {
         .put_whole(PARTITION, upload(1), endless, expect(UNLIMITED, 1))
         .await;
     assert!(matches!(put, Err(WriteError::Busy)));
-    assert_eq!(taken.into_inner(), 5);
+    assert_eq!(chunks_read.into_inner(), 5);
 }

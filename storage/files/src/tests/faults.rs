@@ -5,7 +5,7 @@ use super::network::{Network, State, nodes, options};
 use super::*;
 use crate::{Ensured, Options, Pipe, ReadError, Verified};
 
-/// A body that runs `action` after its first chunk.
+/// Returns a body that runs `action` after its first chunk.
 fn interrupted(bytes: &Bytes, action: impl FnOnce()) -> impl Stream<Item = io::Result<Bytes>> {
     let first = bytes.slice(..CHUNK_BYTES + 1);
     let second = bytes.slice(CHUNK_BYTES + 1..);
@@ -35,9 +35,9 @@ fn small_buffers() -> Options {
 }
 
 #[tokio::test]
-async fn a_replica_that_dies_or_stalls_in_a_write_holds_nothing_up_and_is_repaired() {
+async fn a_dead_or_stalled_replica_does_not_block_a_write_and_is_repaired() {
     for state in [State::Dead, State::Stalled] {
-        let network = Network::with(small_buffers());
+        let network = Network::with_options(small_buffers());
         let store = network.store(1);
         let bytes = data(1, 40 * CHUNK_BYTES);
         let body = interrupted(&bytes, || network.set(3, state));
@@ -67,8 +67,8 @@ async fn a_replica_that_dies_or_stalls_in_a_write_holds_nothing_up_and_is_repair
 }
 
 #[tokio::test]
-async fn a_write_without_a_majority_says_who_failed() {
-    let network = Network::with(Options {
+async fn a_write_without_a_majority_reports_the_failed_nodes() {
+    let network = Network::with_options(Options {
         peer_timeout: Duration::from_millis(200),
         ..small_buffers()
     });
@@ -143,7 +143,7 @@ async fn a_read_fails_over_to_another_replica() {
 }
 
 #[tokio::test]
-async fn a_read_tells_missing_bytes_from_unreachable_ones() {
+async fn a_read_distinguishes_missing_from_unreachable_data() {
     let network = Network::new();
     let (content, _) = put_blocks(&network.store(1)).await;
     let unknown = FileContent {
@@ -199,7 +199,7 @@ async fn damage_is_never_served_and_repairs_itself() {
 }
 
 #[tokio::test]
-async fn verify_drops_what_is_damaged() {
+async fn verify_discards_damaged_blocks() {
     let network = Network::new();
     let (content, _) = put_blocks(&network.store(1)).await;
     network.wait_for_holders(content, &[1, 2, 3]).await;

@@ -5,7 +5,7 @@ use super::*;
 use crate::{BlockSources, MAX_LIST_BLOCKS};
 
 #[tokio::test]
-async fn a_block_sent_again_replaces_itself_but_not_a_committed_content() {
+async fn overwriting_a_block_leaves_committed_content_unchanged() {
     let network = Network::new();
     let store = network.store(4);
     let put = async |name, text: &'static str, stamp| {
@@ -220,7 +220,7 @@ async fn an_older_block_never_stands_in_for_a_lost_one() {
     }
 }
 
-/// Writes blocks, each stamped with the number of its upload, and returns what the upload `own` knows of them.
+/// Writes blocks, each stamped with the number of its upload, and returns their records as seen from upload `own`.
 async fn stage(store: &FileStore, own: u16, blocks: &[(u16, &str, &'static str)]) -> StagedUploads {
     let mut staged = StagedUploads::default();
     for &(number, name, text) in blocks {

@@ -35,7 +35,7 @@ pub(super) struct Network {
     folder: TempDir,
 }
 
-struct View {
+struct TestPeers {
     network: Weak<Network>,
     me: u64,
 }
@@ -43,7 +43,7 @@ struct View {
 pub(super) fn options() -> Options {
     Options {
         min_free_bytes: 0,
-        // No test passes by waiting for a node that it has stalled.
+        // Long enough that no test can pass by timing out on a stalled node.
         peer_timeout: Duration::from_secs(600),
         queue_timeout: Duration::from_secs(600),
         ..Options::default()
@@ -56,10 +56,10 @@ pub(super) fn nodes(numbers: &[u64]) -> Vec<NodeId> {
 
 impl Network {
     pub(super) fn new() -> Arc<Network> {
-        Network::with(options())
+        Network::with_options(options())
     }
 
-    pub(super) fn with(options: Options) -> Arc<Network> {
+    pub(super) fn with_options(options: Options) -> Arc<Network> {
         let network = Arc::new(Network {
             stores: Mutex::default(),
             states: watch::Sender::new([State::Up; 6]),
@@ -77,7 +77,7 @@ impl Network {
     }
 
     pub(super) fn restart_with(self: &Arc<Self>, node: u64, options: Options) {
-        let view = View {
+        let view = TestPeers {
             network: Arc::downgrade(self),
             me: node,
         };
@@ -106,7 +106,7 @@ impl Network {
         self.folder.path().join(node.to_string()).join("files")
     }
 
-    /// The files of a node whose paths in its folder contain `part`.
+    /// Returns the files of a node whose paths in its folder contain `part`.
     pub(super) fn files(&self, node: u64, part: &str) -> Vec<PathBuf> {
         let mut files = files_below(&self.folder(node));
         files.retain(|path| {
@@ -130,20 +130,20 @@ impl Network {
     }
 
     /// Makes a pipe's deliveries depend on the states of both its nodes.
-    fn guard(&self, pipe: Pipe, ends: [u64; 2]) -> Pipe {
-        let is =
+    fn inject_faults(&self, pipe: Pipe, ends: [u64; 2]) -> Pipe {
+        let either_end_is =
             move |states: &[State; 6], state| ends.iter().any(|&end| states[end as usize] == state);
         let start = (pipe.receiver, self.states.subscribe());
         let receiver = stream::unfold(start, move |(mut receiver, mut states)| async move {
             let message = tokio::select! {
                 message = receiver.next() => message,
-                _ = states.wait_for(|states| is(states, State::Dead)) => None,
+                _ = states.wait_for(|states| either_end_is(states, State::Dead)) => None,
             };
             let now = *states
-                .wait_for(|states| !is(states, State::Stalled))
+                .wait_for(|states| !either_end_is(states, State::Stalled))
                 .await
                 .ok()?;
-            let message = message.filter(|_| !is(&now, State::Dead))?;
+            let message = message.filter(|_| !either_end_is(&now, State::Dead))?;
             assert!(message.as_ref().unwrap().len() <= MAX_MESSAGE_BYTES);
             Some((message, (receiver, states)))
         });
@@ -154,7 +154,7 @@ impl Network {
     }
 }
 
-impl Peers for View {
+impl Peers for TestPeers {
     fn me(&self) -> NodeId {
         NodeId(self.me)
     }
@@ -180,11 +180,11 @@ impl Peers for View {
             let network = network
                 .filter(is_alive)
                 .ok_or(io::ErrorKind::ConnectionRefused)?;
-            let (near, far) = Pipe::pair(4);
+            let (client_end, server_end) = Pipe::pair(4);
             let store = network.store(node.0);
-            let far = network.guard(far, [me, node.0]);
-            tokio::spawn(async move { store.serve(NodeId(me), far).await });
-            Ok(network.guard(near, [me, node.0]))
+            let server_end = network.inject_faults(server_end, [me, node.0]);
+            tokio::spawn(async move { store.serve(NodeId(me), server_end).await });
+            Ok(network.inject_faults(client_end, [me, node.0]))
         })
     }
 }

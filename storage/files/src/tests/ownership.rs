@@ -1,4 +1,4 @@
-//! Adoption of folders, and what an owner may delete.
+//! Adoption of folders, and protection of inherited uploads.
 
 use roost_model::{Incarnation, NodeId, UnitId};
 
@@ -7,7 +7,7 @@ use super::{PARTITION, data, put_whole, upload};
 use crate::{HubFolder, Owner};
 
 #[tokio::test]
-async fn an_owner_deletes_only_what_it_has_written_or_its_rows_have_named() {
+async fn an_owner_deletes_only_uploads_that_it_wrote_or_referenced() {
     let network = Network::new();
     let put = async |number| {
         let content = put_whole(&network.store(1), number, &data(1, 100))
@@ -33,10 +33,10 @@ async fn an_owner_deletes_only_what_it_has_written_or_its_rows_have_named() {
         [upload(2)].into()
     );
 
-    let refusal = folder().check(|_| false).unwrap_err().to_string();
+    let error = folder().check(|_| false).unwrap_err().to_string();
     assert!(
-        refusal.contains("hub 0 on node 1 of cluster 0") && refusal.ends_with("abc"),
-        "{refusal}"
+        error.contains("hub 0 on node 1 of cluster 0") && error.ends_with("abc"),
+        "{error}"
     );
     assert!(!folder().erase().unwrap());
     assert_eq!(network.files(1, ".block").len(), 1);

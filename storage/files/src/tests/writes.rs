@@ -30,7 +30,7 @@ async fn a_file_of_any_size_is_written_and_read_at_any_node() {
     }
     assert!(
         !network.folder(4).exists(),
-        "a node that is no replica stores nothing"
+        "a node that is not a replica stores nothing"
     );
 }
 

@@ -17,16 +17,17 @@ use tokio::time::{Instant, sleep_until};
 use super::feeder::{self, Queued};
 use crate::block::{BlockId, BlockRef, UploadKey};
 use crate::chunk::{CHUNK_BYTES, Chunk};
-use crate::error::{Refusal, WriteError};
+use crate::error::{ReplicaError, WriteError};
 use crate::metrics;
 use crate::peers::Replicas;
 use crate::protocol::{self, Request};
 use crate::quorum::Tally;
 use crate::shared::{Replica, Shared, WriteSlot};
 
-/// A write waits for a slow minority for at most this long in total, plus its elapsed time divided by [`SLOW_SHARE`].
+/// A write waits for a slow minority for at most this long in total, plus its elapsed time divided by
+/// [`SLOW_GRACE_DIVISOR`].
 const SLOW_GRACE: Duration = Duration::from_millis(250);
-const SLOW_SHARE: u32 = 4;
+const SLOW_GRACE_DIVISOR: u32 = 4;
 /// Minimum buffer space charged per message, which bounds the number of writes that wait for a silent replica.
 const MIN_MESSAGE_COST: usize = 4096;
 
@@ -42,7 +43,7 @@ pub(crate) struct Fanout {
 struct Streams {
     _slot: WriteSlot,
     targets: BTreeMap<NodeId, Target>,
-    outcomes: mpsc::Receiver<(NodeId, Result<(), Refusal>)>,
+    outcomes: mpsc::Receiver<(NodeId, Result<(), ReplicaError>)>,
     tally: Tally,
     started: Instant,
     /// The time spent waiting for a minority alone.
@@ -50,7 +51,7 @@ struct Streams {
     queue_timeout: Duration,
 }
 
-/// A replica that still takes part.
+/// A replica that is still receiving the block.
 struct Target {
     replica: Arc<Replica>,
     queue: mpsc::Sender<Queued>,
@@ -118,18 +119,18 @@ impl Streams {
     fn open(shared: &Arc<Shared>, key: UploadKey, request: &Request, slot: WriteSlot) -> Streams {
         let replicas = shared.peers.replicas(key.partition);
         let voters = replicas.all_voters();
-        let (report, outcomes) = mpsc::channel(voters.len().max(1));
+        let (outcome_tx, outcomes) = mpsc::channel(voters.len().max(1));
         // The buffer's permits run out before the queue fills: only the last chunk and the end cost less than a full
         // chunk.
         let capacity = shared.options.peer_buffer_bytes / CHUNK_BYTES + 2;
         let open = |node: NodeId| {
             let (queue, queued) = mpsc::channel(capacity);
-            let own = shared.clone();
+            let task_shared = shared.clone();
             let request = protocol::encode(request);
-            let report = report.clone();
+            let outcome_tx = outcome_tx.clone();
             shared.runtime.spawn(async move {
-                let outcome = feeder::feed(&own, node, &request, queued).await;
-                let _ = report.try_send((node, outcome));
+                let outcome = feeder::feed(&task_shared, node, &request, queued).await;
+                let _ = outcome_tx.try_send((node, outcome));
             });
             (
                 node,
@@ -156,12 +157,12 @@ impl Streams {
             self.record(node, outcome);
         }
         let cost = message.len().max(MIN_MESSAGE_COST) as u32;
-        let enqueue = |target: &Target, room: OwnedSemaphorePermit| {
+        let enqueue = |target: &Target, permit: OwnedSemaphorePermit| {
             let message = message.clone();
             // A feeder that has stopped reports its own error.
             let _ = target.queue.try_send(Queued {
                 message,
-                room,
+                permit,
                 is_last,
             });
         };
@@ -170,14 +171,14 @@ impl Streams {
         for (&node, target) in &self.targets {
             let buffer = target.replica.buffer.clone();
             match buffer.clone().try_acquire_many_owned(cost) {
-                Ok(room) => enqueue(target, room),
+                Ok(permit) => enqueue(target, permit),
                 Err(_) => {
                     full.push(node);
                     waiting.push(async move { (node, buffer.acquire_many_owned(cost).await) });
                 }
             }
         }
-        let busy_at = Instant::now() + self.queue_timeout;
+        let queue_deadline = Instant::now() + self.queue_timeout;
         loop {
             self.tally.has_majority()?;
             full.retain(|node| self.targets.contains_key(node));
@@ -188,14 +189,14 @@ impl Streams {
             let since = Instant::now();
             tokio::select! {
                 biased;
-                Some((node, Ok(room))) = waiting.next() => {
+                Some((node, Ok(permit))) = waiting.next() => {
                     full.retain(|&other| other != node);
                     if let Some(target) = self.targets.get(&node) {
-                        enqueue(target, room);
+                        enqueue(target, permit);
                     }
                 }
                 Some((node, outcome)) = self.outcomes.recv() => self.record(node, outcome),
-                () = sleep_until(grace.map_or(busy_at, |grace| since + grace)) => {
+                () = sleep_until(grace.map_or(queue_deadline, |grace| since + grace)) => {
                     grace.ok_or(WriteError::Busy)?;
                     full.iter().for_each(|&node| self.drop_slow(node));
                 }
@@ -206,7 +207,8 @@ impl Streams {
         }
     }
 
-    /// How long to wait for the replicas whose buffers are `full`, or `None` if the write cannot do without them.
+    /// Returns how long to wait for the replicas whose buffers are `full`, or `None` if the write cannot do without
+    /// them.
     fn grace_for(&self, full: &[NodeId]) -> Option<Duration> {
         let is_healthy = |node: NodeId| {
             self.targets
@@ -223,7 +225,7 @@ impl Streams {
         if !full.iter().any(|&node| is_healthy(node)) {
             return Some(Duration::ZERO);
         }
-        Some((SLOW_GRACE + self.started.elapsed() / SLOW_SHARE).saturating_sub(self.waited))
+        Some((SLOW_GRACE + self.started.elapsed() / SLOW_GRACE_DIVISOR).saturating_sub(self.waited))
     }
 
     fn drop_slow(&mut self, node: NodeId) {
@@ -235,10 +237,10 @@ impl Streams {
             target.replica.mark_suspect();
         }
         metrics::slow_replica_dropped();
-        self.record(node, Err(Refusal::failed("it was too slow")));
+        self.record(node, Err(ReplicaError::failed("it was too slow")));
     }
 
-    fn record(&mut self, node: NodeId, outcome: Result<(), Refusal>) {
+    fn record(&mut self, node: NodeId, outcome: Result<(), ReplicaError>) {
         if outcome.is_err() {
             self.targets.remove(&node);
         }

@@ -1,4 +1,4 @@
-//! Carries the queued messages of one write to one replica, and frees their room as the replica writes them.
+//! Sends the queued messages of one write to one replica, and frees their buffer space as the replica writes them.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -10,22 +10,22 @@ use roost_model::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until};
 
-use crate::error::Refusal;
+use crate::error::ReplicaError;
 use crate::peers::{Pipe, Receiver, Sender};
 use crate::protocol::{self, Reply};
 use crate::server;
 use crate::shared::Shared;
 
-/// A message with the room that it takes in the replica's buffer.
+/// A message with the permit for its space in the replica's buffer.
 pub(super) struct Queued {
     pub(super) message: Bytes,
-    pub(super) room: OwnedSemaphorePermit,
+    pub(super) permit: OwnedSemaphorePermit,
     pub(super) is_last: bool,
 }
 
-/// The messages that were sent and are not answered yet.
-struct Unanswered {
-    rooms: VecDeque<OwnedSemaphorePermit>,
+/// The messages that were sent and are not acknowledged yet.
+struct InFlight {
+    permits: VecDeque<OwnedSemaphorePermit>,
     /// When the wait for the replica's next response began.
     since: Instant,
 }
@@ -36,7 +36,7 @@ pub(super) async fn feed(
     node: NodeId,
     request: &[Bytes],
     queue: mpsc::Receiver<Queued>,
-) -> Result<(), Refusal> {
+) -> Result<(), ReplicaError> {
     let open = async {
         let mut pipe = server::connect(shared, node).await?;
         protocol::send_messages(&mut pipe.sender, request).await?;
@@ -46,17 +46,17 @@ pub(super) async fn feed(
         mut sender,
         mut receiver,
     } = shared.within_peer_timeout(node, open).await?;
-    let unanswered = Mutex::new(Unanswered {
-        rooms: VecDeque::new(),
+    let in_flight = Mutex::new(InFlight {
+        permits: VecDeque::new(),
         since: Instant::now(),
     });
     tokio::select! {
         biased;
-        outcome = receive_answers(&mut receiver, &unanswered) => outcome,
-        () = send_queued(&mut sender, queue, &unanswered) => Err(Refusal::failed("the write was aborted")),
-        () = wait_for_silence(shared, &unanswered) => {
+        outcome = receive_responses(&mut receiver, &in_flight) => outcome,
+        () = send_queued(&mut sender, queue, &in_flight) => Err(ReplicaError::failed("the write was aborted")),
+        () = wait_for_timeout(shared, &in_flight) => {
             shared.replica(node).mark_suspect();
-            Err(Refusal::timed_out())
+            Err(ReplicaError::timed_out())
         }
     }
 }
@@ -65,17 +65,17 @@ pub(super) async fn feed(
 async fn send_queued(
     sender: &mut Sender,
     mut queue: mpsc::Receiver<Queued>,
-    unanswered: &Mutex<Unanswered>,
+    in_flight: &Mutex<InFlight>,
 ) {
     while let Some(queued) = queue.recv().await {
         {
-            let mut unanswered = unanswered.lock();
-            if unanswered.rooms.is_empty() {
-                unanswered.since = Instant::now();
+            let mut in_flight = in_flight.lock();
+            if in_flight.permits.is_empty() {
+                in_flight.since = Instant::now();
             }
-            unanswered.rooms.push_back(queued.room);
+            in_flight.permits.push_back(queued.permit);
         }
-        // After a failed send, the receiving half has the better reason.
+        // After a failed send, the receiving half reports the more specific error.
         if protocol::send_messages(sender, &[queued.message])
             .await
             .is_err()
@@ -86,33 +86,33 @@ async fn send_queued(
     }
 }
 
-async fn receive_answers(
+async fn receive_responses(
     receiver: &mut Receiver,
-    unanswered: &Mutex<Unanswered>,
-) -> Result<(), Refusal> {
+    in_flight: &Mutex<InFlight>,
+) -> Result<(), ReplicaError> {
     loop {
         match protocol::receive_reply(receiver).await? {
             Reply::Done => return Ok(()),
             Reply::Written(chunks) => {
-                let mut unanswered = unanswered.lock();
-                let written = unanswered.rooms.len().min(chunks as usize);
-                unanswered.rooms.drain(..written);
-                unanswered.since = Instant::now();
+                let mut in_flight = in_flight.lock();
+                let written = in_flight.permits.len().min(chunks as usize);
+                in_flight.permits.drain(..written);
+                in_flight.since = Instant::now();
             }
-            _ => return Err(Refusal::unexpected()),
+            _ => return Err(ReplicaError::unexpected()),
         }
     }
 }
 
 /// Returns when a response has been outstanding for the peer timeout. Time spent waiting for the client does not count.
-async fn wait_for_silence(shared: &Shared, unanswered: &Mutex<Unanswered>) {
+async fn wait_for_timeout(shared: &Shared, in_flight: &Mutex<InFlight>) {
     loop {
         let since = {
-            let unanswered = unanswered.lock();
-            if unanswered.rooms.is_empty() {
+            let in_flight = in_flight.lock();
+            if in_flight.permits.is_empty() {
                 Instant::now()
             } else {
-                unanswered.since
+                in_flight.since
             }
         };
         if since.elapsed() >= shared.options.peer_timeout {

@@ -29,7 +29,7 @@ const INITIAL_ANNOUNCE_DELAYS: [Duration; 3] = [
     Duration::from_millis(1100),
     Duration::from_millis(2200),
 ];
-/// Switches forget after five minutes, while routers remember for twenty.
+/// Refreshes switches' MAC tables, which expire after five minutes, while routers' ARP caches last twenty.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60);
 /// Gives the next holder time to announce itself, and in-flight responses time to be sent.
 const DELAY_BEFORE_RESETS: Duration = Duration::from_millis(500);
@@ -39,7 +39,7 @@ const DELAY_AFTER_RESETS: Duration = Duration::from_secs(1);
 const MAX_RESET_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
-pub(super) struct Holdings {
+pub(super) struct HeldAddresses {
     netlink: Netlink,
     neighbours: Arc<Neighbours>,
     drain: Duration,
@@ -55,7 +55,7 @@ struct Held {
     _announcer: AbortOnDropHandle<()>,
 }
 
-impl Holdings {
+impl HeldAddresses {
     /// Fails without CAP_NET_ADMIN and CAP_NET_RAW.
     pub(super) async fn open(drain: Duration) -> anyhow::Result<Self> {
         Ok(Self {
@@ -84,7 +84,7 @@ impl Holdings {
         // An address left behind by a killed daemon expires by itself.
         ensure!(
             self.is_held(ip) || is_draining || !is_on_machine(ip)?,
-            "the machine has the address by other means"
+            "the machine already has the address from another source"
         );
         let link = Link::for_address(ip)?;
         link.prepare(ip)?;
@@ -136,20 +136,20 @@ impl Holdings {
     }
 
     /// Releases an address and starts draining its connections. Returns false if it was not held.
-    pub(super) async fn release(&mut self, ip: IpAddr, why: &str) -> anyhow::Result<bool> {
+    pub(super) async fn release(&mut self, ip: IpAddr, reason: &str) -> anyhow::Result<bool> {
         let Some(held) = self.held.remove(&ip) else {
             return Ok(false);
         };
         let lifetime = DELAY_BEFORE_RESETS + 2 * self.drain + 2 * DELAY_AFTER_RESETS;
-        let parked = self.netlink.set(LOOPBACK, ip, lifetime).await;
+        let moved_to_loopback = self.netlink.set(LOOPBACK, ip, lifetime).await;
         self.netlink.remove(held.interface, ip).await?;
-        tracing::info!(address = %ip, "removed: {why}");
+        tracing::info!(address = %ip, "removed: {reason}");
         let netlink = self.netlink.clone();
         let drain = self.drain;
         let draining = tokio::spawn(async move {
-            let drained = async { parked.and(reset_connections(ip, drain).await) };
+            let drained = async { moved_to_loopback.and(reset_connections(ip, drain).await) };
             if let Err(error) = drained.await.and(netlink.remove(LOOPBACK, ip).await) {
-                tracing::warn!(address = %ip, %error, "idle clients may not have been told that the address has left");
+                tracing::warn!(address = %ip, %error, "cannot drain the released address; idle clients may not notice");
             }
         });
         self.draining.retain(|_, task| !task.is_finished());
@@ -170,14 +170,14 @@ impl Holdings {
             .await;
     }
 
-    pub(super) async fn release_all(&mut self, why: &str) {
-        self.release_until(Duration::MAX, why).await;
+    pub(super) async fn release_all(&mut self, reason: &str) {
+        self.release_until(Duration::MAX, reason).await;
     }
 
-    async fn release_until(&mut self, uptime: Duration, why: &str) {
+    async fn release_until(&mut self, uptime: Duration, reason: &str) {
         let due = self.held.iter().filter(|(_, held)| held.until <= uptime);
         for ip in due.map(|(ip, _)| *ip).collect::<Vec<_>>() {
-            if let Err(error) = self.release(ip, why).await {
+            if let Err(error) = self.release(ip, reason).await {
                 tracing::warn!(address = %ip, %error, "the address stays until its lifetime ends");
             }
         }

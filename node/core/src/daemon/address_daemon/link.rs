@@ -1,4 +1,4 @@
-//! Finds the interface on whose network an address lies.
+//! Finds the interface whose subnet contains an address.
 
 use std::fs;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ pub(super) struct Link {
     pub(super) name: String,
     pub(super) index: u32,
     pub(super) mac: Mac,
-    /// Names the interface to a packet socket.
+    /// The link-layer socket address, for sending on a packet socket.
     pub(super) address: LinkAddr,
 }
 
@@ -31,17 +31,17 @@ struct Subnet {
 // === impl Link ===
 
 impl Link {
-    /// Returns the interface with the smallest network around the address.
+    /// Returns the interface with the smallest subnet that contains `ip`.
     ///
     /// # Errors
     /// No such interface is up, or the address is not a valid host address on its network.
     pub(super) fn for_address(ip: IpAddr) -> anyhow::Result<Link> {
         let all = interface_addresses()?;
-        let around = all
+        let candidates = all
             .iter()
             .filter_map(|entry| Some((Subnet::of(entry)?, entry)));
-        let around = around.filter(|(subnet, _)| subnet.contains(ip));
-        let smallest = around.min_by_key(|(subnet, _)| subnet.host_bits());
+        let candidates = candidates.filter(|(subnet, _)| subnet.contains(ip));
+        let smallest = candidates.min_by_key(|(subnet, _)| subnet.host_bits());
         let (subnet, entry) = smallest.context("no interface is in the address's network")?;
         ensure!(
             !subnet.reserves(ip),
@@ -69,7 +69,7 @@ impl Link {
         })
     }
 
-    /// Keeps the interface from answering ARP for an address that lies on `lo`, and from naming it in its own requests.
+    /// Keeps the interface from answering ARP for an address on `lo`, and from using it as the sender of ARP requests.
     ///
     /// # Errors
     /// A setting is wrong and cannot be written.
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_has_its_hosts_and_reserves_its_ends() {
+    fn a_subnet_contains_its_hosts_and_reserves_network_and_broadcast_addresses() {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         let subnet = |own, mask| Subnet {
             own: ip(own),

@@ -10,7 +10,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use super::link::{Link, Mac};
 
-/// An owner answers within a few milliseconds.
+/// The number of probes to send. A host that has the address replies within a few milliseconds.
 const PROBES: usize = 3;
 const PROBE_WAIT: Duration = Duration::from_millis(50);
 
@@ -44,7 +44,7 @@ impl Neighbours {
     /// Announces that this machine holds `ip`. Announcements are repeated, so a failure is only logged.
     pub(super) fn announce(&self, link: &Link, ip: IpAddr) {
         let sent = match ip {
-            // A request, because Linux ignores replies for a second after a change.
+            // Send an ARP request, because Linux ignores replies for a second after a change.
             IpAddr::V4(ip) => self.send_arp(link, ip, ip),
             IpAddr::V6(ip) => discovery_socket().and_then(|socket| {
                 let message = discovery(ADVERTISEMENT, OVERRIDE, ip, TARGET_MAC, link.mac);
@@ -63,13 +63,13 @@ impl Neighbours {
             IpAddr::V4(ip) => {
                 let protocol = Protocol::from(i32::from(ETHERTYPE_ARP.to_be()));
                 let socket = Socket::new(Domain::PACKET, Type::RAW, Some(protocol))?;
-                let ask = || self.send_arp(link, Ipv4Addr::UNSPECIFIED, ip);
-                ask_until_answered(&socket, ask, || {
+                let send_probe = || self.send_arp(link, Ipv4Addr::UNSPECIFIED, ip);
+                probe_with_retries(&socket, send_probe, || {
                     let (length, from) = recvfrom::<LinkAddr>(socket.as_raw_fd(), &mut packet)?;
-                    let is_of_link =
+                    let is_same_interface =
                         from.is_some_and(|from| from.ifindex() == link.address.ifindex());
                     let owner = arp_owner(&packet[..length], ip)
-                        .filter(|mac| is_of_link && *mac != link.mac);
+                        .filter(|mac| is_same_interface && *mac != link.mac);
                     Ok(owner.map(mac_text))
                 })
             }
@@ -78,8 +78,8 @@ impl Neighbours {
                 let group =
                     Ipv6Addr::from_bits(SOLICITED_NODE.to_bits() | (ip.to_bits() & 0xff_ffff));
                 let message = discovery(SOLICITATION, 0, ip, SOURCE_MAC, link.mac);
-                let ask = || send_discovery(&socket, link, group, &message);
-                ask_until_answered(&socket, ask, || {
+                let send_probe = || send_discovery(&socket, link, group, &message);
+                probe_with_retries(&socket, send_probe, || {
                     let length = (&socket).read(&mut packet)?;
                     Ok(advertised_owner(&packet[..length], ip))
                 })
@@ -99,17 +99,17 @@ impl Neighbours {
     }
 }
 
-fn ask_until_answered(
+fn probe_with_retries(
     socket: &Socket,
-    ask: impl Fn() -> io::Result<()>,
+    send_probe: impl Fn() -> io::Result<()>,
     mut receive: impl FnMut() -> io::Result<Option<String>>,
 ) -> io::Result<Option<String>> {
     for _ in 0..PROBES {
-        ask()?;
-        let end = Instant::now() + PROBE_WAIT;
-        while let Some(left) = end.checked_duration_since(Instant::now()) {
+        send_probe()?;
+        let deadline = Instant::now() + PROBE_WAIT;
+        while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
             // A zero timeout would block forever.
-            socket.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
+            socket.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
             match receive() {
                 Ok(None) => {}
                 Err(error)
@@ -117,7 +117,7 @@ fn ask_until_answered(
                         error.kind(),
                         io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
                     ) => {}
-                answer => return answer,
+                result => return result,
             }
         }
     }
@@ -137,7 +137,7 @@ fn arp_request(mac: Mac, sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
     .concat()
 }
 
-/// Returns the sender of an ARP frame, if it says that it has this address.
+/// Returns the sender of an ARP frame, if its sender address is `ip`.
 fn arp_owner(frame: &[u8], ip: Ipv4Addr) -> Option<Mac> {
     let (mac, rest) = frame.get(ARP_SENDER..)?.split_first_chunk()?;
     rest.starts_with(&ip.octets()).then_some(*mac)

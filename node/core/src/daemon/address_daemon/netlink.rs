@@ -14,7 +14,7 @@ pub(super) const LOOPBACK: u32 = 1;
 pub(super) struct Netlink(Handle);
 
 impl Netlink {
-    /// Fails without the right to change addresses.
+    /// Fails without CAP_NET_ADMIN.
     pub(super) async fn open() -> io::Result<Netlink> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         tokio::spawn(connection);
@@ -32,7 +32,7 @@ impl Netlink {
         lifetime: Duration,
     ) -> io::Result<()> {
         let mut request = self.request(interface, ip).replace();
-        // Never preferred, so that the machine's own connections do not come from it.
+        // The preferred lifetime stays zero, so outgoing connections do not use the address as their source.
         let mut lifetimes = CacheInfo::default();
         lifetimes.ifa_valid = u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX);
         // Duplicate detection takes seconds, and fails permanently if the former holder is a moment late.

@@ -19,7 +19,7 @@ pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 
 /// A call of a [`roost_cluster::AddressKeeper`] method. It is encoded after its address; the response is the result.
 #[derive(Debug, Encode, Decode)]
-pub(super) enum Order {
+pub(super) enum Command {
     Check,
     Probe,
     Hold { until: Duration },
@@ -28,7 +28,7 @@ pub(super) enum Order {
     Tickle(Vec<ClientConnection>),
 }
 
-pub(super) type Addressed = (IpAddr, Order);
+pub(super) type AddressedCommand = (IpAddr, Command);
 
 pub(super) fn encode(message: &impl Encode) -> Vec<u8> {
     codec::encode(VERSION, message)

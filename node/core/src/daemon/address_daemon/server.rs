@@ -17,9 +17,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::holdings::Holdings;
+use super::holdings::HeldAddresses;
 use super::link::Link;
-use super::order::{self, Addressed, Order};
+use super::order::{self, AddressedCommand, Command};
 use super::session::{self, Request};
 use super::{sockets, tickle};
 use crate::daemon::config::AddressesConfig;
@@ -32,7 +32,7 @@ const READ_TIMEOUT: Duration = Duration::from_millis(250);
 struct Daemon {
     config: AddressesConfig,
     uid: u32,
-    holdings: Holdings,
+    holdings: HeldAddresses,
     /// The process that holds the addresses. Its descriptor is readable once the kernel has closed all its sockets, so
     /// the devices see their connections close before the addresses are removed.
     node: Option<(Pid, pipe::Receiver)>,
@@ -41,7 +41,7 @@ struct Daemon {
 /// Runs until it is signalled to stop. Connections to a released address are reset within `drain`.
 ///
 /// # Errors
-/// No network is allowed, the user is unknown, a capability is missing, or the socket cannot be made.
+/// No network is allowed, the user is unknown, a capability is missing, or the socket cannot be created.
 pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<()> {
     ensure!(
         !config.networks.is_empty(),
@@ -51,15 +51,15 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
     let user = user
         .with_context(|| format!("`addresses.user`: this machine has no user {}", config.user))?;
     let mut signals = Signals::listen()?;
-    let holdings = Holdings::open(drain)
+    let holdings = HeldAddresses::open(drain)
         .await
         .context("`roost addresses` needs CAP_NET_ADMIN and CAP_NET_RAW")?;
     let listener = listen(&config.socket, user.gid.as_raw())
         .with_context(|| format!("cannot listen at {}", config.socket.display()))?;
-    let beside = session::socket_beside(&config.socket);
-    let sessions = listen(&beside, user.gid.as_raw())
-        .with_context(|| format!("cannot listen at {}", beside.display()))?;
-    let (ordered, mut orders) = mpsc::channel::<(Pid, Request)>(1);
+    let session_path = session::socket_path(&config.socket);
+    let sessions = listen(&session_path, user.gid.as_raw())
+        .with_context(|| format!("cannot listen at {}", session_path.display()))?;
+    let (request_tx, mut request_rx) = mpsc::channel::<(Pid, Request)>(1);
     let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
     tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for requests");
     let mut daemon = Daemon {
@@ -73,14 +73,14 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
         tokio::select! {
             biased;
             () = signals.stop() => break,
-            () = ended(daemon.node.as_ref()) => {
+            () = wait_for_exit(daemon.node.as_ref()) => {
                 daemon.node = None;
                 daemon.holdings.release_all("the node has exited").await;
             }
             () = sleep(next_expiry) => daemon.holdings.release_expired().await,
-            Some((pid, request)) = orders.recv() => daemon.execute(pid, request).await,
+            Some((pid, request)) = request_rx.recv() => daemon.execute(pid, request).await,
             stream = accept(&listener) => daemon.execute_single(stream).await,
-            stream = accept(&sessions) => daemon.start_session(stream, ordered.clone()),
+            stream = accept(&sessions) => daemon.start_session(stream, request_tx.clone()),
         }
     }
     daemon
@@ -103,7 +103,7 @@ fn listen(path: &Path, group: u32) -> anyhow::Result<UnixListener> {
     }
     fs::create_dir_all(path.parent().unwrap_or(path))?;
     let listener = UnixListener::bind(path)?;
-    // Other users could fill its backlog.
+    // Restrict access, because other users could fill the listen backlog.
     chown(path, None, Some(group))
         .context("the address daemon must be in the group of the node's user")?;
     fs::set_permissions(path, Permissions::from_mode(0o660))?;
@@ -122,7 +122,7 @@ async fn accept(listener: &UnixListener) -> UnixStream {
     }
 }
 
-async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
+async fn wait_for_exit(node: Option<&(Pid, pipe::Receiver)>) {
     match node {
         Some((_, process)) => drop(process.readable().await),
         None => std::future::pending().await,
@@ -132,37 +132,37 @@ async fn ended(node: Option<&(Pid, pipe::Receiver)>) {
 impl Daemon {
     /// Starts a session. Another user's connection is closed; that node then falls back to a single request, whose
     /// response explains the refusal.
-    fn start_session(&self, stream: UnixStream, ordered: mpsc::Sender<(Pid, Request)>) {
+    fn start_session(&self, stream: UnixStream, request_tx: mpsc::Sender<(Pid, Request)>) {
         let Ok(pid) = self.authorize(&stream) else {
             return;
         };
         tokio::spawn(session::serve(stream, move |request| {
-            let ordered = ordered.clone();
-            async move { drop(ordered.send((pid, request)).await) }
+            let request_tx = request_tx.clone();
+            async move { drop(request_tx.send((pid, request)).await) }
         }));
     }
 
     /// Executes a request that has its own connection.
     async fn execute_single(&mut self, mut stream: UnixStream) {
-        let (reply, answered) = oneshot::channel();
+        let (reply, response_rx) = oneshot::channel();
         match self.authorize(&stream) {
             Ok(pid) => {
-                if let Ok(Ok(order)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
-                    self.execute(pid, (order, reply)).await;
+                if let Ok(Ok(bytes)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
+                    self.execute(pid, (bytes, reply)).await;
                 }
             }
-            Err(error) => answer(reply, async { Err::<(), _>(error) }),
+            Err(error) => respond(reply, async { Err::<(), _>(error) }),
         }
         tokio::spawn(async move {
-            if let Ok(answer) = answered.await {
-                let _ = order::send(&mut stream, &answer).await;
+            if let Ok(response) = response_rx.await {
+                let _ = order::send(&mut stream, &response).await;
             }
         });
     }
 
     /// Executes a request. Address changes finish before the next request is read; other work runs concurrently.
-    async fn execute(&mut self, pid: Pid, (order, reply): Request) {
-        let Ok((ip, order)) = order::decode::<Addressed>(&order) else {
+    async fn execute(&mut self, pid: Pid, (bytes, reply): Request) {
+        let Ok((ip, command)) = order::decode::<AddressedCommand>(&bytes) else {
             return;
         };
         if !self
@@ -172,31 +172,31 @@ impl Daemon {
             .any(|network| network.contains(ip))
         {
             let refusal = async { bail!("the address is outside of its `addresses.networks`") };
-            return answer::<()>(reply, refusal);
+            return respond::<()>(reply, refusal);
         }
-        match order {
-            Order::Hold { until } => {
+        match command {
+            Command::Hold { until } => {
                 let held = self.hold(ip, until, pid).await;
-                answer(reply, async { held });
+                respond(reply, async { held });
             }
-            Order::Release => {
+            Command::Release => {
                 let released = self.holdings.release(ip, "the node releases it").await;
-                answer(reply, async { released });
+                respond(reply, async { released });
             }
-            Order::Check => {
+            Command::Check => {
                 let checked = self.holdings.check(ip).map(drop);
-                answer(reply, async { checked });
+                respond(reply, async { checked });
             }
-            Order::Probe => {
+            Command::Probe => {
                 let neighbours = self.holdings.neighbours();
                 let probe = move || {
                     neighbours
                         .probe(&Link::for_address(ip)?, ip)
                         .context("cannot probe")
                 };
-                answer(reply, async { spawn_blocking(probe).await? });
+                respond(reply, async { spawn_blocking(probe).await? });
             }
-            Order::Connections => answer(reply, async move {
+            Command::Connections => respond(reply, async move {
                 let sockets = spawn_blocking(move || sockets::list(ip)).await??;
                 Ok(sockets
                     .iter()
@@ -204,9 +204,9 @@ impl Daemon {
                     .map(sockets::TcpSocket::connection)
                     .collect::<Vec<_>>())
             }),
-            Order::Tickle(connections) => {
+            Command::Tickle(connections) => {
                 let is_held = self.holdings.is_held(ip);
-                answer(reply, async move {
+                respond(reply, async move {
                     ensure!(is_held, "the address is not held");
                     Ok(tickle::start(ip, connections)?)
                 });
@@ -232,14 +232,14 @@ impl Daemon {
         if self.node.as_ref().is_none_or(|(known, _)| *known != pid) {
             let process =
                 pidfd_open(pid, PidfdFlags::empty()).context("cannot watch the node's process")?;
-            // It is only polled, never read, so it can stand in for a pipe.
+            // The pidfd is only polled, never read, so it can stand in for a pipe.
             self.node = Some((pid, pipe::Receiver::from_owned_fd_unchecked(process)?));
         }
         self.holdings.hold(ip, until).await
     }
 }
 
-fn answer<T: Encode + Send + Sync>(
+fn respond<T: Encode + Send + Sync>(
     reply: oneshot::Sender<Vec<u8>>,
     work: impl Future<Output = anyhow::Result<T>> + Send + 'static,
 ) {

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::order::MAX_BYTES;
 
 /// The capacity of the write queue. Senders wait when it is full.
-const QUEUE: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 
 /// An encoded request, and the channel for its encoded response.
 pub(super) type Request = (Vec<u8>, oneshot::Sender<Vec<u8>>);
@@ -26,32 +26,32 @@ pub(super) type Request = (Vec<u8>, oneshot::Sender<Vec<u8>>);
 pub(super) struct Session(mpsc::Sender<Request>);
 
 /// Returns the path of the session socket, next to the socket for single requests.
-pub(super) fn socket_beside(socket: &Path) -> PathBuf {
+pub(super) fn socket_path(socket: &Path) -> PathBuf {
     socket.with_added_extension("2")
 }
 
 impl Session {
     pub(super) fn start(mut stream: UnixStream) -> Self {
-        let (session, mut requests) = mpsc::channel::<Request>(QUEUE);
+        let (session, mut requests) = mpsc::channel::<Request>(QUEUE_CAPACITY);
         tokio::spawn(async move {
             let (mut reader, mut writer) = stream.split();
-            let waiting = Mutex::new(HashMap::<u64, oneshot::Sender<Vec<u8>>>::new());
+            let pending = Mutex::new(HashMap::<u64, oneshot::Sender<Vec<u8>>>::new());
             let write = async {
                 let mut number = 0;
-                while let Some((order, reply)) = requests.recv().await {
+                while let Some((request, reply)) = requests.recv().await {
                     // Skip a request that timed out in the queue.
                     if !reply.is_closed() {
                         number += 1;
-                        waiting.lock().insert(number, reply);
-                        write_frame(&mut writer, number, &order).await?;
+                        pending.lock().insert(number, reply);
+                        write_frame(&mut writer, number, &request).await?;
                     }
                 }
                 io::Result::Ok(())
             };
             let read = async {
-                while let Ok((number, answer)) = read_frame(&mut reader).await {
-                    if let Some(reply) = waiting.lock().remove(&number) {
-                        let _ = reply.send(answer);
+                while let Ok((number, response)) = read_frame(&mut reader).await {
+                    if let Some(reply) = pending.lock().remove(&number) {
+                        let _ = reply.send(response);
                     }
                 }
             };
@@ -64,15 +64,15 @@ impl Session {
         Session(session)
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.0.is_closed()
     }
 
     /// Sends a request and returns its response, or `None` if the session ends first.
-    pub(super) async fn ask(&self, order: Vec<u8>) -> Option<Vec<u8>> {
-        let (reply, answer) = oneshot::channel();
-        self.0.send((order, reply)).await.ok()?;
-        answer.await.ok()
+    pub(super) async fn call(&self, request: Vec<u8>) -> Option<Vec<u8>> {
+        let (reply, response) = oneshot::channel();
+        self.0.send((request, reply)).await.ok()?;
+        response.await.ok()
     }
 }
 
@@ -82,23 +82,23 @@ where
     F: Future<Output = ()>,
 {
     let (mut reader, mut writer) = stream.split();
-    let (answered, mut answers) = mpsc::channel::<(u64, Vec<u8>)>(QUEUE);
+    let (response_tx, mut response_rx) = mpsc::channel::<(u64, Vec<u8>)>(QUEUE_CAPACITY);
     let read = async {
-        while let Ok((number, order)) = read_frame(&mut reader).await {
-            let (reply, answer) = oneshot::channel();
-            execute((order, reply)).await;
-            let answered = answered.clone();
+        while let Ok((number, request)) = read_frame(&mut reader).await {
+            let (reply, response) = oneshot::channel();
+            execute((request, reply)).await;
+            let response_tx = response_tx.clone();
             tokio::spawn(async move {
                 // A request that cannot be decoded gets an empty response.
-                let _ = answered
-                    .send((number, answer.await.unwrap_or_default()))
+                let _ = response_tx
+                    .send((number, response.await.unwrap_or_default()))
                     .await;
             });
         }
     };
     let write = async {
-        while let Some((number, answer)) = answers.recv().await {
-            write_frame(&mut writer, number, &answer).await?;
+        while let Some((number, response)) = response_rx.recv().await {
+            write_frame(&mut writer, number, &response).await?;
         }
         io::Result::Ok(())
     };
@@ -131,27 +131,27 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_request_blocks_no_other_and_gets_its_own_response() {
-        let (near, far) = UnixStream::pair().unwrap();
-        let (obeyed, mut orders) = mpsc::channel(QUEUE);
-        let daemon = tokio::spawn(serve(far, move |request| {
-            let obeyed = obeyed.clone();
-            async move { obeyed.send(request).await.unwrap() }
+        let (client, server) = UnixStream::pair().unwrap();
+        let (request_tx, mut request_rx) = mpsc::channel(QUEUE_CAPACITY);
+        let daemon = tokio::spawn(serve(server, move |request| {
+            let request_tx = request_tx.clone();
+            async move { request_tx.send(request).await.unwrap() }
         }));
-        let session = Session::start(near);
-        let ask = |order: &'static [u8]| {
+        let session = Session::start(client);
+        let call = |request: &'static [u8]| {
             let session = session.clone();
-            tokio::spawn(async move { session.ask(order.to_vec()).await })
+            tokio::spawn(async move { session.call(request.to_vec()).await })
         };
-        let probe = ask(b"probe");
-        let (_, slow) = orders.recv().await.unwrap();
-        let hold = ask(b"hold");
-        let (order, quick) = orders.recv().await.unwrap();
-        quick.send(order).unwrap();
+        let probe = call(b"probe");
+        let (_, slow) = request_rx.recv().await.unwrap();
+        let hold = call(b"hold");
+        let (request, quick) = request_rx.recv().await.unwrap();
+        quick.send(request).unwrap();
         assert_eq!(hold.await.unwrap().unwrap(), b"hold");
         slow.send(b"nobody".to_vec()).unwrap();
         assert_eq!(probe.await.unwrap().unwrap(), b"nobody");
 
         daemon.abort();
-        assert_eq!(ask(b"hold").await.unwrap(), None);
+        assert_eq!(call(b"hold").await.unwrap(), None);
     }
 }

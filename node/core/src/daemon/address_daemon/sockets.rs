@@ -12,10 +12,10 @@ const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
 /// The bit of `TCP_ESTABLISHED` in a set of states.
 const ESTABLISHED: u32 = 1 << 1;
-/// `struct nlmsghdr`.
-const HEADER: usize = 16;
+/// The size of `struct nlmsghdr`.
+const HEADER_BYTES: usize = 16;
 /// The largest datagram that the kernel sends.
-const DATAGRAM: usize = 32 << 10;
+const MAX_DATAGRAM_BYTES: usize = 32 << 10;
 
 /// One socket of this machine.
 #[derive(Debug, Clone, Copy)]
@@ -33,18 +33,19 @@ impl TcpSocket {
         }
     }
 
-    fn port_at(&self, at: usize) -> u16 {
-        u16::from_be_bytes([self.id[at], self.id[at + 1]])
+    fn port_at(&self, offset: usize) -> u16 {
+        u16::from_be_bytes([self.id[offset], self.id[offset + 1]])
     }
 
-    fn address_at(&self, at: usize) -> IpAddr {
+    fn address_at(&self, offset: usize) -> IpAddr {
         match i32::from(self.family) {
-            AF_INET => IpAddr::from(std::array::from_fn::<u8, 4, _>(|n| self.id[at + n])),
-            _ => IpAddr::from(std::array::from_fn::<u8, 16, _>(|n| self.id[at + n])).to_canonical(),
+            AF_INET => IpAddr::from(std::array::from_fn::<u8, 4, _>(|n| self.id[offset + n])),
+            _ => IpAddr::from(std::array::from_fn::<u8, 16, _>(|n| self.id[offset + n]))
+                .to_canonical(),
         }
     }
 
-    /// A message with `struct inet_diag_req_v2`.
+    /// Builds a netlink message with a `struct inet_diag_req_v2`.
     fn request(&self, kind: u16, flags: u16) -> Vec<u8> {
         let body = [
             &[self.family, IPPROTO_TCP as u8, 0, 0][..],
@@ -52,7 +53,7 @@ impl TcpSocket {
             &self.id,
         ]
         .concat();
-        let length = (HEADER + body.len()) as u32;
+        let length = (HEADER_BYTES + body.len()) as u32;
         [
             &length.to_ne_bytes()[..],
             &kind.to_ne_bytes(),
@@ -114,16 +115,22 @@ fn open() -> io::Result<Socket> {
     )
 }
 
-/// Sends `request` and passes each response body to `each`, until the final message with an error number or 0.
-fn exchange(mut netlink: &Socket, request: &[u8], mut each: impl FnMut(&[u8])) -> io::Result<()> {
+/// Sends `request` and passes each response body to `on_response`, until the final message with an error number or 0.
+fn exchange(
+    mut netlink: &Socket,
+    request: &[u8],
+    mut on_response: impl FnMut(&[u8]),
+) -> io::Result<()> {
     netlink.send(request)?;
-    let mut datagram = [0; DATAGRAM];
+    let mut datagram = [0; MAX_DATAGRAM_BYTES];
     loop {
         let length = netlink.read(&mut datagram)?;
         let mut rest = &datagram[..length];
         while let [a, b, c, d, low, high, ..] = *rest {
             let length = u32::from_ne_bytes([a, b, c, d]) as usize;
-            let body = rest.get(HEADER..length).ok_or(io::ErrorKind::InvalidData)?;
+            let body = rest
+                .get(HEADER_BYTES..length)
+                .ok_or(io::ErrorKind::InvalidData)?;
             if let NLMSG_DONE | NLMSG_ERROR = u16::from_ne_bytes([low, high]) {
                 return match body
                     .first_chunk()
@@ -133,7 +140,7 @@ fn exchange(mut netlink: &Socket, request: &[u8], mut each: impl FnMut(&[u8])) -
                     code => Err(io::Error::from_raw_os_error(-code)),
                 };
             }
-            each(body);
+            on_response(body);
             rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
         }
     }

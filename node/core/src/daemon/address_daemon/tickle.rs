@@ -14,14 +14,14 @@ use tokio::time::sleep;
 /// The size of a burst, and the pause after it: 10,000 a second.
 const BURST: usize = 100;
 const BURST_INTERVAL: Duration = Duration::from_millis(10);
-/// All are sent again after the second announcement, in case the first was lost.
+/// The ACKs are sent again after the second announcement, in case the first was lost.
 const REPEAT_DELAY: Duration = Duration::from_millis(1200);
 
 /// Sends the tickles from an address that this machine holds, in a task of its own.
 pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Result<()> {
-    let own = SocketAddr::new(ip, 0);
-    let socket = Socket::new(Domain::for_address(own), Type::RAW, Some(Protocol::TCP))?;
-    socket.bind(&own.into())?;
+    let local = SocketAddr::new(ip, 0);
+    let socket = Socket::new(Domain::for_address(local), Type::RAW, Some(Protocol::TCP))?;
+    socket.bind(&local.into())?;
     socket.set_nonblocking(true)?;
     tokio::spawn(async move {
         for pause in [Duration::ZERO, REPEAT_DELAY] {
@@ -29,7 +29,7 @@ pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Resul
             for burst in connections.chunks(BURST) {
                 for connection in burst {
                     let peer = SocketAddr::new(connection.peer.ip(), 0);
-                    // A client that cannot be reached finds out by its keep-alive.
+                    // An unreachable client detects the lost connection through its keep-alive.
                     let _ = socket.send_to(&bare_ack(ip, *connection), &peer.into());
                 }
                 sleep(BURST_INTERVAL).await;
@@ -39,8 +39,8 @@ pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Resul
     Ok(())
 }
 
-/// A TCP header with sequence and acknowledgement number 0 (RFC 9293, 3.1).
-fn bare_ack(own: IpAddr, ClientConnection { peer, port }: ClientConnection) -> Vec<u8> {
+/// Builds a TCP header with sequence and acknowledgement number 0 (RFC 9293, 3.1).
+fn bare_ack(local: IpAddr, ClientConnection { peer, port }: ClientConnection) -> Vec<u8> {
     const FIVE_WORDS_AND_ACK: [u8; 2] = [5 << 4, 0x10];
     const WINDOW: [u8; 2] = [0x04, 0];
     const CHECKSUM: usize = 16;
@@ -48,7 +48,7 @@ fn bare_ack(own: IpAddr, ClientConnection { peer, port }: ClientConnection) -> V
     let mut header = [&ports[..], &[0; 8], &FIVE_WORDS_AND_ACK, &WINDOW, &[0; 4]].concat();
     // The pseudo headers of both families reduce to the addresses, the protocol and the length.
     let summed = [
-        octets(own),
+        octets(local),
         octets(peer.ip()),
         vec![0, 6, 0, header.len() as u8],
         header.clone(),
@@ -65,7 +65,7 @@ fn octets(ip: IpAddr) -> Vec<u8> {
     }
 }
 
-/// RFC 1071, for an even number of bytes.
+/// Computes the Internet checksum (RFC 1071) of an even number of bytes.
 fn checksum(bytes: &[u8]) -> u16 {
     let words = bytes
         .as_chunks()

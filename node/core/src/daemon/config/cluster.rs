@@ -6,7 +6,7 @@ use roost_cluster::ClusterSettings;
 
 use super::ConfigError;
 
-/// Without an advertised address, peers dial the one in their list.
+/// Defaults the advertised address to the node's own entry in `peers`.
 pub(super) fn complete(config: &mut ClusterSettings) {
     if config.advertise.is_none() {
         let own = config.peers.iter().find(|peer| peer.id == config.node_id);
@@ -54,7 +54,7 @@ pub(super) fn validate(config: &ClusterSettings) -> Result<(), ConfigError> {
     }
 }
 
-/// `host:port`, where the host may be a name, an IPv4 or a bracketed IPv6 address.
+/// Returns whether `address` is `host:port`, where the host may be a name, an IPv4 or a bracketed IPv6 address.
 pub fn is_host_and_port(address: &str) -> bool {
     match address.rsplit_once(':') {
         Some((host, port)) => {

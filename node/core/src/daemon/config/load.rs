@@ -84,15 +84,15 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
             figment = figment.merge(Serialized::default(&problem.path.join("."), text));
             continue;
         }
-        let alone = problem.value.as_ref().filter(|value| {
-            let wants_a_list = |wanted: &str| wanted.starts_with("a sequence");
-            matches!(&problem.kind, Kind::InvalidType(_, wanted) if wants_a_list(wanted))
+        let single_value = problem.value.as_ref().filter(|value| {
+            let expects_list = |expected: &str| expected.starts_with("a sequence");
+            matches!(&problem.kind, Kind::InvalidType(_, expected) if expects_list(expected))
                 && !matches!(value, Value::Array(..))
         });
-        let Some(alone) = alone else {
+        let Some(single_value) = single_value else {
             return Err(problem.into_error(file));
         };
-        let list = match alone {
+        let list = match single_value {
             Value::String(_, text) => text
                 .split(',')
                 .map(|part| Value::from(part.trim()))
@@ -103,10 +103,11 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
     }
 }
 
-/// Returns the text of an environment variable that was taken for a number or a boolean where a string is required.
+/// Returns the text of an environment variable that was parsed as a number or a boolean where a string is required.
 fn text_of_variable(problem: &Problem) -> Option<String> {
-    let wants_text = matches!(&problem.kind, Kind::InvalidType(_, wanted) if wanted == "a string");
-    if !wants_text || !matches!(problem.value, Some(Value::Num(..) | Value::Bool(..))) {
+    let expects_string =
+        matches!(&problem.kind, Kind::InvalidType(_, expected) if expected == "a string");
+    if !expects_string || !matches!(problem.value, Some(Value::Num(..) | Value::Bool(..))) {
         return None;
     }
     std::env::var(variables::of(&problem.path.join("."))?).ok()

@@ -118,46 +118,48 @@ pub fn directives(filter: &str) -> Result<String, String> {
 }
 
 fn directive(text: &str) -> Result<String, String> {
-    let no_level = |word: &str, or: &str| {
-        let meant = match nearest(word, LEVELS.map(|(name, _)| name), Reach::Related) {
-            Some(meant) => format!("did you mean `{meant}`?"),
+    let unknown_level = |word: &str, alternative: &str| {
+        let suggestion = match nearest(word, LEVELS.map(|(name, _)| name), Reach::Related) {
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None => "the levels are off, error, warn, info, debug and trace".to_owned(),
         };
-        format!("has `{word}`, which is not a level{or}; {meant}")
+        format!("has `{word}`, which is not a level{alternative}; {suggestion}")
     };
     let Some((target, word)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level.to_owned()),
-            None if TARGETS.contains(&part(text)) || text.contains("::") => Ok(text.to_owned()),
-            None => Err(no_level(text, " or a part of Roost")),
+            None if TARGETS.contains(&crate_name(text)) || text.contains("::") => {
+                Ok(text.to_owned())
+            }
+            None => Err(unknown_level(text, " or a part of Roost")),
         };
     };
     let target = target.trim();
     let word = word.trim();
-    let level = level(word).ok_or_else(|| no_level(word, ""))?;
-    let part = part(target);
+    let level = level(word).ok_or_else(|| unknown_level(word, ""))?;
+    let part = crate_name(target);
     if part.starts_with("roost") && !TARGETS.contains(&part) {
-        let meant = nearest(part, TARGETS, Reach::Related).unwrap_or("roost");
+        let suggestion = nearest(part, TARGETS, Reach::Related).unwrap_or("roost");
         return Err(format!(
-            "has `{part}`, which is not a part of Roost; did you mean `{meant}`?"
+            "has `{part}`, which is not a part of Roost; did you mean `{suggestion}`?"
         ));
     }
     Ok(format!("{target}={level}"))
 }
 
 /// Returns the crate name of a module path.
-fn part(target: &str) -> &str {
+fn crate_name(target: &str) -> &str {
     target.split_once("::").map_or(target, |(part, _)| part)
 }
 
 fn level(word: &str) -> Option<&'static str> {
     let mut levels = LEVELS.iter();
     let word = word.to_ascii_lowercase();
-    let number = ["off", "error", "warn", "info", "debug", "trace"];
+    let by_number = ["off", "error", "warn", "info", "debug", "trace"];
     levels
         .find(|(name, _)| *name == word)
         .map(|(_, level)| *level)
-        .or_else(|| number.get(word.parse::<usize>().ok()?).copied())
+        .or_else(|| by_number.get(word.parse::<usize>().ok()?).copied())
 }
 
 #[cfg(test)]
@@ -165,8 +167,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_taken_as_people_write_them() {
-        for (written, read) in [
+    fn common_level_names_are_normalized() {
+        for (input, expected) in [
             ("warning", "warn"),
             ("WARNING", "warn"),
             ("Info, roost_mqtt = DEBUG", "info,roost_mqtt=debug"),
@@ -177,13 +179,13 @@ mod tests {
             ("info,hyper=warn", "info,hyper=warn"),
             (FILTER, FILTER),
         ] {
-            assert_eq!(directives(written).as_deref(), Ok(read));
+            assert_eq!(directives(input).as_deref(), Ok(expected));
         }
     }
 
     #[test]
-    fn what_would_switch_the_log_off_by_accident_is_refused() {
-        for (written, meant) in [
+    fn a_typo_that_would_disable_logging_is_rejected() {
+        for (input, suggestion) in [
             ("dbug", "did you mean `debug`?"),
             ("wran", "did you mean `warn`?"),
             ("everything", "the levels are"),
@@ -191,8 +193,8 @@ mod tests {
             ("info,roost_mqt=debug", "did you mean `roost_mqtt`?"),
             ("a=b=c", "not a level"),
         ] {
-            let refused = directives(written).unwrap_err();
-            assert!(refused.contains(meant), "{written}: {refused}");
+            let error = directives(input).unwrap_err();
+            assert!(error.contains(suggestion), "{input}: {error}");
         }
     }
 }

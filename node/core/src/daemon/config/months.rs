@@ -9,16 +9,16 @@ use roost_model::duration::{self, InvalidDuration};
 use super::{ConfigError, NodeConfig, variables};
 
 /// # Errors
-/// The first duration that has an `M`.
+/// A duration has the unit `M`. Only the first one is reported.
 pub(super) fn refuse(
     figment: &Figment,
     config: &NodeConfig,
     file: &Path,
 ) -> Result<(), ConfigError> {
-    let (Ok(written), Ok(read)) = (figment.find_value(""), toml::Value::try_from(config)) else {
+    let (Ok(raw), Ok(parsed)) = (figment.find_value(""), toml::Value::try_from(config)) else {
         return Ok(());
     };
-    let Some((path, text)) = find(&written, &read) else {
+    let Some((path, text)) = find(&raw, &parsed) else {
         return Ok(());
     };
     let Err(reason) = duration::parse(text) else {
@@ -32,22 +32,22 @@ pub(super) fn refuse(
 }
 
 /// Finds a string with the unit `M` that was parsed as a duration, as shown by its different serialized form.
-fn find<'a>(written: &'a Value, read: &toml::Value) -> Option<(Vec<&'a str>, &'a str)> {
-    match (written, read) {
-        (Value::Dict(_, members), toml::Value::Table(read)) => {
-            members.iter().find_map(|(name, written)| {
-                let (mut path, text) = find(written, read.get(name)?)?;
+fn find<'a>(raw: &'a Value, parsed: &toml::Value) -> Option<(Vec<&'a str>, &'a str)> {
+    match (raw, parsed) {
+        (Value::Dict(_, fields), toml::Value::Table(parsed)) => {
+            fields.iter().find_map(|(name, raw)| {
+                let (mut path, text) = find(raw, parsed.get(name)?)?;
                 path.insert(0, name);
                 Some((path, text))
             })
         }
-        (Value::String(_, text), toml::Value::String(read)) => {
-            let is_duration = duration::parse(read).is_ok();
+        (Value::String(_, text), toml::Value::String(parsed)) => {
+            let is_duration = duration::parse(parsed).is_ok();
             let is_ambiguous = matches!(
                 duration::parse(text),
                 Err(InvalidDuration::Ambiguous { .. })
             );
-            (is_ambiguous && read != text && is_duration).then_some((Vec::new(), text))
+            (is_ambiguous && parsed != text && is_duration).then_some((Vec::new(), text))
         }
         _ => None,
     }

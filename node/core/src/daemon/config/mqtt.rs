@@ -1,4 +1,4 @@
-//! `[mqtt]`: the fields of the released [`MqttConfig`], which can gain none, and the settings that came later.
+//! `[mqtt]`: the fields of the released [`MqttConfig`], which cannot be extended, plus newer settings.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ pub struct MqttSection {
 }
 
 impl MqttSection {
-    /// Returns the settings as the listener takes them.
+    /// Converts the section into the listener's configuration and options.
     pub(crate) fn for_listener(&self) -> (MqttConfig, ServeOptions) {
         let config = MqttConfig {
             listen: self.listen.clone(),

@@ -10,7 +10,7 @@ use roost_model::nearest::{Reach, nearest};
 
 use super::{ConfigError, variables};
 
-/// An error with the value that it is about.
+/// A deserialization error and the offending value.
 pub(super) struct Problem {
     /// The key path of the value.
     pub(super) path: Vec<String>,
@@ -26,11 +26,11 @@ impl Problem {
             .next()
             .unwrap_or_else(|| Error::from("it is not understood".to_owned()));
         let mut path = error.path;
-        let whole = figment.find_value("").ok();
-        let mut value = whole.as_ref();
+        let root = figment.find_value("").ok();
+        let mut value = root.as_ref();
         for name in &path {
             value = value.and_then(|value| match value {
-                Value::Dict(_, members) => members.get(name),
+                Value::Dict(_, fields) => fields.get(name),
                 Value::Array(_, items) => items.get(name.parse::<usize>().ok()?),
                 _ => None,
             });
@@ -59,21 +59,21 @@ impl Problem {
         let place = variables::of(&key).unwrap_or_else(|| file.display().to_string());
         ConfigError::Unreadable {
             place,
-            problem: format!("{key} {}", self.sentence()).trim().to_owned(),
+            problem: format!("{key} {}", self.message()).trim().to_owned(),
         }
     }
 
-    fn sentence(&self) -> String {
+    fn message(&self) -> String {
         let value = || match &self.value {
             Some(Value::String(_, text)) => format!("`{text}`"),
-            Some(value) => actual(&value.to_actual()),
+            Some(value) => describe_actual(&value.to_actual()),
             None => "its value".to_owned(),
         };
         match &self.kind {
             Kind::UnknownField(name, known) => {
                 let known: Vec<&str> = known.to_vec();
                 match nearest(name, known.iter().copied(), Reach::Related) {
-                    Some(meant) => format!("is not a setting; did you mean `{meant}`?"),
+                    Some(suggestion) => format!("is not a setting; did you mean `{suggestion}`?"),
                     None => format!("is not a setting; there are {}", known.join(", ")),
                 }
             }
@@ -82,17 +82,18 @@ impl Problem {
             Kind::UnknownVariant(name, known) => {
                 format!("cannot be `{name}`; it is one of {}", known.join(", "))
             }
-            Kind::InvalidType(found, wanted) | Kind::InvalidValue(found, wanted) => {
-                if wanted == "a duration"
-                    && let Some(Err(reason)) = written(found).map(|text| duration::parse(&text))
+            Kind::InvalidType(found, expected) | Kind::InvalidValue(found, expected) => {
+                if expected == "a duration"
+                    && let Some(Err(reason)) =
+                        literal_text(found).map(|text| duration::parse(&text))
                 {
                     return format!("is wrong: {reason}");
                 }
                 let found = match found {
                     Actual::Str(text) => format!("`{text}`"),
-                    found => actual(found),
+                    found => describe_actual(found),
                 };
-                format!("is {found}, and should be {}", expected(wanted))
+                format!("is {found}, and should be {}", describe_expected(expected))
             }
             Kind::Message(reason) if reason.contains("socket address") => format!(
                 "is {}, which is not an IP address with a port; write for example 0.0.0.0:8883 or [::]:8883",
@@ -108,21 +109,24 @@ impl Problem {
                     format!("is {value}, which is wrong: {reason}")
                 }
             }
-            Kind::InvalidLength(length, wanted) => {
-                format!("has {length} parts, and should have {}", expected(wanted))
+            Kind::InvalidLength(length, expected) => {
+                format!(
+                    "has {length} parts, and should have {}",
+                    describe_expected(expected)
+                )
             }
             Kind::ISizeOutOfRange(_) | Kind::USizeOutOfRange(_) => {
                 "is too large a number".to_owned()
             }
             Kind::Unsupported(found) | Kind::UnsupportedKey(found, _) => {
-                format!("cannot be {}", actual(found))
+                format!("cannot be {}", describe_actual(found))
             }
         }
     }
 }
 
 /// Returns a string or number as it is written in the file.
-fn written(found: &Actual) -> Option<String> {
+fn literal_text(found: &Actual) -> Option<String> {
     match found {
         Actual::Str(text) => Some(text.clone()),
         Actual::Unsigned(number) => Some(number.to_string()),
@@ -133,7 +137,7 @@ fn written(found: &Actual) -> Option<String> {
 }
 
 /// Describes a value without Rust type names.
-fn actual(found: &Actual) -> String {
+fn describe_actual(found: &Actual) -> String {
     match found {
         Actual::Bool(value) => value.to_string(),
         Actual::Unsigned(value) => format!("the number {value}"),
@@ -148,8 +152,8 @@ fn actual(found: &Actual) -> String {
 }
 
 /// Describes the expected type in the terms of the file.
-fn expected(wanted: &str) -> String {
-    let word = match wanted {
+fn describe_expected(expected: &str) -> String {
+    let word = match expected {
         "u8" => "a whole number from 0 to 255",
         "u16" => "a whole number from 0 to 65535",
         "u32" | "u64" | "usize" | "u128" => "a whole number from 0",
@@ -161,9 +165,9 @@ fn expected(wanted: &str) -> String {
         "a duration" => "a duration such as \"90s\", \"30min\" or \"7days\"",
         "a map" => "a table",
         "socket address" => "an IP address with a port, for example \"0.0.0.0:8883\"",
-        wanted if wanted.starts_with("a sequence") => "a list",
-        wanted if wanted.starts_with("struct ") => "a table",
-        wanted => wanted,
+        expected if expected.starts_with("a sequence") => "a list",
+        expected if expected.starts_with("struct ") => "a table",
+        expected => expected,
     };
     word.to_owned()
 }

@@ -42,15 +42,15 @@ fn a_node_with_data_may_list_itself_without_a_file_of_policies() {
         .replace("policies_file = ", "# policies_file = ")
         .replace("\"/var/lib/roost\"", "\"data\"");
     with_file(&toml, |jail, file| {
-        let refused = NodeConfig::load(file).unwrap_err().to_string();
-        assert!(refused.contains("must not list itself"), "{refused}");
+        let error = NodeConfig::load(file).unwrap_err().to_string();
+        assert!(error.contains("must not list itself"), "{error}");
         jail.create_dir("data/state").unwrap();
         NodeConfig::load(file).unwrap();
     });
 }
 
 #[test]
-fn the_example_loads_and_paths_start_at_its_folder() {
+fn the_example_loads_with_paths_relative_to_its_folder() {
     with_file(EXAMPLE, |jail, file| {
         let config = NodeConfig::load(file).unwrap();
         assert_eq!(config.cluster.node_id, 1);
@@ -93,7 +93,7 @@ fn printed_without_folder(jail: &Jail, file: &Path) -> String {
 }
 
 #[test]
-fn what_is_printed_loads_as_the_same_configuration() {
+fn the_printed_configuration_round_trips() {
     with_file(EXAMPLE, |jail, file| {
         let printed = NodeConfig::load(file).unwrap().to_toml().unwrap();
         jail.create_file("printed.toml", &printed).unwrap();
@@ -157,7 +157,7 @@ fn an_unknown_key_is_an_error_that_names_it() {
 
 #[test]
 fn a_hub_has_1_to_128_partitions() {
-    for (partitions, fits) in [
+    for (partitions, is_valid) in [
         (0, false),
         (1, true),
         (MAX_PARTITIONS, true),
@@ -168,7 +168,7 @@ fn a_hub_has_1_to_128_partitions() {
             &EXAMPLE.replacen("# partitions = 4", &line, 1),
             |_, file| {
                 let loaded = NodeConfig::load(file);
-                assert_eq!(loaded.is_ok(), fits, "{partitions}");
+                assert_eq!(loaded.is_ok(), is_valid, "{partitions}");
             },
         );
     }
@@ -223,7 +223,7 @@ fn a_node_outside_the_founding_list_needs_an_address_of_its_own() {
 }
 
 #[test]
-fn a_missing_file_is_an_error_that_says_where_to_start() {
+fn the_error_for_a_missing_file_suggests_the_example() {
     let error = NodeConfig::load(Path::new("/no/such/node.toml"))
         .unwrap_err()
         .to_string();
@@ -247,18 +247,18 @@ fn addresses_are_host_and_port() {
 }
 
 /// Returns the error for the example with `from` replaced by `to`.
-fn complaint(from: &str, to: &str) -> String {
+fn load_error(from: &str, to: &str) -> String {
     assert!(EXAMPLE.contains(from), "{from}");
-    let mut told = String::new();
+    let mut error = String::new();
     with_file(&EXAMPLE.replacen(from, to, 1), |_, file| {
-        told = NodeConfig::load(file).unwrap_err().to_string();
+        error = NodeConfig::load(file).unwrap_err().to_string();
     });
-    told
+    error
 }
 
 #[test]
-fn errors_are_in_the_words_of_the_file() {
-    for (from, to, words) in [
+fn errors_use_setting_names_and_no_rust_types() {
+    for (from, to, expected) in [
         (
             "\"0.0.0.0:7600\"",
             "\"localhost:7600\"",
@@ -286,17 +286,17 @@ fn errors_are_in_the_words_of_the_file() {
         ),
         ("node_id = 1 ", "", "cluster lacks `node_id`"),
     ] {
-        let told = complaint(from, to);
-        assert!(told.contains(words), "{told}");
-        assert!(told.contains("node.toml: "), "{told}");
+        let error = load_error(from, to);
+        assert!(error.contains(expected), "{error}");
+        assert!(error.contains("node.toml: "), "{error}");
         for jargon in ["default.", "sequence", "usize", "TOML source"] {
-            assert!(!told.contains(jargon), "{told}");
+            assert!(!error.contains(jargon), "{error}");
         }
     }
     with_file(EXAMPLE, |jail, file| {
         jail.set_env("ROOST_CLUSTER__LISTEN", "everywhere");
-        let told = NodeConfig::load(file).unwrap_err().to_string();
-        assert!(told.starts_with("ROOST_CLUSTER__LISTEN: "), "{told}");
+        let error = NodeConfig::load(file).unwrap_err().to_string();
+        assert!(error.starts_with("ROOST_CLUSTER__LISTEN: "), "{error}");
     });
 }
 
@@ -322,7 +322,7 @@ fn a_single_value_is_accepted_for_a_list() {
 fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
     let grace = "# session_grace = \"10s\"";
     let age = "# age = \"1day\"";
-    for (from, to, told) in [
+    for (from, to, expected) in [
         (
             grace,
             "session_grace = \"30M\"",
@@ -369,8 +369,8 @@ fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
             "hub.retention.age is true, and should be a duration such as",
         ),
     ] {
-        let complaint = complaint(from, to);
-        assert!(complaint.contains(told), "{to}: {complaint}");
+        let error = load_error(from, to);
+        assert!(error.contains(expected), "{to}: {error}");
     }
     // A size is not a duration.
     let size = EXAMPLE.replacen(
@@ -390,17 +390,17 @@ fn a_path_may_begin_at_the_home_folder() {
         jail.set_env("HOME", "/home/olga");
         let config = NodeConfig::load(file).unwrap();
         assert_eq!(config.storage.dir, PathBuf::from("/home/olga/roost"));
-        // An earlier release has made a folder of that name.
+        // Earlier releases created a literal `~` folder.
         let older = jail.directory().join("~/roost");
         std::fs::create_dir_all(&older).unwrap();
         assert_eq!(NodeConfig::load(file).unwrap().storage.dir, older);
     });
-    let told = complaint("/var/lib/roost", "~olga/roost");
-    assert!(told.contains("write the whole path"), "{told}");
+    let error = load_error("/var/lib/roost", "~olga/roost");
+    assert!(error.contains("write the whole path"), "{error}");
 }
 
 #[test]
-fn a_file_is_read_as_editors_save_it() {
+fn windows_encodings_load_and_typographic_characters_are_reported() {
     let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
     let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [windows.into_bytes(), utf16] {
@@ -409,16 +409,16 @@ fn a_file_is_read_as_editors_save_it() {
             assert_eq!(NodeConfig::load(file).unwrap().cluster.node_id, 1);
         });
     }
-    let told = complaint("dir = \"/var/lib/roost\"", "dir =\u{a0}\"/var/lib/roost\"");
-    assert!(told.contains("no-break space"), "{told}");
-    let told = complaint("dir = \"/var/lib/roost\"", "dir = “/var/lib/roost”");
-    assert!(told.contains("typographic quotes"), "{told}");
+    let error = load_error("dir = \"/var/lib/roost\"", "dir =\u{a0}\"/var/lib/roost\"");
+    assert!(error.contains("no-break space"), "{error}");
+    let error = load_error("dir = \"/var/lib/roost\"", "dir = “/var/lib/roost”");
+    assert!(error.contains("typographic quotes"), "{error}");
     let line = EXAMPLE
         .lines()
         .position(|line| line.starts_with("dir ="))
         .unwrap()
         + 1;
-    assert!(told.contains(&format!("line {line}: ")), "{told}");
+    assert!(error.contains(&format!("line {line}: ")), "{error}");
 }
 
 #[test]
@@ -430,9 +430,9 @@ fn an_unknown_variable_is_reported_with_a_suggestion() {
         jail.set_env("ROOST_LOG__FILTER", "warn");
         let config = NodeConfig::load(file).unwrap();
         let commands = ["ROOST_CONFIG".to_owned(), "ROOST_DATA".to_owned()];
-        let told = unknown_variables(&config, &commands);
+        let warnings = unknown_variables(&config, &commands);
         assert_eq!(
-            told,
+            warnings,
             [
                 "the variable ROOST_CONFIGURATION is unknown; did you mean ROOST_CONFIG?",
                 "the variable ROOST_LOG_FORMAT is unknown; did you mean ROOST_LOG__FORMAT?",

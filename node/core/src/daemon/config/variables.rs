@@ -10,7 +10,7 @@ pub(super) const PREFIX: &str = "ROOST_";
 pub(super) const SEPARATOR: &str = "__";
 
 /// Variables of the scripts and tests of the project.
-const SCRIPTS: [&str; 8] = [
+const SCRIPT_VARIABLES: [&str; 8] = [
     "ROOST_BINARY",
     "ROOST_CACHE",
     "ROOST_NODE_PATH",
@@ -49,14 +49,14 @@ pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
     let unknown = variables.filter(|variable| {
         variable.starts_with(PREFIX)
             && !variable.contains(SEPARATOR)
-            && !SCRIPTS.contains(&variable.as_str())
+            && !SCRIPT_VARIABLES.contains(&variable.as_str())
             && !known().any(|known| known == variable)
     });
     let mut warnings: Vec<String> = unknown
         .map(|variable| {
             let all = names.iter().map(String::as_str).chain(known());
             match nearest(&variable, all, Reach::Related) {
-                Some(meant) => format!("the variable {variable} is unknown; did you mean {meant}?"),
+                Some(suggestion) => format!("the variable {variable} is unknown; did you mean {suggestion}?"),
                 None => format!(
                     "the variable {variable} is unknown; settings are ROOST_SECTION__KEY, with two underscores"
                 ),
@@ -68,12 +68,12 @@ pub fn unknown(config: &NodeConfig, commands: &[String]) -> Vec<String> {
 }
 
 /// Collects the dotted names of all settings below a table.
-fn collect(settings: &toml::Value, above: &str, keys: &mut Vec<String>) {
+fn collect(settings: &toml::Value, prefix: &str, keys: &mut Vec<String>) {
     match settings {
-        toml::Value::Table(members) => members.iter().for_each(|(name, value)| {
-            let dot = if above.is_empty() { "" } else { "." };
-            collect(value, &format!("{above}{dot}{name}"), keys);
+        toml::Value::Table(fields) => fields.iter().for_each(|(name, value)| {
+            let dot = if prefix.is_empty() { "" } else { "." };
+            collect(value, &format!("{prefix}{dot}{name}"), keys);
         }),
-        _ => keys.push(above.to_owned()),
+        _ => keys.push(prefix.to_owned()),
     }
 }

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use tracing::Event;
 use tracing::field::Field;
 
-/// Fields whose whole value tells causes apart.
+/// Fields whose whole value is part of the cause.
 const EXACT_FIELDS: [&str; 4] = ["hub", "code", "condition", "cause"];
 /// Free-text fields. Words with a digit or in quotes are ids, addresses or amounts, and are ignored.
 const PROSE_FIELDS: [&str; 3] = ["message", "reason", "error"];
@@ -19,7 +19,7 @@ const MAX_FIELD_BYTES: usize = 256;
 pub(super) struct Cause<'a> {
     /// Equal for lines with the same cause.
     pub(super) key: u64,
-    /// The fields that the key was made of, as this line has them.
+    /// The formatted fields from which the key was computed.
     pub(super) text: &'a str,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn with_cause<T>(event: &Event<'_>, inspect: impl FnOnce(Cause<'_>) -
             append(&mut text, name, value).hash(&mut hasher);
         } else if PROSE_FIELDS.contains(&name) {
             let sentence = append(&mut text, name, value).trim_matches('"');
-            let words = sentence.split(' ').filter(|word| !is_particular(word));
+            let words = sentence.split(' ').filter(|word| !is_variable_word(word));
             words.for_each(|word| word.hash(&mut hasher));
         }
     });
@@ -69,16 +69,16 @@ fn append<'a>(text: &'a mut String, name: &str, value: &dyn Debug) -> &'a str {
     &text[begin..]
 }
 
-fn is_particular(word: &str) -> bool {
+fn is_variable_word(word: &str) -> bool {
     word.bytes()
         .any(|byte| byte.is_ascii_digit() || matches!(byte, b'"' | b'`'))
 }
 
 impl Write for Truncating<'_> {
     fn write_str(&mut self, piece: &str) -> fmt::Result {
-        let room = self.limit.saturating_sub(self.text.len());
+        let remaining = self.limit.saturating_sub(self.text.len());
         self.text
-            .push_str(&piece[..piece.floor_char_boundary(room)]);
+            .push_str(&piece[..piece.floor_char_boundary(remaining)]);
         Ok(())
     }
 }
@@ -102,11 +102,11 @@ mod tests {
         }
     }
 
-    fn cause(hub: &str, peer: &str, code: u32, why: &str) -> (u64, String) {
+    fn cause(hub: &str, peer: &str, code: u32, reason: &str) -> (u64, String) {
         let seen = Arc::default();
         let subscriber = tracing_subscriber::registry().with(Causes(Arc::clone(&seen)));
         tracing::subscriber::with_default(subscriber, || {
-            tracing::warn!(%hub, peer, code, "refused: {why}");
+            tracing::warn!(%hub, peer, code, "refused: {reason}");
         });
         seen.lock().pop().unwrap()
     }

@@ -8,8 +8,7 @@ use tracing_subscriber::fmt::format::{FormatFields, Writer};
 
 use crate::output::one_line;
 
-/// Writes the message and the fields on the event's own line: clients choose some of what is logged, and must not be
-/// able to write lines of their own, or to the terminal.
+/// Escapes the message and fields, so that client input cannot inject log lines or terminal control sequences.
 pub(super) struct OneLineFields;
 
 impl<'w> FormatFields<'w> for OneLineFields {
@@ -19,14 +18,14 @@ impl<'w> FormatFields<'w> for OneLineFields {
         fields: R,
     ) -> std::fmt::Result {
         let mut written = Ok(());
-        let mut gap = "";
+        let mut separator = "";
         fields.record(&mut |field: &Field, value: &dyn Debug| {
             // Skip the source fields of the `log` crate, since the line's prefix already shows the source.
             if !field.name().starts_with("log.") {
                 written = written
-                    .and_then(|()| writer.write_str(gap))
+                    .and_then(|()| writer.write_str(separator))
                     .and_then(|()| write_field(&mut writer, field, value));
-                gap = " ";
+                separator = " ";
             }
         });
         written

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// Lines other than audit lines are dropped while this many bytes wait.
+/// Lines other than audit lines are dropped while this many bytes are queued.
 const DROP_LIMIT: usize = 2 << 20;
-/// Requests that write audit lines are refused while this many bytes wait.
+/// Requests that write audit lines are refused while this many bytes are queued.
 const AUDIT_LIMIT: usize = 4 << 20;
 /// The maximum size of a write, unless one line is longer. Pipe writes up to this size are atomic (`PIPE_BUF`).
 const MAX_WRITE: usize = 4096;
@@ -17,7 +17,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The wait after a write has failed, as on a full disk.
 const WRITE_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Whole lines in the order in which they were logged. They leave only once they are written.
+/// Whole lines in the order in which they were logged. They are removed only once they are written.
 #[derive(Debug)]
 pub(super) struct Queue {
     state: Mutex<State>,
@@ -72,7 +72,7 @@ impl Queue {
             return;
         }
         state.bytes.extend(line);
-        self.announce(before, state.bytes.len());
+        self.notify_if_limit_crossed(before, state.bytes.len());
         drop(state);
         self.filled.notify_one();
     }
@@ -92,12 +92,12 @@ impl Queue {
         let before = state.bytes.len();
         state.bytes.drain(..count);
         state.offset += count as u64;
-        self.announce(before, state.bytes.len());
+        self.notify_if_limit_crossed(before, state.bytes.len());
         self.written.notify_all();
     }
 
     /// Called under the lock, so that the calls of `on_full` keep their order.
-    fn announce(&self, before: usize, now: usize) {
+    fn notify_if_limit_crossed(&self, before: usize, now: usize) {
         if (before >= AUDIT_LIMIT) != (now >= AUDIT_LIMIT) {
             (self.on_full)(now >= AUDIT_LIMIT);
         }
@@ -133,12 +133,13 @@ impl Queue {
         self.len() >= AUDIT_LIMIT
     }
 
-    /// Lines that were dropped since the start.
+    /// Returns the total number of dropped lines.
     pub(super) fn dropped(&self) -> u64 {
         self.state.lock().dropped
     }
 
-    /// Lines that were dropped since the last report, once there is ample room for the line that reports them.
+    /// Returns the number of lines dropped since the last report, or `None` if there are none or the queue is still
+    /// half full.
     pub(super) fn take_unreported_drops(&self) -> Option<u64> {
         let mut state = self.state.lock();
         let count = state.dropped - state.reported_drops;
@@ -203,10 +204,10 @@ mod tests {
             queue.push(line("a").as_bytes(), true);
         }
         assert!(IS_FULL.load(Ordering::Relaxed) && queue.is_full());
-        queue.push(b"under way\n", true);
+        queue.push(b"in flight\n", true);
 
         let expected = line("o").repeat(DROP_LIMIT / 1024) + &line("a").repeat(audited);
-        assert!(drain(&queue) == (expected + "under way\n").as_bytes());
+        assert!(drain(&queue) == (expected + "in flight\n").as_bytes());
         assert!(!IS_FULL.load(Ordering::Relaxed));
         assert_eq!(queue.take_unreported_drops(), Some(7));
         assert_eq!(queue.take_unreported_drops(), None);

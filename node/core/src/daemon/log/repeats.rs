@@ -57,8 +57,10 @@ impl Repeats {
     pub(super) fn admit(&self, site: &'static Metadata<'static>, cause: Cause<'_>) -> bool {
         let state = &mut *self.0.lock();
         let buckets = state.sites.entry(site.callsite()).or_default();
-        let has_own = buckets.len() < MAX_CAUSES || buckets.contains_key(&Some(cause.key));
-        let bucket = buckets.entry(has_own.then_some(cause.key)).or_default();
+        let has_own_bucket = buckets.len() < MAX_CAUSES || buckets.contains_key(&Some(cause.key));
+        let bucket = buckets
+            .entry(has_own_bucket.then_some(cause.key))
+            .or_default();
         let is_rare = bucket.used < REFILL;
         if is_rare || (bucket.used < BURST && state.shared_used < SHARED_BURST) {
             bucket.used += 1;
@@ -167,17 +169,17 @@ mod tests {
     }
 
     #[test]
-    fn many_floods_and_ever_new_causes_write_a_bounded_number_of_lines() {
+    fn output_is_bounded_under_many_floods_and_unique_causes() {
         let repeats = Repeats::default();
-        let floods = site!();
-        let novelties = site!();
+        let flooded_site = site!();
+        let varied_site = site!();
         let mut lines = 0;
         for interval in 0..24 {
             for key in 0..40 {
-                lines += offer(&repeats, floods, key, 2 * BURST);
+                lines += offer(&repeats, flooded_site, key, 2 * BURST);
             }
             for key in 0..5_000 {
-                lines += offer(&repeats, novelties, interval * 5_000 + key, 1);
+                lines += offer(&repeats, varied_site, interval * 5_000 + key, 1);
             }
             lines += repeats.end_interval().len() as u32;
             let state = repeats.0.lock();

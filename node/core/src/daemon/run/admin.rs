@@ -22,7 +22,7 @@ use tokio::task;
 use super::certificates::Certificates;
 use super::restore::restore;
 
-/// The cluster behind `/admin/cluster`.
+/// The implementation of `/admin/cluster`.
 #[derive(Clone)]
 pub(super) struct NodeAdmin {
     cluster: Cluster,
@@ -51,7 +51,7 @@ impl NodeAdmin {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, AdminError> {
-        self.runtime.spawn(work).await.map_err(stopping)
+        self.runtime.spawn(work).await.map_err(shutdown_error)
     }
 
     async fn comparison(&self, partition: PartitionId) -> Result<Value, AdminError> {
@@ -140,7 +140,7 @@ impl Admin for NodeAdmin {
             joined.map_err(|error| {
                 tracing::warn!(%node, %error, "the node was not admitted");
                 match error {
-                    JoinError::Rejected(rejection) => refusal(&rejection),
+                    JoinError::Rejected(rejection) => rejection_error(&rejection),
                     JoinError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
                     JoinError::Absent { .. } => AdminError::Conflict(error.to_string()),
                 }
@@ -160,7 +160,7 @@ impl Admin for NodeAdmin {
             removed.map_err(|error| {
                 tracing::warn!(%node, %error, "the node was not removed");
                 match error {
-                    RemovalError::Rejected(rejection) => refusal(&rejection),
+                    RemovalError::Rejected(rejection) => rejection_error(&rejection),
                     RemovalError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
                     RemovalError::NeedsIt { .. }
                     | RemovalError::NoLeader(_)
@@ -179,7 +179,7 @@ impl Admin for NodeAdmin {
                 .run(async move { cluster.finish_upgrade().await })
                 .await?;
             let level = finished.map_err(|error| match &error {
-                UpgradeError::Rejected(rejection) => refusal(rejection),
+                UpgradeError::Rejected(rejection) => rejection_error(rejection),
                 UpgradeError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
                 UpgradeError::Older(_) | UpgradeError::Away(_) => {
                     AdminError::Conflict(error.to_string())
@@ -195,11 +195,11 @@ fn to_json(document: impl Serialize) -> Result<Value, AdminError> {
     serde_json::to_value(document).map_err(|error| AdminError::Unavailable(error.to_string()))
 }
 
-fn stopping(_: task::JoinError) -> AdminError {
+fn shutdown_error(_: task::JoinError) -> AdminError {
     AdminError::Unavailable("the node is stopping".to_owned())
 }
 
-fn refusal(rejection: &MetaRejection) -> AdminError {
+fn rejection_error(rejection: &MetaRejection) -> AdminError {
     let text = rejection.to_string();
     match rejection {
         MetaRejection::UnknownNode(_) => AdminError::UnknownNode(text),

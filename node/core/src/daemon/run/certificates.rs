@@ -22,14 +22,14 @@ const EXPIRY_WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// The warnings become errors this long before it expires.
 const EXPIRY_ERROR_PERIOD: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// The certificates that a node knows of. Clones share them.
+/// A shared handle to the certificates that a node monitors.
 #[derive(Debug, Clone)]
 pub(super) struct Certificates {
     cluster: Cluster,
     server: ServerTls,
 }
 
-/// A certificate that expires soon, or has done so.
+/// A certificate that expires soon, or has expired.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Expiry {
     holder: Holder,
@@ -40,17 +40,17 @@ pub(super) struct Expiry {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Holder {
-    /// A node's, for links to other nodes.
+    /// A node's certificate, for links to other nodes.
     Node { id: u64, is_own: bool },
-    /// A server certificate, by its subject and the nodes that show it.
+    /// A server certificate, by its subject and the nodes that present it.
     Server {
         subject: String,
         nodes: BTreeSet<NodeId>,
     },
     /// A hub's own server certificate, by the hub's name.
     Hub(String),
-    /// A CA of devices, by its name and, among several hubs, its hub's.
-    Authority(String),
+    /// A device CA, by its name. Includes the hub's name if there are several hubs.
+    DeviceCa(String),
 }
 
 // === impl Certificates ===
@@ -66,23 +66,23 @@ impl Certificates {
         self.expiring(self.cluster.peer_server_certificates().await)
     }
 
-    /// Returns the expiring certificates among this node's and the other nodes' server certificates in `shown`.
-    fn expiring(&self, mut shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>) -> Vec<Expiry> {
+    /// Returns the expiring certificates among this node's and the other nodes' server certificates in `by_node`.
+    fn expiring(&self, mut by_node: BTreeMap<NodeId, Vec<(String, Timestamp)>>) -> Vec<Expiry> {
         let now = SystemClock.now();
         let me = self.cluster.me();
         let nodes = self.cluster.certificates().into_iter();
-        let nodes = nodes.map(|(node, end)| {
+        let nodes = nodes.map(|(node, not_after)| {
             let id = node.get();
             let is_own = node == me;
-            (Holder::Node { id, is_own }, end)
+            (Holder::Node { id, is_own }, not_after)
         });
-        shown.insert(me, self.server.ends());
-        let server = server_ends(shown);
+        by_node.insert(me, self.server.ends());
+        let server = server_expiries(by_node);
         let meta = self.cluster.meta().borrow().clone();
-        let hubs = hub_certificate_ends(&meta).into_iter();
-        let hubs = hubs.map(|(hub, end)| (Holder::Hub(hub), end));
-        let all = nodes.chain(server).chain(hubs).chain(authority_ends(&meta));
-        all.filter_map(|(holder, end)| Expiry::of(holder, end, now))
+        let hubs = hub_certificate_expiries(&meta).into_iter();
+        let hubs = hubs.map(|(hub, not_after)| (Holder::Hub(hub), not_after));
+        let all = nodes.chain(server).chain(hubs).chain(ca_expiries(&meta));
+        all.filter_map(|(holder, not_after)| Expiry::of(holder, not_after, now))
             .collect()
     }
 
@@ -97,9 +97,9 @@ impl Certificates {
         };
         let mut tick = tokio::time::interval(RELOAD_INTERVAL);
         let mut daily = tokio::time::interval(DAY);
-        let mut complained = false;
+        let mut error_logged = false;
         loop {
-            let asked = tokio::select! {
+            let is_forced = tokio::select! {
                 () = shutdown.cancelled() => return,
                 _ = hang_up.recv() => true,
                 _ = tick.tick() => false,
@@ -108,17 +108,17 @@ impl Certificates {
                     continue;
                 }
             };
-            if !asked && !self.server.has_changed() {
+            if !is_forced && !self.server.has_changed() {
                 continue;
             }
             match self.server.reload() {
                 Ok(()) => {
                     self.cluster.publish_server_certificates(self.server.ends());
-                    complained = false;
+                    error_logged = false;
                     daily.reset_immediately();
                 }
-                Err(error) if asked || !complained => {
-                    complained = true;
+                Err(error) if is_forced || !error_logged => {
+                    error_logged = true;
                     tracing::error!(%error, "the certificate is not replaced; the previous one stays");
                 }
                 Err(_) => {}
@@ -148,7 +148,7 @@ pub(super) async fn measure_hub_certificates(cluster: Cluster) {
     meta.mark_changed();
     let mut before = BTreeMap::<String, _>::new();
     while meta.changed().await.is_ok() {
-        let now = hub_certificate_ends(&meta.borrow_and_update());
+        let now = hub_certificate_expiries(&meta.borrow_and_update());
         for hub in before.keys().chain(now.keys()) {
             metrics::hub_certificate(hub, now.get(hub).copied());
         }
@@ -157,23 +157,23 @@ pub(super) async fn measure_hub_certificates(cluster: Cluster) {
 }
 
 /// Returns the expiry of each distinct server certificate, with the nodes that present it.
-fn server_ends(
-    shown: BTreeMap<NodeId, Vec<(String, Timestamp)>>,
+fn server_expiries(
+    by_node: BTreeMap<NodeId, Vec<(String, Timestamp)>>,
 ) -> impl Iterator<Item = (Holder, Timestamp)> {
     let mut holders = BTreeMap::<_, BTreeSet<NodeId>>::new();
-    for (node, certificates) in shown {
+    for (node, certificates) in by_node {
         for certificate in certificates {
             holders.entry(certificate).or_default().insert(node);
         }
     }
     holders
         .into_iter()
-        .map(|((subject, end), nodes)| (Holder::Server { subject, nodes }, end))
+        .map(|((subject, not_after), nodes)| (Holder::Server { subject, nodes }, not_after))
 }
 
 /// Returns the expiry of each hub's own certificate, by hub name.
-fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
-    let ends = meta.certificates.iter().filter_map(|(id, own)| {
+fn hub_certificate_expiries(meta: &MetaState) -> BTreeMap<String, Timestamp> {
+    let expiries = meta.certificates.iter().filter_map(|(id, own)| {
         let hub = &meta.units.get(id)?.settings.configuration.name;
         let chain = certificates_from(own.chain_pem.as_bytes()).ok()?;
         let facts = chain
@@ -182,12 +182,12 @@ fn hub_certificate_ends(meta: &MetaState) -> BTreeMap<String, Timestamp> {
         // An intermediate CA may expire before the hub's certificate.
         Some((hub.to_string(), facts.map(|facts| facts.not_after).min()?))
     });
-    ends.collect()
+    expiries.collect()
 }
 
 /// Returns the expiry of every hub's device CAs.
-fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
-    let mut ends = Vec::new();
+fn ca_expiries(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
+    let mut expiries = Vec::new();
     for unit in meta.units.values() {
         let hub = &unit.settings.configuration.name;
         for (name, authority) in &unit.settings.authorities {
@@ -195,10 +195,10 @@ fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
                 1 => name.clone(),
                 _ => format!("{name} of hub {hub}"),
             };
-            ends.push((Holder::Authority(name), authority.facts.not_after));
+            expiries.push((Holder::DeviceCa(name), authority.facts.not_after));
         }
     }
-    ends
+    expiries
 }
 
 // === impl Expiry ===
@@ -206,9 +206,9 @@ fn authority_ends(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
 impl Expiry {
     /// `None` if the certificate has 30 days or more left.
     fn of(holder: Holder, not_after: Timestamp, now: Timestamp) -> Option<Expiry> {
-        let left = not_after.since(now);
-        let days_left = (now <= not_after).then_some(left.as_secs() / DAY.as_secs());
-        (left < EXPIRY_WARNING_PERIOD).then_some(Expiry {
+        let remaining = not_after.since(now);
+        let days_left = (now <= not_after).then_some(remaining.as_secs() / DAY.as_secs());
+        (remaining < EXPIRY_WARNING_PERIOD).then_some(Expiry {
             holder,
             not_after,
             days_left,
@@ -238,7 +238,7 @@ impl fmt::Display for Expiry {
                 write!(f, "the server's certificate ({subject}) at {noun} {ids}")?;
             }
             Holder::Hub(name) => write!(f, "the certificate of hub {name}")?,
-            Holder::Authority(name) => write!(f, "the devices' CA {name}")?,
+            Holder::DeviceCa(name) => write!(f, "the devices' CA {name}")?,
         }
         match self.days_left {
             None => write!(f, " has expired")?,
@@ -253,7 +253,7 @@ impl fmt::Display for Expiry {
             ),
             Holder::Server { .. } => write!(f, ": `roost pki issue server` makes a new one"),
             Holder::Hub(_) => write!(f, ": `roost hub certificate set` takes a new one"),
-            Holder::Authority(_) => write!(
+            Holder::DeviceCa(_) => write!(
                 f,
                 ", and with it all certificates below it: `roost ca add` takes a new one"
             ),
@@ -267,8 +267,8 @@ mod tests {
 
     fn expiry_in(days: u32) -> Option<Expiry> {
         let now = Timestamp::parse_iso("2026-01-01T00:00:00Z").unwrap();
-        let end = now.saturating_add(DAY * days);
-        Expiry::of(Holder::Authority("factory".to_owned()), end, now)
+        let not_after = now.saturating_add(DAY * days);
+        Expiry::of(Holder::DeviceCa("factory".to_owned()), not_after, now)
     }
 
     #[test]
@@ -291,9 +291,9 @@ mod tests {
             id: 3,
             is_own: true,
         };
-        let over = Expiry::of(holder, now.saturating_sub(DAY), now).unwrap();
-        assert!(over.is_urgent() && over.stops_nodes());
-        let text = over.to_string();
+        let expired = Expiry::of(holder, now.saturating_sub(DAY), now).unwrap();
+        assert!(expired.is_urgent() && expired.stops_nodes());
+        let text = expired.to_string();
         assert!(
             text.starts_with("the certificate of node 3 has expired: "),
             "{text}"

@@ -32,7 +32,10 @@ impl HubLabels {
                     labels.update(hubs);
                     for (id, routing) in &state.routing {
                         let endpoints = routing.document.endpoints.iter();
-                        labels.set_endpoints(*id, endpoints.map(|(_, one)| one.name.as_str()));
+                        labels.set_endpoints(
+                            *id,
+                            endpoints.map(|(_, endpoint)| endpoint.name.as_str()),
+                        );
                     }
                 });
             }
@@ -54,7 +57,7 @@ impl HubLabels {
         }
     }
 
-    /// Rendered metrics without the lines about deleted hubs and endpoints.
+    /// Returns the rendered metrics without the lines about deleted hubs and endpoints.
     pub(super) fn without_deleted(&self, text: &str) -> String {
         let is_kept = |line: &&str| {
             let holder = label(line, "hub=\"").and_then(|name| self.holders.get(name));
@@ -68,12 +71,12 @@ impl HubLabels {
     }
 }
 
-/// Returns the value of a label in a line of Prometheus' text format; `opening` is its name with `="`. Names of hubs
+/// Returns the value of a label in a line of Prometheus' text format; `prefix` is its name with `="`. Names of hubs
 /// and endpoints need no escapes.
-fn label<'l>(line: &'l str, opening: &str) -> Option<&'l str> {
-    let mut found = line.match_indices(opening);
+fn label<'l>(line: &'l str, prefix: &str) -> Option<&'l str> {
+    let mut found = line.match_indices(prefix);
     let (at, _) = found.find(|(at, _)| line[..*at].ends_with(['{', ',']))?;
-    line[at + opening.len()..].split('"').next()
+    line[at + prefix.len()..].split('"').next()
 }
 
 #[cfg(test)]
@@ -81,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_leave_with_their_endpoint() {
+    fn series_of_a_deleted_endpoint_are_omitted() {
         let kept = "x{hub=\"a\"} 1\nx{hub=\"a\",endpoint=\"db\"} 1\n";
         let all =
             format!("{kept}x{{hub=\"a\",endpoint=\"old\"}} 1\nx{{hub=\"b\",endpoint=\"db\"}} 1\n");
@@ -92,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn series_stay_through_a_renaming_and_leave_with_their_hub() {
+    fn series_survive_a_rename_and_are_omitted_once_the_hub_is_deleted() {
         let others = "# TYPE x gauge\nx 1\nx{hub=\"a\"} 1\n";
         let with_b = format!("{others}x{{hub=\"b\"}} 1\n");
         let all = format!("{with_b}x{{kind=\"k\",hub=\"c\"}} 1\n");

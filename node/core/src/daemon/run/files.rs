@@ -23,18 +23,18 @@ const RECOMMENDED_FILES: usize = 65_536;
 /// The shortest time between two counts of the open files.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a count is at least this multiple of its duration.
-const COUNT_DUTY: u32 = 100;
+const COUNT_DELAY_FACTOR: u32 = 100;
 /// The shortest time between two warnings of rejected connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 const DESCRIPTORS: &str = "/proc/self/fd";
 
-/// The process's limit of open files, and the parts that follow from it.
+/// The process's limit of open files, and the reserves derived from it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FileLimit(usize);
 
 impl FileLimit {
-    /// Raises this process's limit to what the system allows it. Must come before the databases are opened.
+    /// Raises this process's limit to the hard limit. Must be called before the databases are opened.
     pub(super) fn raise() -> Self {
         let mut limit = getrlimit(Resource::Nofile);
         limit.current = limit.maximum;
@@ -49,17 +49,17 @@ impl FileLimit {
         )
     }
 
-    /// Connections of the listener for metrics and health checks.
+    /// Returns the connection limit of the listener for metrics and health checks.
     pub(super) fn probes(self) -> usize {
         (self.0 / 64).clamp(8, 256)
     }
 
-    /// HTTPS connections of operators and back ends at a node that is full.
+    /// Returns the number of HTTPS connections reserved for operators and back ends when the node is full.
     fn spare(self) -> usize {
         (self.0 / 128).clamp(8, 64)
     }
 
-    /// Files for new links, routes, snapshots and scans.
+    /// Returns the number of file descriptors reserved for new links, routes, snapshots and scans.
     fn growth(self) -> usize {
         (self.0 / 32).clamp(32, 1024)
     }
@@ -90,7 +90,7 @@ impl FileLimit {
 
     async fn adjust(self, budget: FileBudget) {
         loop {
-            let began = Instant::now();
+            let started = Instant::now();
             let counted = budget.clone();
             let others = tokio::task::spawn_blocking(move || self.count_others(&counted)).await;
             if let Ok(Some(others)) = others {
@@ -101,7 +101,7 @@ impl FileLimit {
             metrics::connection_files(budget.used());
             // Back off only with many connections. With few, a slow count means that it waited for a CPU.
             let delay = if budget.used() > RECOMMENDED_FILES {
-                COUNT_INTERVAL.max(began.elapsed() * COUNT_DUTY)
+                COUNT_INTERVAL.max(started.elapsed() * COUNT_DELAY_FACTOR)
             } else {
                 COUNT_INTERVAL
             };

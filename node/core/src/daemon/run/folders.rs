@@ -9,7 +9,7 @@ use roost_cluster::Cluster;
 
 use crate::daemon::config::NodeConfig;
 
-/// Refuses an empty data folder beside a folder that has files, as after a missing mount. Changes nothing.
+/// Fails if the data folder is empty but uploaded files exist, which suggests a missing mount. Writes nothing.
 pub(super) fn check(config: &NodeConfig) -> anyhow::Result<()> {
     let files = config.file_storage();
     ensure!(
@@ -41,7 +41,7 @@ pub(super) fn check(config: &NodeConfig) -> anyhow::Result<()> {
         },
         files,
     ] {
-        // Claiming the folder reports one that cannot be read.
+        // An unreadable folder is reported later, when it is locked.
         for hub in storage.hubs().unwrap_or_default() {
             storage.hub_folder(hub).check(|_| false).map_err(|error| anyhow!(
 "{error}, but storage.dir {} holds no data; check its path and mount. To start without data, \
@@ -51,7 +51,8 @@ pub(super) fn check(config: &NodeConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses foreign files, and protects those that are newer than the data folder: it may be a snapshot without their rows.
+/// Checks the files' ownership, and keeps those newer than the data folder from being deleted: the data folder may be
+/// an older snapshot that lacks their rows.
 pub(super) fn protect_files(
     config: &NodeConfig,
     cluster: &Cluster,
@@ -64,7 +65,7 @@ pub(super) fn protect_files(
     };
     for hub in files.hubs()? {
         match files.hub_folder(hub).inherit_since(last_used) {
-            // A full disk of files must not keep the node from starting.
+            // A full `files.dir` must not keep the node from starting.
             Err(error) if error.kind() == ErrorKind::StorageFull => {
                 tracing::warn!(%error, "the disk of files is full; nothing is deleted from it until it has room")
             }

@@ -13,12 +13,12 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
     let start = cluster.incarnation();
     let mut meta = cluster.meta();
     tokio::spawn(async move {
-        // A meta state that holds this node's start holds all earlier changes too.
-        let known = meta.wait_for(|meta| {
+        // Once the meta state has this node's current incarnation, it also has all earlier changes.
+        let caught_up = meta.wait_for(|meta| {
             let node = meta.nodes.get(&me);
             node.is_some_and(|node| node.start.incarnation == start)
         });
-        let Ok(meta) = known.await else { return };
+        let Ok(meta) = caught_up.await else { return };
         let Some(hub) = meta.units.get(&FIRST_UNIT) else {
             return;
         };
@@ -64,16 +64,16 @@ mod tests {
 
     #[test]
     fn the_alias_of_a_floating_ip_is_not_reported() {
-        let with = |aliases: &[&str]| HubConfiguration {
+        let with_aliases = |aliases: &[&str]| HubConfiguration {
             aliases: aliases
                 .iter()
                 .map(|alias| HubName::parse(alias).unwrap())
                 .collect(),
             ..HubConfiguration::new(HubName::parse("hub.local").unwrap())
         };
-        let hub = with(&["10.0.0.1", "10.0.0.61"]);
+        let hub = with_aliases(&["10.0.0.1", "10.0.0.61"]);
         let floating = [[10, 0, 0, 61].into()];
-        let ignored = |file| ignored_settings(with(file), hub.clone(), &floating);
+        let ignored = |file| ignored_settings(with_aliases(file), hub.clone(), &floating);
         assert_eq!(ignored(&["10.0.0.1"]), [""; 0]);
         assert_eq!(ignored(&["10.0.0.61", "10.0.0.1"]), [""; 0]);
         assert_eq!(ignored(&["10.0.0.2"]), ["aliases"]);

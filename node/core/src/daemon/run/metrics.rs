@@ -150,7 +150,7 @@ mod tests {
     }
 
     /// Returns the first two cells of rows that have five: name, type, unit, labels, meaning.
-    fn on_the_page() -> BTreeSet<(String, String)> {
+    fn documented_metrics() -> BTreeSet<(String, String)> {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
         let text = std::fs::read_to_string(page).unwrap();
         let row = |line: &str| {
@@ -166,21 +166,21 @@ mod tests {
         let described = Described::default();
         metrics::with_local_recorder(&described, super::describe);
         let described = described.0.into_inner();
-        let page = on_the_page();
+        let page = documented_metrics();
         assert!(
             page.len() > 50,
-            "docs/reference/metrics.md has another form: {page:?}"
+            "docs/reference/metrics.md has an unexpected format: {page:?}"
         );
         let missing: Vec<_> = described.difference(&page).collect();
         let unknown: Vec<_> = page.difference(&described).collect();
         assert!(
             missing.is_empty() && unknown.is_empty(),
-            "docs/reference/metrics.md lacks {missing:?}, and knows {unknown:?}"
+            "docs/reference/metrics.md lacks {missing:?}, and lists the unknown metrics {unknown:?}"
         );
     }
 
     #[test]
-    fn the_process_knows_how_much_memory_it_has() {
+    fn resident_memory_is_reported() {
         assert!(super::resident_bytes().unwrap() > 1 << 20);
     }
 }

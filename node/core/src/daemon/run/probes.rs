@@ -45,7 +45,7 @@ impl State {
 
     /// Records that the cluster layer has started. It determines readiness from now on.
     pub(super) fn started(&self, cluster: Cluster) {
-        // There is one cluster per node and one call.
+        // This is called only once, so neither `set` can fail.
         let _ = self.shared.hub_labels.set(HubLabels::follow(&cluster));
         let _ = self.shared.cluster.set(cluster);
     }
@@ -67,7 +67,7 @@ impl State {
                 let waiting_for = cluster.readiness().waiting_for;
                 waiting_for
                     .into_iter()
-                    .map(|what| format!("waiting for {what}"))
+                    .map(|condition| format!("waiting for {condition}"))
                     .collect()
             }
         }
@@ -105,7 +105,7 @@ impl State {
     }
 }
 
-/// Starts the plain listener, if the configuration asks for one.
+/// Starts the plaintext HTTP listener for probes, if one is configured.
 pub(super) fn serve(
     config: &HttpConfig,
     state: &State,
