@@ -18,7 +18,7 @@ use rustls::ClientConfig;
 use crate::targets::Targets;
 
 /// A timeout that only a hang should reach.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A hub and the AMQP addresses of its nodes.
 struct Hub {
@@ -29,7 +29,10 @@ struct Hub {
 
 impl Hub {
     fn read(file: &Path) -> anyhow::Result<Self> {
-        let file = DevFile::read(file.parent().context("dev.json lies in a folder")?)?;
+        let file = DevFile::read(
+            file.parent()
+                .context("the path of dev.json has no parent folder")?,
+        )?;
         let addresses = file.nodes.iter().map(|node| node.amqp_address()).collect();
         let targets = Targets::new(addresses).map_err(|error| anyhow!(error))?;
         let tls = Trust::from_pem(&file.trust()?)?.config();
@@ -38,7 +41,7 @@ impl Hub {
 
     /// Connects and authenticates. Blocks the thread.
     fn connect(&self, number: usize, token: &str) -> anyhow::Result<Peer> {
-        let mut peer = Peer::open(self.targets.of(number), Arc::clone(&self.tls), PATIENCE)?;
+        let mut peer = Peer::open(self.targets.of(number), Arc::clone(&self.tls), TIMEOUT)?;
         let status = peer.put_token(token)?;
         ensure!(status == 200, "the token is refused with {status}");
         Ok(peer)

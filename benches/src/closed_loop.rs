@@ -8,12 +8,12 @@ use crate::in_flight::InFlight;
 use crate::measurement::{Measurement, Phases, Recorder};
 
 /// How long the last acknowledgements may take after the end of the load.
-pub(crate) const FAREWELL: Duration = Duration::from_secs(5);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends whenever there is room in the window.
 ///
 /// # Errors
-/// The recorder cannot be made. A broken connection is recorded in the measurement.
+/// The recorder cannot be created. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
     payload: Vec<u8>,
@@ -21,9 +21,9 @@ pub(crate) async fn run(
     phases: Phases,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
-    let until_end = (phases.until + FAREWELL).saturating_duration_since(Instant::now());
+    let remaining = (phases.until + DRAIN_TIMEOUT).saturating_duration_since(Instant::now());
     let published = publish(&connection, &payload, window, phases, &mut recorder);
-    match timeout(until_end, published).await {
+    match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
         Err(_) => recorder.failed("acknowledgements are missing at the end".to_owned()),

@@ -1,4 +1,4 @@
-//! The nodes of a `roost dev` folder: their processes, their logs and the commands of their operator.
+//! Controls the nodes of a `roost dev` cluster: processes, logs and operator commands.
 
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions, TryLockError};
@@ -21,8 +21,8 @@ use crate::targets::Targets;
 pub(crate) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 /// Timeout for a node to stop or become ready, even while a fleet is waiting to connect.
-const NODE_PATIENCE: Patience = Patience::seconds(120);
-/// Devices of one import request.
+const NODE_TIMEOUT: Patience = Patience::seconds(120);
+/// The number of devices per import request.
 const IMPORT_BATCH: usize = 20_000;
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -33,7 +33,7 @@ pub(crate) struct Cluster {
     file: DevFile,
     /// The program that the nodes run.
     binary: PathBuf,
-    /// The hub's owner at the first node.
+    /// A client of the first node, with the owner policy.
     owner: ServiceClient,
 }
 
@@ -74,8 +74,8 @@ impl Cluster {
         self.file.nodes[node].id
     }
 
-    fn path(&self, node: usize, ending: &str) -> PathBuf {
-        self.folder.join(format!("node-{}{ending}", self.id(node)))
+    fn path(&self, node: usize, suffix: &str) -> PathBuf {
+        self.folder.join(format!("node-{}{suffix}", self.id(node)))
     }
 
     /// Returns the process that locks the node's data folder. The PID in an unlocked file may have been reused.
@@ -97,7 +97,7 @@ impl Cluster {
         process.with_context(|| format!("node {} does not run", self.id(node)))
     }
 
-    /// Resident bytes of each node; 0 for one that does not run.
+    /// Returns each node's resident memory in bytes, or 0 if it is not running.
     pub(crate) fn memory(&self) -> Vec<u64> {
         let resident = |node| self.process(node)?.resident().ok();
         self.nodes()
@@ -105,7 +105,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Processor time of each node's present process.
+    /// Returns the CPU time of each node's current process.
     pub(crate) fn cpu_times(&self) -> Vec<Duration> {
         let time = |node| self.process(node)?.cpu_time().ok();
         self.nodes()
@@ -113,7 +113,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Processor time of all nodes since [`Cluster::cpu_times`] gave `before`.
+    /// Returns the total CPU time used since [`Cluster::cpu_times`] returned `before`.
     pub(crate) fn cpu_since(&self, before: &[Duration]) -> Duration {
         let pairs = self.cpu_times().into_iter().zip(before);
         pairs
@@ -139,9 +139,9 @@ impl Cluster {
 
     /// Starts a node again, once its process has exited. It outlives this program; `roost dev` adopts it.
     pub(crate) async fn start(&self, node: usize) -> anyhow::Result<()> {
-        until("the exit of a node", NODE_PATIENCE, async || {
+        until("the exit of a node", NODE_TIMEOUT, async || {
             match self.process(node) {
-                Some(_) => Err("it runs"),
+                Some(_) => Err("still running"),
                 None => Ok(()),
             }
         })
@@ -162,7 +162,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The hub's owner at a node.
+    /// Returns a client of `node`, with the owner policy.
     pub(crate) fn owner_at(&self, node: usize) -> anyhow::Result<ServiceClient> {
         ServiceClient::owner(&self.file, &self.file.nodes[node])
     }
@@ -172,11 +172,11 @@ impl Cluster {
     }
 
     pub(crate) async fn until_ready(&self, node: usize) -> anyhow::Result<()> {
-        let ready = self.probes(node)?.until_ready(NODE_PATIENCE).await;
+        let ready = self.probes(node)?.until_ready(NODE_TIMEOUT).await;
         ready.with_context(|| format!("node {}", self.id(node)))
     }
 
-    /// Connections that the first node's limit of open files allows.
+    /// Returns the number of connections that the first node's limit of open files allows.
     pub(crate) async fn connections_allowed(&self) -> anyhow::Result<usize> {
         Ok(self
             .probes(0)?
@@ -195,10 +195,10 @@ impl Cluster {
             .kill_on_drop(true)
             .output()
             .await?;
-        let errors = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
-            "roost {}: {errors}",
+            "roost {}: {stderr}",
             arguments.join(" ")
         );
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -228,7 +228,7 @@ impl Cluster {
             .map(drop)
     }
 
-    /// Imports the first `count` devices, apart from batches whose last device is there from an earlier run.
+    /// Imports the first `count` devices, skipping batches whose last device already exists.
     pub(crate) async fn import(&self, count: usize) -> anyhow::Result<()> {
         let default_limit = roost_model::Limits::default().max_identities;
         if count as u64 + 1_000 > default_limit {
@@ -258,14 +258,14 @@ impl Cluster {
                 )?;
             }
             let request = self.owner.authorized(Method::POST, "/admin/import");
-            let answer = request
+            let response = request
                 .timeout(IMPORT_TIMEOUT)
                 .body(lines)
                 .send()
                 .await?
                 .text()
                 .await?;
-            let last = answer.lines().last().unwrap_or_default();
+            let last = response.lines().last().unwrap_or_default();
             ensure!(
                 last.contains(r#""failed":0"#),
                 "the import has failed: {last:.500}"
@@ -274,7 +274,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Events that the hub has stored since it was created.
+    /// Returns the number of events that the hub has stored since it was created.
     pub(crate) async fn events(&self) -> anyhow::Result<u64> {
         until(
             "the ends of the partitions",
@@ -290,7 +290,7 @@ impl Cluster {
         .await
     }
 
-    /// The leader of the meta group, and the sum of the partitions' terms, which each election raises.
+    /// Returns the leader of the meta group, and the sum of the partitions' terms, which each election raises.
     pub(crate) async fn leadership(&self) -> anyhow::Result<(Option<u64>, u64)> {
         let mut terms = std::collections::BTreeMap::new();
         let mut meta_leader = None;
@@ -308,7 +308,7 @@ impl Cluster {
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        // It fails only if somebody has killed the node meanwhile.
+        // This fails only if the node was killed while paused.
         let _ = send(self.0, Signal::CONT);
     }
 }

@@ -1,8 +1,8 @@
 //! Measures the latency of cloud-to-device messages, sent over HTTPS and delivered over MQTT.
 //!
 //! Each device has a number of senders; each sends a message, waits until the device has received it,
-//! and sends the next one. The device acknowledges by itself, which completes the message. At the end
-//! nothing may be left in a queue: what was delivered was completed.
+//! and sends the next one. The device acknowledges automatically, which completes the message, so all queues must be
+//! empty at the end.
 
 mod report;
 mod target;
@@ -19,37 +19,37 @@ use report::Report;
 use target::Target;
 
 /// How long the last messages may take to be completed.
-const FAREWELL: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the senders of all devices measured.
+/// The combined measurements of all senders.
 #[derive(Debug)]
-struct Measured {
-    /// From the request to its answer: the message is durable.
+struct Measurements {
+    /// The latency from the request to its response: the message is durable.
     stored: Measurement,
-    /// From the request until the device has the message.
+    /// The latency from the request until the device has the message.
     delivered: Measurement,
 }
 
 /// Connects, sends, measures, and prints the report.
 ///
 /// # Errors
-/// A device cannot be made or connected, or the hub cannot be asked what is left.
+/// A device cannot be created or connected, or the queue lengths cannot be read.
 pub(crate) async fn run(options: &Commands) -> anyhow::Result<()> {
     let targets = Target::all(options).await?;
-    let phases = Phases::begin_now(options.warm_up, options.seconds);
+    let phases = Phases::start_now(options.warm_up, options.seconds);
     let mut senders = JoinSet::new();
     for target in &targets {
         for _ in 0..options.window {
             senders.spawn(send(target.clone(), options.size.max(8), phases));
         }
     }
-    let mut measured = Measured::new()?;
+    let mut measured = Measurements::new()?;
     while let Some(part) = senders.join_next().await {
         let part = part??;
         measured.stored.add(part.stored)?;
         measured.delivered.add(part.delivered)?;
     }
-    let left = left(&targets).await?;
+    let left = count_queued(&targets).await?;
     let report = Report::new(options, &measured, left);
     if options.json {
         println!("{}", serde_json::to_string(&report)?);
@@ -59,8 +59,8 @@ pub(crate) async fn run(options: &Commands) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends one message after the other until the time is over.
-async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Measured> {
+/// Sends messages sequentially until the measurement ends.
+async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Measurements> {
     let mut stored = Recorder::new(phases)?;
     let mut delivered = Recorder::new(phases)?;
     while Instant::now() < phases.until {
@@ -71,7 +71,7 @@ async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Mea
             break;
         }
         stored.acknowledged(begin);
-        match tokio::time::timeout(FAREWELL, arrival).await {
+        match tokio::time::timeout(DRAIN_TIMEOUT, arrival).await {
             Ok(Ok(())) => delivered.acknowledged(begin),
             _ => {
                 delivered.failed("a message did not arrive".to_owned());
@@ -79,15 +79,15 @@ async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Mea
             }
         }
     }
-    Ok(Measured {
+    Ok(Measurements {
         stored: stored.finish(),
         delivered: delivered.finish(),
     })
 }
 
 /// Returns the number of messages still queued after allowing time for completions.
-async fn left(targets: &[Target]) -> anyhow::Result<u64> {
-    let deadline = Instant::now() + FAREWELL;
+async fn count_queued(targets: &[Target]) -> anyhow::Result<u64> {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
     loop {
         let waiting = try_join_all(targets.iter().map(Target::waiting)).await?;
         let left = waiting.into_iter().sum();
@@ -98,7 +98,7 @@ async fn left(targets: &[Target]) -> anyhow::Result<u64> {
     }
 }
 
-impl Measured {
+impl Measurements {
     fn new() -> anyhow::Result<Self> {
         Ok(Self {
             stored: Measurement::new()?,

@@ -15,30 +15,30 @@ use crate::report::Report;
 /// Keys that each connection writes in turn.
 const KEYS: u64 = 1000;
 
-/// Puts over gRPC, in plaintext, `window` at a time on each connection. Every put is on disk on a
+/// Sends put requests over gRPC, in plaintext, `window` at a time on each connection. Every put is on disk on a
 /// majority when it is answered.
 ///
 /// # Errors
 /// A connection cannot be made. Puts that fail later are recorded in the report.
 pub(crate) async fn run(options: &Etcd) -> anyhow::Result<()> {
     let run = &options.run;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut connections = Vec::with_capacity(options.connections);
     for number in 0..options.connections {
         let address = options.target.of(number);
         connections.push((address, connect(address).await?));
     }
-    let connecting = began.elapsed();
-    let phases = Phases::begin_now(run.warm_up, run.seconds);
+    let connecting = started_at.elapsed();
+    let phases = Phases::start_now(run.warm_up, run.seconds);
     let mut running = JoinSet::new();
     for (number, (address, connection)) in connections.into_iter().enumerate() {
-        for lane in 0..run.window {
-            let prefix = format!("twin/{number}/{lane}");
+        for worker in 0..run.window {
+            let prefix = format!("twin/{number}/{worker}");
             let connection = connection.clone();
             running.spawn(put(connection, address, prefix, run.size, phases));
         }
     }
-    let sum = Measurement::of_all(running).await?;
+    let sum = Measurement::join_all(running).await?;
     Report::new(run, options.connections, None, &sum, connecting, None).print(run.json)
 }
 
@@ -87,9 +87,9 @@ async fn put_once(
         .header("te", "trailers")
         .body(())?;
     let mut connection = connection.ready().await?;
-    let (answer, mut body) = connection.send_request(request, false)?;
+    let (response, mut body) = connection.send_request(request, false)?;
     body.send_data(message.clone(), true)?;
-    let mut body = answer.await?.into_body();
+    let mut body = response.await?.into_body();
     let mut length = 0;
     while let Some(data) = body.data().await {
         let data = data?;
@@ -98,12 +98,12 @@ async fn put_once(
     }
     let trailers = body.trailers().await?.unwrap_or_default();
     let status = trailers.get("grpc-status");
-    let taken = status.is_some_and(|status| status.as_bytes() == b"0") && length > 0;
-    ensure!(taken, "a put was refused: {trailers:?}");
+    let is_accepted = status.is_some_and(|status| status.as_bytes() == b"0") && length > 0;
+    ensure!(is_accepted, "a put was refused: {trailers:?}");
     Ok(())
 }
 
-/// `PutRequest { key = 1, value = 2 }` behind the five bytes that gRPC puts before a message.
+/// Encodes `PutRequest { key = 1, value = 2 }` with gRPC's five-byte message prefix.
 fn message(key: &str, value: &str) -> Bytes {
     let mut fields = BytesMut::new();
     for (tag, text) in [(1, key), (2, value)] {

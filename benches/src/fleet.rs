@@ -1,9 +1,9 @@
-//! A large fleet on the cluster of `roost dev`, and what happens to it in a failure or a rush.
+//! Measures a large fleet on a `roost dev` cluster during a failure or an overload ("rush").
 //!
 //! ```text
 //! scenario ─► cluster: signals, restarts, commands, memory, logs
 //!    │  ▲
-//!    ▼  │ orders and reports, as lines of JSON
+//!    ▼  │ settings and reports, as lines of JSON
 //!  workers: processes of one thread ─► AMQP gateways of 1,000 devices │ MQTT sockets │ devices that only connect
 //! ```
 
@@ -38,12 +38,12 @@ pub(crate) async fn run(options: &Fleet) -> anyhow::Result<()> {
 
 async fn measure(options: &Fleet) -> anyhow::Result<()> {
     let stage = Stage::attach(options).await?;
-    let usual = stage.usual_load().await?;
+    let baseline = stage.measure_baseline().await?;
     let mut goals = Goals::default();
     let scenario = async {
         match options.scenario {
             Scenario::MessageRush | Scenario::ConnectRush => {
-                rush::run(&stage, &usual, &mut goals).await
+                rush::run(&stage, &baseline, &mut goals).await
             }
             _ => failure::run(&stage, &mut goals).await,
         }

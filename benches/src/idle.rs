@@ -4,18 +4,18 @@ use tokio::io::AsyncReadExt;
 
 use crate::connect::{Connection, connect_all};
 use crate::options::Idle;
-use crate::seat::{Seat, fill};
+use crate::seat::{ClientSpec, fill};
 
-/// Connects, says `ready`, and holds the connections until standard input closes.
+/// Connects, prints `ready`, and holds the connections until standard input closes.
 ///
 /// # Errors
 /// A connection cannot be made.
 pub(crate) async fn run(options: &Idle) -> anyhow::Result<()> {
-    let seats = Seat::all(&options.broker).await?;
-    // The registry is warm now; the caller may measure before the connections come.
+    let specs = ClientSpec::all(&options.broker).await?;
+    // Pause after registration, so that the caller can measure a baseline without connections.
     println!("registered");
     wait_for_line().await?;
-    let connections = connect_all(seats, options.broker.connect_rate, 1).await?;
+    let connections = connect_all(specs, options.broker.connect_rate, 1).await?;
     let subscribed = connections
         .iter()
         .filter(|_| !options.filter.is_empty())
@@ -41,12 +41,12 @@ async fn subscribe(connection: &Connection, options: &Idle) -> anyhow::Result<()
             .iter()
             .map(|filter| fill(filter, connection.number)),
     );
-    let wanted = Vec::from_iter(
+    let subscriptions = Vec::from_iter(
         filters
             .iter()
             .map(|filter| (filter.as_str(), QoS::AtLeastOnce)),
     );
-    let granted = connection.client.subscribe(&wanted).await?;
+    let granted = connection.client.subscribe(&subscriptions).await?;
     ensure!(
         granted.iter().all(Option::is_some),
         "{filters:?} were granted {granted:?}"

@@ -13,7 +13,7 @@ use crate::measurement::Recorder;
 pub(crate) struct InFlight<'a> {
     connection: &'a Connection,
     payload: &'a [u8],
-    waiting: VecDeque<(Instant, Ack)>,
+    pending: VecDeque<(Instant, Ack)>,
 }
 
 impl<'a> InFlight<'a> {
@@ -21,16 +21,16 @@ impl<'a> InFlight<'a> {
         Self {
             connection,
             payload,
-            waiting: VecDeque::new(),
+            pending: VecDeque::new(),
         }
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.waiting.len()
+        self.pending.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.pending.is_empty()
     }
 
     /// Publishes one message whose latency counts from `begin`.
@@ -39,7 +39,7 @@ impl<'a> InFlight<'a> {
         let ack = client
             .publish(topic, self.payload, QoS::AtLeastOnce)
             .await?;
-        self.waiting.push_back((begin, ack));
+        self.pending.push_back((begin, ack));
         Ok(())
     }
 
@@ -48,11 +48,11 @@ impl<'a> InFlight<'a> {
         &mut self,
         recorder: &mut Recorder,
     ) -> Result<(), ClientError> {
-        if let Some((_, ack)) = self.waiting.front_mut() {
+        if let Some((_, ack)) = self.pending.front_mut() {
             ack.await?;
             self.take_oldest(recorder);
         }
-        while let Some((_, ack)) = self.waiting.front_mut() {
+        while let Some((_, ack)) = self.pending.front_mut() {
             match ack.now_or_never() {
                 Some(result) => result?,
                 None => break,
@@ -63,7 +63,7 @@ impl<'a> InFlight<'a> {
     }
 
     fn take_oldest(&mut self, recorder: &mut Recorder) {
-        if let Some((begin, _)) = self.waiting.pop_front() {
+        if let Some((begin, _)) = self.pending.pop_front() {
             recorder.acknowledged(begin);
         }
     }

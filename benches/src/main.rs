@@ -2,7 +2,7 @@
 //! effect of maximum-size requests on other clients, and large fleets under failures.
 //!
 //! ```text
-//! options ─► seats (credentials, topics) ─► connections at a bounded rate ─► closed loop | open loop | idle
+//! options ─► specs (credentials, topics) ─► connections at a bounded rate ─► closed loop | open loop | idle
 //!                                                                                   │
 //!                                         one JSON line or a table ◄── measurement ◄┘
 //! ```

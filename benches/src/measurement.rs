@@ -3,22 +3,22 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use tokio::task::JoinSet;
 
-/// Relative error of a recorded latency: three digits are exact.
-const DIGITS: u8 = 3;
+/// The precision of recorded latencies.
+const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// The boundaries of the warm-up and measurement phases.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Phases {
-    /// Load begins.
+    /// The start of the warm-up.
     pub(crate) start: Instant,
-    /// The first acknowledgement that counts.
+    /// The start of the measurement.
     pub(crate) from: Instant,
-    /// The last message is sent, and the last acknowledgement counts.
+    /// The end of the load and of the measurement.
     pub(crate) until: Instant,
 }
 
 impl Phases {
-    pub(crate) fn begin_now(warm_up: Duration, seconds: Duration) -> Self {
+    pub(crate) fn start_now(warm_up: Duration, seconds: Duration) -> Self {
         let start = Instant::now();
         let from = start + warm_up;
         Self {
@@ -35,12 +35,12 @@ pub(crate) struct Recorder {
     measured: Measurement,
 }
 
-/// What all connections measured together.
+/// The results of one or more connections.
 #[derive(Debug)]
 pub(crate) struct Measurement {
-    /// Latencies of the acknowledgements that count, in microseconds.
+    /// Latencies during the measurement phase, in microseconds.
     pub(crate) latency: Histogram<u64>,
-    /// Acknowledgements from the beginning of the load to its very end.
+    /// The total number of acknowledgements, including those before and after the measurement phase.
     pub(crate) acked_in_all: u64,
     /// Connections that broke, with their reasons.
     pub(crate) errors: Vec<String>,
@@ -76,7 +76,7 @@ impl Recorder {
 
 impl Measurement {
     pub(crate) fn new() -> anyhow::Result<Self> {
-        let latency = Histogram::new(DIGITS)?;
+        let latency = Histogram::new(SIGNIFICANT_DIGITS)?;
         Ok(Self {
             latency,
             acked_in_all: 0,
@@ -87,8 +87,10 @@ impl Measurement {
     /// Waits for all tasks and merges their measurements.
     ///
     /// # Errors
-    /// One of them could not measure.
-    pub(crate) async fn of_all(mut running: JoinSet<anyhow::Result<Self>>) -> anyhow::Result<Self> {
+    /// A task failed.
+    pub(crate) async fn join_all(
+        mut running: JoinSet<anyhow::Result<Self>>,
+    ) -> anyhow::Result<Self> {
         let mut sum = Self::new()?;
         while let Some(measured) = running.join_next().await {
             sum.add(measured??)?;
@@ -122,7 +124,7 @@ mod tests {
         let measured = recorder.finish();
         assert_eq!((measured.acked_in_all, measured.latency.len()), (1, 0));
 
-        let mut recorder = Recorder::new(Phases::begin_now(Duration::ZERO, hour)).unwrap();
+        let mut recorder = Recorder::new(Phases::start_now(Duration::ZERO, hour)).unwrap();
         recorder.acknowledged(now);
         let mut sum = Measurement::new().unwrap();
         sum.add(recorder.finish()).unwrap();

@@ -11,15 +11,15 @@ use crate::connect::{Connection, connect_all};
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Methods;
 use crate::report::Report;
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 
-const CALLS: &str = "$iothub/methods/POST/#";
+const METHOD_FILTER: &str = "$iothub/methods/POST/#";
 
-/// Back ends call methods of devices, which answer at once: `window` callers per device, through the
-/// nodes in turn. A round trip is one HTTPS request that stays until the device has answered.
+/// Measures direct method round trips over HTTPS, with `window` callers per device, spread across the nodes. Devices
+/// respond immediately.
 ///
 /// # Errors
-/// A connection cannot be made, or a device does not get its calls.
+/// A connection cannot be made, or a device cannot subscribe to method calls.
 pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
     let run = &options.run;
     let folder = options.broker.hub.as_ref().and_then(|file| file.parent());
@@ -30,23 +30,25 @@ pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
         .map(|node| ServiceClient::owner(&hub, node).map(Arc::new))
         .collect();
     let services = services?;
-    let seats = Seat::all(&options.broker).await?;
-    let ids: Vec<_> = seats
+    let specs = ClientSpec::all(&options.broker).await?;
+    let ids: Vec<_> = specs
         .iter()
-        .map(|seat| seat.options.client_id.clone())
+        .map(|spec| spec.options.client_id.clone())
         .collect();
-    let began = Instant::now();
-    let connections = connect_all(seats, options.broker.connect_rate, run.window).await?;
-    let connecting = began.elapsed();
+    let started_at = Instant::now();
+    let connections = connect_all(specs, options.broker.connect_rate, run.window).await?;
+    let connecting = started_at.elapsed();
     for Connection { client, .. } in connections {
-        let granted = client.subscribe(&[(CALLS, QoS::AtMostOnce)]).await?;
+        let granted = client
+            .subscribe(&[(METHOD_FILTER, QoS::AtMostOnce)])
+            .await?;
         ensure!(
             granted.iter().all(Option::is_some),
-            "no method calls are granted"
+            "the subscription to method calls was refused"
         );
-        tokio::spawn(answer(client));
+        tokio::spawn(echo_calls(client));
     }
-    let phases = Phases::begin_now(run.warm_up, run.seconds);
+    let phases = Phases::start_now(run.warm_up, run.seconds);
     let mut running = JoinSet::new();
     let callers = ids
         .iter()
@@ -55,7 +57,7 @@ pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
         let path = format!("/twins/{id}/methods");
         running.spawn(call(Arc::clone(service), path, run.size, phases));
     }
-    let sum = Measurement::of_all(running).await?;
+    let sum = Measurement::join_all(running).await?;
     Report::new(
         run,
         options.broker.connections,
@@ -68,14 +70,14 @@ pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
 }
 
 /// Responds to each method call with success, echoing the payload.
-async fn answer(client: Client) {
+async fn echo_calls(client: Client) {
     while let Some(message) = client.next_message().await {
         let Some((_, query)) = message.topic.split_once("/?") else {
             continue;
         };
         let topic = format!("$iothub/methods/res/200/?{query}");
-        let answered = client.publish(&topic, &message.payload, QoS::AtMostOnce);
-        if answered.await.is_err() {
+        let published = client.publish(&topic, &message.payload, QoS::AtMostOnce);
+        if published.await.is_err() {
             return;
         }
     }
@@ -92,8 +94,8 @@ async fn call(
         "responseTimeoutInSeconds": 30 });
     while Instant::now() < phases.until {
         let begin = Instant::now();
-        let answer = service.call::<Value>(reqwest::Method::POST, &path, Some(&body));
-        match answer.await {
+        let response = service.call::<Value>(reqwest::Method::POST, &path, Some(&body));
+        match response.await {
             Ok(_) => recorder.acknowledged(begin),
             Err(error) => recorder.failed(error.to_string()),
         }

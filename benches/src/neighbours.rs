@@ -3,7 +3,7 @@
 //! ```text
 //!  kind ─┬─► a tenth of the request ─► time, memory ─┐
 //!        └─► the whole request ──────► time, memory ─┴─► growth
-//!                └─ again and again, beside neighbours ─► their latencies
+//!                └─ repeated, with other clients active ─► their latencies
 //! ```
 
 mod cost;
@@ -24,7 +24,7 @@ use self::cost::Cost;
 use self::fleet::Fleet;
 use self::kind::Kind;
 use self::node::Node;
-use self::others::beside;
+use self::others::with_neighbours;
 use self::report::{Measured, Report};
 use self::request::{Request, Size};
 use crate::options::Neighbours;
@@ -40,11 +40,11 @@ pub(crate) async fn run(options: &Neighbours) -> anyhow::Result<()> {
         sleep(duration(options)).await;
         Ok(())
     };
-    let ((), alone) = beside(&node, idle).await?;
+    let ((), alone) = with_neighbours(&node, idle).await?;
     let mut report = Report::new(alone);
     let kinds = match options.only.as_slice() {
         [] => Kind::value_variants(),
-        some => some,
+        selected => selected,
     };
     for kind in kinds {
         eprintln!("{}", kind.name());
@@ -65,11 +65,11 @@ async fn measure(
     let tenth = Cost::of(node.process, request.as_mut(), options.quick).await?;
     request.clean_up().await?;
     drop(request);
-    fleet.grow(node, Size::Whole).await?;
-    let mut request = Box::pin(kind.prepare(node, fleet, Size::Whole)).await?;
+    fleet.grow(node, Size::Full).await?;
+    let mut request = Box::pin(kind.prepare(node, fleet, Size::Full)).await?;
     let whole = Cost::of(node.process, request.as_mut(), options.quick).await?;
     let repeated = repeat(request.as_mut(), duration(options));
-    let (longest, others) = beside(node, repeated).await?;
+    let (longest, others) = with_neighbours(node, repeated).await?;
     request.clean_up().await?;
     Ok(Measured {
         tenth,
@@ -94,7 +94,7 @@ async fn repeat(request: &mut dyn Request, seconds: Duration) -> anyhow::Result<
     let mut longest = Duration::ZERO;
     loop {
         let begin = Instant::now();
-        request.make().await?;
+        request.execute().await?;
         longest = longest.max(begin.elapsed());
         if Instant::now() >= until {
             return Ok(longest);

@@ -4,7 +4,7 @@ use roost_mqtt::client::ClientError;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::closed_loop::FAREWELL;
+use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::connect::Connection;
 use crate::in_flight::InFlight;
 use crate::measurement::{Measurement, Phases, Recorder};
@@ -12,7 +12,7 @@ use crate::measurement::{Measurement, Phases, Recorder};
 /// Sends on the pacer's schedule. Time spent waiting for the window counts as latency.
 ///
 /// # Errors
-/// The recorder cannot be made. A broken connection is recorded in the measurement.
+/// The recorder cannot be created. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
     payload: Vec<u8>,
@@ -21,9 +21,9 @@ pub(crate) async fn run(
     due: mpsc::Receiver<Instant>,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
-    let until_end = (phases.until + FAREWELL).saturating_duration_since(Instant::now());
+    let remaining = (phases.until + DRAIN_TIMEOUT).saturating_duration_since(Instant::now());
     let published = publish(&connection, &payload, window, due, &mut recorder);
-    match timeout(until_end, published).await {
+    match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
         Err(_) => recorder.failed("the rate is too high: messages are left over".to_owned()),
@@ -43,8 +43,8 @@ async fn publish(
     while paced || !in_flight.is_empty() {
         tokio::select! {
             acked = in_flight.acknowledged(recorder), if !in_flight.is_empty() => acked?,
-            moment = due.recv(), if paced && in_flight.len() < window => match moment {
-                Some(moment) => in_flight.publish(moment).await?,
+            send_time = due.recv(), if paced && in_flight.len() < window => match send_time {
+                Some(send_time) => in_flight.publish(send_time).await?,
                 None => paced = false,
             },
         }

@@ -21,7 +21,7 @@ pub(crate) enum Action {
     Publish(Publish),
     /// Hold idle connections until standard input closes. Prints `ready` when all are connected.
     Idle(Idle),
-    /// Patch reported properties of devices of a hub, and measure the answers.
+    /// Patch reported properties of devices of a hub, and measure the response times.
     Twins(Twins),
     /// Call methods of devices of a hub, and measure round trips.
     Methods(Methods),
@@ -35,7 +35,7 @@ pub(crate) enum Action {
     Commands(Commands),
     /// Measure the cost of maximum-size requests and their effect on the node's other clients.
     Neighbours(Neighbours),
-    /// Connect again and again with credentials that are refused, and measure the refusals.
+    /// Connect repeatedly with invalid credentials, and measure the refusals.
     Refusals(Refusals),
     /// Register enrolled devices over MQTT, each with a full TLS handshake.
     Register(Register),
@@ -71,7 +71,7 @@ pub(crate) struct Broker {
     /// Topic at a plain broker, or with --password.
     #[arg(long, default_value = "load/{n}")]
     pub(crate) topic: String,
-    /// Connections.
+    /// Number of connections.
     #[arg(long, short = 'c', default_value_t = 50, value_parser = at_least_one)]
     pub(crate) connections: usize,
     /// New connections per second, at most.
@@ -134,7 +134,7 @@ pub(crate) struct AmqpRead {
     /// `dev.json` of a hub that `roost dev` serves.
     #[arg(long, value_name = "FILE")]
     pub(crate) hub: PathBuf,
-    /// Partitions, from the first on.
+    /// Number of partitions to read, starting at 0.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) partitions: u16,
     /// How long to read at most, in seconds; less when there are no more events.
@@ -143,7 +143,7 @@ pub(crate) struct AmqpRead {
     /// Name in the report.
     #[arg(long, default_value = "")]
     pub(crate) label: String,
-    /// One JSON line instead of a sentence.
+    /// Print one JSON line instead of a sentence.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -153,7 +153,7 @@ pub(crate) struct Etcd {
     /// Loopback addresses of an etcd cluster, `ip:port[,ip:port…]`, used in turn.
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) target: Targets,
-    /// Connections.
+    /// Number of connections.
     #[arg(long, short = 'c', default_value_t = 50, value_parser = at_least_one)]
     pub(crate) connections: usize,
     #[command(flatten)]
@@ -169,7 +169,7 @@ pub(crate) struct Run {
     /// How long to measure, in seconds.
     #[arg(long, default_value = "5", value_parser = seconds)]
     pub(crate) seconds: Duration,
-    /// Load before the measurement, in seconds.
+    /// Warm-up time, in seconds.
     #[arg(long, default_value = "1", value_parser = seconds)]
     pub(crate) warm_up: Duration,
     /// Bytes of a message or value.
@@ -178,7 +178,7 @@ pub(crate) struct Run {
     /// Name in the report.
     #[arg(long, default_value = "")]
     pub(crate) label: String,
-    /// One JSON line instead of a table.
+    /// Print one JSON line instead of a table.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -189,16 +189,16 @@ pub(crate) struct Commands {
     /// connect to its nodes in turn.
     #[arg(long, value_name = "FILE")]
     pub(crate) hub: PathBuf,
-    /// Devices.
+    /// Number of devices.
     #[arg(long, short = 'c', default_value_t = 50, value_parser = at_least_one)]
     pub(crate) devices: usize,
-    /// Messages for one device that have been sent and not been delivered.
+    /// Maximum undelivered messages per device.
     #[arg(long, short = 'w', default_value_t = 1, value_parser = at_least_one)]
     pub(crate) window: usize,
     /// How long to measure, in seconds.
     #[arg(long, default_value = "5", value_parser = seconds)]
     pub(crate) seconds: Duration,
-    /// Load before the measurement, in seconds.
+    /// Warm-up time, in seconds.
     #[arg(long, default_value = "1", value_parser = seconds)]
     pub(crate) warm_up: Duration,
     /// Bytes of a message, 8 at least.
@@ -207,7 +207,7 @@ pub(crate) struct Commands {
     /// Name in the report.
     #[arg(long, default_value = "")]
     pub(crate) label: String,
-    /// One JSON line instead of a table.
+    /// Print one JSON line instead of a table.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -217,10 +217,10 @@ pub(crate) struct Neighbours {
     /// `dev.json` of a new hub that `roost dev` serves. Its first node is measured.
     #[arg(long, value_name = "FILE")]
     pub(crate) hub: PathBuf,
-    /// Devices that are imported, exported and asked for. 10,000 make as many groups as a query may have.
+    /// Number of devices to import, export and query. 10,000 reach a query's group limit.
     #[arg(long, default_value_t = 10_000, value_parser = fleet)]
     pub(crate) fleet: usize,
-    /// These requests instead of all.
+    /// Measure only these requests.
     #[arg(long, value_name = "REQUEST", value_delimiter = ',')]
     pub(crate) only: Vec<Kind>,
     /// Time each size once, and repeat it beside the other clients for at most a second.
@@ -229,7 +229,7 @@ pub(crate) struct Neighbours {
     /// How long to repeat each request beside the other clients, in seconds.
     #[arg(long, default_value = "5", value_parser = seconds)]
     pub(crate) seconds: Duration,
-    /// One JSON line instead of tables.
+    /// Print one JSON line instead of tables.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -275,7 +275,7 @@ pub(crate) struct Shares {
     /// Folder of a running `roost dev` with three nodes.
     #[arg(long, value_name = "DIR", default_value = "roost-data")]
     pub(crate) data: PathBuf,
-    /// Reads of the registry that the hub is to admit in a second.
+    /// The hub's rate limit, in registry reads per second.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(10..))]
     pub(crate) limit: u32,
     /// How long to measure each phase, after the two seconds in which the nodes may adapt.
@@ -286,19 +286,21 @@ pub(crate) struct Shares {
 fn at_least_one(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(number) if number > 0 => Ok(number),
-        _ => Err("a whole number from 1".to_owned()),
+        _ => Err("expected an integer of at least 1".to_owned()),
     }
 }
 
 fn fleet(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(number) if number >= 1_000 => Ok(number),
-        _ => Err("a whole number from 1000".to_owned()),
+        _ => Err("expected an integer of at least 1000".to_owned()),
     }
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.parse().map_err(|_| "a number of seconds".to_owned())?;
+    let seconds: f64 = text
+        .parse()
+        .map_err(|_| "expected a number of seconds".to_owned())?;
     Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
 }
 
@@ -309,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_clap_definition_is_valid() {
         Options::command().debug_assert();
     }
 

@@ -5,9 +5,9 @@ use tokio::sync::mpsc;
 
 use crate::measurement::Phases;
 
-/// Shortest sleep. The timers of the asynchronous runtime tick in milliseconds, which would add as much
-/// to every latency; a thread wakes up ten times as exactly.
-const SLICE: Duration = Duration::from_micros(100);
+/// The pacer's resolution. Tokio's timers would add up to 1 ms to every latency; a thread's sleep is ten times as
+/// precise.
+const MIN_SLEEP: Duration = Duration::from_micros(100);
 /// Maximum overdue messages per connection. Beyond this, the rate cannot be sustained.
 const BACKLOG: usize = 65_536;
 
@@ -18,7 +18,7 @@ pub(crate) struct Pacer {
 }
 
 impl Pacer {
-    /// Starts the thread and gives every connection the moments at which it has to send.
+    /// Starts the thread and returns a channel of scheduled send times for each connection.
     pub(crate) fn start(
         connections: usize,
         rate: u32,
@@ -45,9 +45,9 @@ fn pace(senders: &[mpsc::Sender<Instant>], rate: u32, phases: Phases) -> u64 {
         if due >= phases.until {
             break;
         }
-        let ahead = due.saturating_duration_since(Instant::now());
-        if !ahead.is_zero() {
-            thread::sleep(ahead.max(SLICE));
+        let delay = due.saturating_duration_since(Instant::now());
+        if !delay.is_zero() {
+            thread::sleep(delay.max(MIN_SLEEP));
         }
         let sent = connections
             .next()
@@ -63,15 +63,15 @@ mod tests {
 
     #[test]
     fn send_times_are_assigned_round_robin() {
-        let phases = Phases::begin_now(Duration::ZERO, Duration::from_millis(50));
+        let phases = Phases::start_now(Duration::ZERO, Duration::from_millis(50));
         let (pacer, receivers) = Pacer::start(2, 1000, phases);
         assert_eq!(pacer.finish(), 0);
-        let told: Vec<Vec<Instant>> = receivers
+        let schedules: Vec<Vec<Instant>> = receivers
             .into_iter()
             .map(|mut receiver| std::iter::from_fn(|| receiver.try_recv().ok()).collect())
             .collect();
-        assert_eq!((told[0].len(), told[1].len()), (25, 25));
-        assert_eq!(told[1][0] - told[0][0], Duration::from_millis(1));
-        assert_eq!(told[0][1] - told[0][0], Duration::from_millis(2));
+        assert_eq!((schedules[0].len(), schedules[1].len()), (25, 25));
+        assert_eq!(schedules[1][0] - schedules[0][0], Duration::from_millis(1));
+        assert_eq!(schedules[0][1] - schedules[0][0], Duration::from_millis(2));
     }
 }

@@ -12,13 +12,13 @@ impl Process {
         self.read("VmRSS:")
     }
 
-    /// The most resident memory since [`Process::forget_peak`], in bytes.
+    /// Returns the peak resident memory since [`Process::reset_peak`], in bytes.
     pub(crate) fn peak(self) -> anyhow::Result<u64> {
         self.read("VmHWM:")
     }
 
     /// Resets the peak to the current resident size (proc(5), `clear_refs`).
-    pub(crate) fn forget_peak(self) -> anyhow::Result<()> {
+    pub(crate) fn reset_peak(self) -> anyhow::Result<()> {
         let path = format!("/proc/{}/clear_refs", self.0);
         std::fs::write(&path, "5").with_context(|| path)
     }
@@ -56,15 +56,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernel_tells_memory_in_kibibytes() {
+    fn memory_is_parsed_from_proc_status() {
         let status = "Name:\troost\nVmHWM:\t   2048 kB\nVmRSS:\t    1024 kB\n";
         assert_eq!(kibibytes(status, "VmRSS:"), Some(1024));
         assert_eq!(kibibytes(status, "VmSwap:"), None);
     }
 
     #[test]
-    fn a_peak_is_at_least_what_is_resident() {
-        let own = Process(std::process::id());
-        assert!(own.peak().unwrap() > 0 && own.resident().unwrap() > 0);
+    fn peak_and_resident_memory_are_nonzero() {
+        let process = Process(std::process::id());
+        assert!(process.peak().unwrap() > 0 && process.resident().unwrap() > 0);
     }
 }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 /// Maximum concurrent registry calls.
 const PARALLEL: usize = 32;
 
-/// Credentials of these devices, which are created unless they exist; in the order of the names.
+/// Returns the devices' credentials in the order of `names`, creating any missing devices.
 ///
 /// # Errors
 /// A name is not a device id, or the registry cannot be used.

@@ -8,7 +8,7 @@ use crate::measurement::{Measurement, Phases};
 use crate::options::Publish;
 use crate::pacer::Pacer;
 use crate::report::Report;
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 use crate::subscriber::Subscriber;
 use crate::{closed_loop, open_loop, visits};
 
@@ -22,21 +22,21 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
         options.subscriber.is_none() || broker.hub.is_none() || broker.password.is_some(),
         "--subscriber at a hub needs --password: only plain devices subscribe to topics"
     );
-    let seats = Seat::all(&options.broker).await?;
+    let specs = ClientSpec::all(&options.broker).await?;
     let subscriber = match &options.subscriber {
         None => None,
         Some(filter) => {
-            let seat = seats.first().context("there is no connection")?;
-            Some((Subscriber::connect(seat, filter).await?, filter))
+            let spec = specs.first().context("there is no connection")?;
+            Some((Subscriber::connect(spec, filter).await?, filter))
         }
     };
     let (connecting, measured) = if options.visits {
-        (Duration::ZERO, visit(options, seats).await?)
+        (Duration::ZERO, visit(options, specs).await?)
     } else {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let rate = options.broker.connect_rate;
-        let connections = connect_all(seats, rate, options.run.window).await?;
-        (began.elapsed(), load(options, connections).await?)
+        let connections = connect_all(specs, rate, options.run.window).await?;
+        (started_at.elapsed(), load(options, connections).await?)
     };
     let delivered = match subscriber {
         None => None,
@@ -55,16 +55,16 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
     .print(options.run.json)
 }
 
-async fn visit(options: &Publish, seats: Vec<Seat>) -> anyhow::Result<Measurement> {
-    let phases = Phases::begin_now(options.run.warm_up, options.run.seconds);
+async fn visit(options: &Publish, specs: Vec<ClientSpec>) -> anyhow::Result<Measurement> {
+    let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
     let payload = payload(options.run.size);
-    let visits = seats.into_iter();
-    let visits = visits.map(|seat| visits::run(seat, payload.clone(), phases));
-    Measurement::of_all(visits.collect()).await
+    let visits = specs.into_iter();
+    let visits = visits.map(|spec| visits::run(spec, payload.clone(), phases));
+    Measurement::join_all(visits.collect()).await
 }
 
 async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result<Measurement> {
-    let phases = Phases::begin_now(options.run.warm_up, options.run.seconds);
+    let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
     let payload = payload(options.run.size);
     let mut running = JoinSet::new();
     let pacer = match options.rate {
@@ -81,8 +81,8 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
             None
         }
         Some(rate) => {
-            let (pacer, moments) = Pacer::start(connections.len(), rate, phases);
-            for (connection, due) in connections.into_iter().zip(moments) {
+            let (pacer, schedules) = Pacer::start(connections.len(), rate, phases);
+            for (connection, due) in connections.into_iter().zip(schedules) {
                 let payload = payload.clone();
                 running.spawn(open_loop::run(
                     connection,
@@ -95,7 +95,7 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
             Some(pacer)
         }
     };
-    let mut sum = Measurement::of_all(running).await?;
+    let mut sum = Measurement::join_all(running).await?;
     if let Some(skipped) = pacer.map(Pacer::finish).filter(|skipped| *skipped > 0) {
         sum.errors.push(format!(
             "{skipped} messages were never sent: the rate is too high"

@@ -1,4 +1,4 @@
-//! A wave of wrong passwords.
+//! Measures how fast a broker refuses invalid credentials.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,18 @@ use roost_mqtt::client::{Client, ConnectError};
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Refusals;
 use crate::report::Report;
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 
-/// Lets every seat be refused again and again, and prints the report, in which a refusal counts as acknowledged.
+/// Connects each client repeatedly with invalid credentials, and prints the report, in which a refusal counts as
+/// acknowledged.
 ///
 /// # Errors
 /// The hub's files cannot be read. A connection that is accepted or breaks is recorded in the report.
 pub(crate) async fn run(options: &Refusals) -> anyhow::Result<()> {
-    let seats = Seat::all(&options.broker).await?;
-    let phases = Phases::begin_now(options.run.warm_up, options.run.seconds);
-    let attempts = seats.into_iter().map(|seat| attempt(seat, phases));
-    let measured = Measurement::of_all(attempts.collect()).await?;
+    let specs = ClientSpec::all(&options.broker).await?;
+    let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
+    let attempts = specs.into_iter().map(|spec| attempt(spec, phases));
+    let measured = Measurement::join_all(attempts.collect()).await?;
     let connections = options.broker.connections;
     Report::new(
         &options.run,
@@ -30,11 +31,11 @@ pub(crate) async fn run(options: &Refusals) -> anyhow::Result<()> {
     .print(options.run.json)
 }
 
-async fn attempt(seat: Seat, phases: Phases) -> anyhow::Result<Measurement> {
+async fn attempt(spec: ClientSpec, phases: Phases) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
     while Instant::now() < phases.until {
         let begin = Instant::now();
-        let failure = match Client::connect(seat.options.clone()).await {
+        let failure = match Client::connect(spec.options.clone()).await {
             Err(ConnectError::Refused(_)) => {
                 recorder.acknowledged(begin);
                 continue;

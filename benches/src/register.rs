@@ -26,7 +26,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// # Errors
 /// A device is not assigned.
 pub(crate) async fn run(options: &Register) -> anyhow::Result<()> {
-    let hub = DevFile::read(options.hub.parent().context("dev.json lies in a folder")?)?;
+    let hub = DevFile::read(
+        options
+            .hub
+            .parent()
+            .context("the path of dev.json has no parent folder")?,
+    )?;
     let addresses = hub.nodes.iter().map(DevNode::mqtt_address).collect();
     let targets = Targets::new(addresses).map_err(|error| anyhow!(error))?;
     let owner = ServiceClient::owner(&hub, &hub.nodes[0])?;
@@ -79,7 +84,7 @@ pub(crate) async fn run(options: &Register) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The time from the first packet to the assignment.
+/// Registers a device and returns the time from the first packet to the assignment.
 async fn register(options: ConnectOptions) -> anyhow::Result<Duration> {
     let begin = Instant::now();
     let body = json!({ "registrationId": options.client_id });
@@ -87,39 +92,39 @@ async fn register(options: ConnectOptions) -> anyhow::Result<Duration> {
     client
         .subscribe(&[("$dps/registrations/res/#", QoS::AtLeastOnce)])
         .await?;
-    let accepted = ask(&client, "PUT/iotdps-register/?$rid=1", &body.to_string()).await?;
+    let accepted = send_request(&client, "PUT/iotdps-register/?$rid=1", &body.to_string()).await?;
     let operation = accepted["operationId"]
         .as_str()
-        .context("an answer without an operation")?;
+        .context("the response has no operationId")?;
     let poll = format!("GET/iotdps-get-operationstatus/?$rid=2&operationId={operation}");
     loop {
-        let answer = ask(&client, &poll, "").await?;
-        match answer["status"].as_str() {
+        let response = send_request(&client, &poll, "").await?;
+        match response["status"].as_str() {
             Some("assigned") => break,
             Some("assigning") => tokio::time::sleep(POLL_INTERVAL).await,
-            _ => bail!("it is not assigned: {answer}"),
+            _ => bail!("it is not assigned: {response}"),
         }
     }
-    let took = begin.elapsed();
+    let elapsed = begin.elapsed();
     client.disconnect().await;
-    Ok(took)
+    Ok(elapsed)
 }
 
-async fn ask(client: &Client, request: &str, body: &str) -> anyhow::Result<Value> {
+async fn send_request(client: &Client, request: &str, body: &str) -> anyhow::Result<Value> {
     let topic = format!("$dps/registrations/{request}");
     client
         .publish(&topic, body.as_bytes(), QoS::AtLeastOnce)
         .await?
         .await?;
-    let answer = client
+    let response = client
         .next_message()
         .await
         .context("the connection has ended")?;
-    let text = String::from_utf8_lossy(&answer.payload);
+    let text = String::from_utf8_lossy(&response.payload);
     ensure!(
-        answer.topic.starts_with("$dps/registrations/res/20"),
+        response.topic.starts_with("$dps/registrations/res/20"),
         "{}: {text}",
-        answer.topic
+        response.topic
     );
     Ok(serde_json::from_str(&text)?)
 }

@@ -7,15 +7,15 @@ use crate::measurement::Measurement;
 use crate::options::Run;
 use crate::subscriber::Delivered;
 
-/// What a run found; one line of JSON, or a table.
+/// The results of a run, printed as one line of JSON or as a table.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     label: String,
     connections: usize,
     window: usize,
-    /// Bytes of a message.
+    /// Message size in bytes.
     size: usize,
-    /// Wanted messages per second; null for as many as the window allows.
+    /// The target rate in messages per second; null for as many as the window allows.
     rate: Option<u32>,
     /// Time taken to establish all connections.
     connect_seconds: f64,
@@ -26,13 +26,13 @@ pub(crate) struct Report {
     acked_per_second: f64,
     /// Acknowledged messages from the first to the last, warm-up included.
     acked_in_all: u64,
-    /// From the sending, or from when it was due, to PUBACK.
+    /// The latency from the actual or scheduled send time to PUBACK.
     p50_us: u64,
     p99_us: u64,
     max_us: u64,
-    /// What the durable subscriber received, if there was one.
+    /// The number of messages that the durable subscriber received, if there was one.
     delivered: Option<u64>,
-    /// The same from its first message to its last.
+    /// The subscriber's receive rate between its first and last message.
     delivered_per_second: Option<f64>,
     errors: usize,
     first_error: Option<String>,
@@ -74,7 +74,7 @@ impl Report {
         }
     }
 
-    /// As one line of JSON, or as a table.
+    /// Prints the report as one line of JSON or as a table.
     ///
     /// # Errors
     /// A number cannot be written as JSON.

@@ -10,34 +10,36 @@ use crate::targets::Targets;
 
 /// The connect options and publish topic of one client.
 #[derive(Debug, Clone)]
-pub(crate) struct Seat {
+pub(crate) struct ClientSpec {
     pub(crate) options: ConnectOptions,
     pub(crate) topic: String,
 }
 
-impl Seat {
-    /// Returns one seat per connection.
+impl ClientSpec {
+    /// Returns one spec per connection.
     ///
     /// # Errors
     /// A file cannot be read, or the hub's registry cannot be used.
     pub(crate) async fn all(broker: &Broker) -> anyhow::Result<Vec<Self>> {
         match (&broker.hub, &broker.target) {
             (Some(file), _) => {
-                let folder = file.parent().context("dev.json lies in a folder")?;
-                Self::at_hub(broker, &DevFile::read(folder)?).await
+                let folder = file
+                    .parent()
+                    .context("the path of dev.json has no parent folder")?;
+                Self::for_hub(broker, &DevFile::read(folder)?).await
             }
-            (None, Some(targets)) => Self::at_broker(broker, targets),
+            (None, Some(targets)) => Self::for_broker(broker, targets),
             (None, None) => Err(anyhow!("neither --hub nor --target")),
         }
     }
 
-    async fn at_hub(broker: &Broker, hub: &DevFile) -> anyhow::Result<Vec<Self>> {
+    async fn for_hub(broker: &Broker, hub: &DevFile) -> anyhow::Result<Vec<Self>> {
         let addresses = hub.nodes.iter().map(|node| node.mqtt_address()).collect();
         let targets = Targets::new(addresses).map_err(|error| anyhow!(error))?;
         let trust = Trust::from_pem(&hub.trust()?)?;
         let names = (0..broker.connections).map(|number| fill(&broker.client_id, number));
         if let Some(password) = &broker.password {
-            let seat = |(number, name): (usize, String)| {
+            let spec = |(number, name): (usize, String)| {
                 let address = targets.of(number);
                 let options = ConnectOptions {
                     tls: Some(tls(&trust, address)),
@@ -50,20 +52,20 @@ impl Seat {
                     topic: fill(&broker.topic, number),
                 }
             };
-            return Ok(names.enumerate().map(seat).collect());
+            return Ok(names.enumerate().map(spec).collect());
         }
         let devices = provision::devices(hub, names).await?;
-        let seat = |(number, device)| {
+        let spec = |(number, device)| {
             let options = trust.options(targets.of(number), device);
             Self {
                 options,
                 topic: device.topic(&[]),
             }
         };
-        Ok(devices.iter().enumerate().map(seat).collect())
+        Ok(devices.iter().enumerate().map(spec).collect())
     }
 
-    fn at_broker(broker: &Broker, targets: &Targets) -> anyhow::Result<Vec<Self>> {
+    fn for_broker(broker: &Broker, targets: &Targets) -> anyhow::Result<Vec<Self>> {
         let trust = match &broker.ca {
             Some(file) => {
                 let text = std::fs::read_to_string(file)
@@ -72,7 +74,7 @@ impl Seat {
             }
             None => None,
         };
-        let seat = |number| {
+        let spec = |number| {
             let address = targets.of(number);
             let mut options =
                 ConnectOptions::new(address.to_string(), fill(&broker.client_id, number));
@@ -82,7 +84,7 @@ impl Seat {
                 topic: fill(&broker.topic, number),
             }
         };
-        Ok((0..broker.connections).map(seat).collect())
+        Ok((0..broker.connections).map(spec).collect())
     }
 }
 

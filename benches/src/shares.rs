@@ -1,4 +1,4 @@
-//! How the nodes share a hub's rate limit while the load shifts between them, and when one dies.
+//! Measures how the nodes share a hub's rate limit while the load shifts between them, and when one dies.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use crate::options::Shares;
 /// The time that the nodes have to adapt to a change.
 const ADAPTATION: Duration = Duration::from_secs(2);
 const PACE_INTERVAL: Duration = Duration::from_millis(2);
-/// Devices that are read, so that all partitions are.
+/// The number of devices to read, enough to cover all partitions.
 const DEVICES: usize = 16;
 
-/// What is offered to each node, in parts of the limit. The last phase begins with the third node's death.
+/// Each phase's load per node, as fractions of the limit. The third node is killed before the last phase.
 const PHASES: [(&str, [f64; 3]); 6] = [
     ("below the limit, uneven", [0.6, 0.15, 0.15]),
     ("below the limit, moved to one node", [0.0, 0.8, 0.0]),
@@ -29,9 +29,9 @@ const PHASES: [(&str, [f64; 3]); 6] = [
 /// The outcomes of one phase's requests, by when they were due.
 #[derive(Debug, Clone, Copy, Default)]
 struct Outcomes {
-    /// After the adaptation.
+    /// Requests admitted after [`ADAPTATION`].
     admitted: u64,
-    /// From the phase's first moment on.
+    /// Requests throttled during the whole phase.
     throttled: u64,
     failed: u64,
 }
@@ -49,7 +49,7 @@ pub(crate) async fn run(options: &Shares) -> anyhow::Result<()> {
     set_limit(&cluster, options.limit).await?;
 
     let mut requests = JoinSet::new();
-    for (phase, (_, parts)) in PHASES.iter().enumerate() {
+    for (phase, (_, fractions)) in PHASES.iter().enumerate() {
         if phase == PHASES.len() - 1 {
             cluster.signal(2, Signal::KILL)?;
         }
@@ -58,9 +58,9 @@ pub(crate) async fn run(options: &Shares) -> anyhow::Result<()> {
         while begin.elapsed() < ADAPTATION + options.seconds {
             tokio::time::sleep(PACE_INTERVAL).await;
             let elapsed = begin.elapsed().min(ADAPTATION + options.seconds);
-            for ((client, part), sent) in clients.iter().zip(parts).zip(&mut sent) {
+            for ((client, fraction), sent) in clients.iter().zip(fractions).zip(&mut sent) {
                 let due_by = |time: Duration| {
-                    (part * f64::from(options.limit) * time.as_secs_f64()) as usize
+                    (fraction * f64::from(options.limit) * time.as_secs_f64()) as usize
                 };
                 let due = due_by(elapsed);
                 for number in std::mem::replace(sent, due)..due {
@@ -92,10 +92,10 @@ async fn set_limit(cluster: &Cluster, limit: u32) -> anyhow::Result<()> {
 
 async fn read(client: ServiceClient, device: usize) -> Option<StatusCode> {
     let path = format!("/devices/{}", device_name(device));
-    let answer = client.authorized(Method::GET, &path).send().await.ok()?;
-    let status = answer.status();
-    // A connection is used again only after its answer is read.
-    answer.bytes().await.ok().map(|_| status)
+    let response = client.authorized(Method::GET, &path).send().await.ok()?;
+    let status = response.status();
+    // Read the body, so that the connection can be reused.
+    response.bytes().await.ok().map(|_| status)
 }
 
 fn print(options: &Shares, outcomes: &[Outcomes]) {
@@ -104,9 +104,9 @@ fn print(options: &Shares, outcomes: &[Outcomes]) {
         "| limit of {limit} reads a second | offered to the nodes | admitted a second | throttled | failed |"
     );
     println!("| --- | --- | ---: | ---: | ---: |");
-    for ((name, parts), outcomes) in PHASES.iter().zip(outcomes) {
-        let offered = parts
-            .map(|part| format!("{:.0}", part * f64::from(limit)))
+    for ((name, fractions), outcomes) in PHASES.iter().zip(outcomes) {
+        let offered = fractions
+            .map(|fraction| format!("{:.0}", fraction * f64::from(limit)))
             .join(" + ");
         let admitted = outcomes.admitted as f64 / options.seconds.as_secs_f64();
         println!(

@@ -6,10 +6,10 @@ use parking_lot::Mutex;
 use roost_mqtt::client::{Client, QoS};
 use tokio::time::{Instant, sleep};
 
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 
 /// How long the last messages may take to arrive.
-const FAREWELL: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One durable QoS 1 subscriber. Without it most brokers acknowledge and store nothing.
 #[derive(Debug)]
@@ -26,12 +26,12 @@ pub(crate) struct Delivered {
 }
 
 impl Subscriber {
-    /// Connects where `seat` would, with a client id of its own and a persistent session.
+    /// Connects with the options of `spec`, but with a separate client id and a persistent session.
     ///
     /// # Errors
     /// The broker refuses the connection or the subscription.
-    pub(crate) async fn connect(seat: &Seat, filter: &str) -> anyhow::Result<Self> {
-        let mut options = seat.options.clone();
+    pub(crate) async fn connect(spec: &ClientSpec, filter: &str) -> anyhow::Result<Self> {
+        let mut options = spec.options.clone();
         options.client_id = "load-subscriber".to_owned();
         options.username = options.username.map(|_| options.client_id.clone());
         options.clean_session = false;
@@ -62,7 +62,7 @@ impl Subscriber {
     /// # Errors
     /// The connection has broken.
     pub(crate) async fn finish(self, expected: u64, filter: &str) -> anyhow::Result<Delivered> {
-        let deadline = Instant::now() + FAREWELL;
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
         while self.delivered.lock().messages < expected && Instant::now() < deadline {
             sleep(Duration::from_millis(10)).await;
         }

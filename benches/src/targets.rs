@@ -7,18 +7,18 @@ pub(crate) struct Targets(Vec<SocketAddr>);
 
 impl Targets {
     /// # Errors
-    /// There is none, or one is not a loopback address.
+    /// `addresses` is empty or contains a non-loopback address.
     pub(crate) fn new(addresses: Vec<SocketAddr>) -> Result<Self, String> {
         if addresses.is_empty() {
             return Err("no target".to_owned());
         }
         match addresses.iter().find(|address| !address.ip().is_loopback()) {
-            Some(foreign) => Err(format!("{foreign} is not a loopback address")),
+            Some(remote) => Err(format!("{remote} is not a loopback address")),
             None => Ok(Self(addresses)),
         }
     }
 
-    /// The target of connection `number`: each in turn.
+    /// Returns the target of connection `number`, assigned round-robin.
     pub(crate) fn of(&self, number: usize) -> SocketAddr {
         self.0[number % self.0.len()]
     }

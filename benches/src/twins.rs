@@ -6,43 +6,43 @@ use roost_mqtt::client::QoS;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::closed_loop::FAREWELL;
+use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::connect::{Connection, connect_all};
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Twins;
 use crate::report::Report;
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 
-const ANSWERS: &str = "$iothub/twin/res/";
+const RESPONSE_PREFIX: &str = "$iothub/twin/res/";
 
-/// Every connection, a device of its own, patches its reported properties: always the same one, with
-/// a value of the given size. The answer to a patch means that it is durable on a majority.
+/// Measures twin updates. Each connection is one device that repeatedly patches the same reported property. A response
+/// means that the patch is durable on a quorum.
 ///
 /// # Errors
 /// A connection cannot be made. Connections that break later are recorded in the report.
 pub(crate) async fn run(options: &Twins) -> anyhow::Result<()> {
     let run = &options.run;
-    let seats = Seat::all(&options.broker).await?;
-    let began = Instant::now();
-    let connections = connect_all(seats, options.broker.connect_rate, run.window).await?;
-    let connecting = began.elapsed();
+    let specs = ClientSpec::all(&options.broker).await?;
+    let started_at = Instant::now();
+    let connections = connect_all(specs, options.broker.connect_rate, run.window).await?;
+    let connecting = started_at.elapsed();
     for connection in &connections {
-        let filter = format!("{ANSWERS}#");
+        let filter = format!("{RESPONSE_PREFIX}#");
         let granted = connection
             .client
             .subscribe(&[(&filter, QoS::AtMostOnce)])
             .await?;
         ensure!(
             granted.iter().all(Option::is_some),
-            "no answers to twin requests are granted"
+            "the subscription to twin responses was refused"
         );
     }
-    let phases = Phases::begin_now(run.warm_up, run.seconds);
+    let phases = Phases::start_now(run.warm_up, run.seconds);
     let mut running = JoinSet::new();
     for connection in connections {
         running.spawn(patch(connection, run.size, run.window, phases));
     }
-    let sum = Measurement::of_all(running).await?;
+    let sum = Measurement::join_all(running).await?;
     Report::new(
         run,
         options.broker.connections,
@@ -61,17 +61,17 @@ async fn patch(
     phases: Phases,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
-    let until_end = (phases.until + FAREWELL).saturating_duration_since(Instant::now());
+    let remaining = (phases.until + DRAIN_TIMEOUT).saturating_duration_since(Instant::now());
     let patched = exchange(&connection, size, window, phases, &mut recorder);
-    match timeout(until_end, patched).await {
+    match timeout(remaining, patched).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
-        Err(_) => recorder.failed("answers are missing at the end".to_owned()),
+        Err(_) => recorder.failed("timed out waiting for the last responses".to_owned()),
     }
     Ok(recorder.finish())
 }
 
-/// Patches whenever there is room in the window; an answer names its request.
+/// Patches whenever there is room in the window. Responses are matched by request id.
 async fn exchange(
     connection: &Connection,
     size: usize,
@@ -80,32 +80,32 @@ async fn exchange(
     recorder: &mut Recorder,
 ) -> anyhow::Result<()> {
     let client = &connection.client;
-    let mut waiting: HashMap<u64, Instant> = HashMap::new();
+    let mut pending: HashMap<u64, Instant> = HashMap::new();
     let mut next = 0;
     loop {
         let now = Instant::now();
-        while waiting.len() < window && now < phases.until {
+        while pending.len() < window && now < phases.until {
             let topic = format!("$iothub/twin/PATCH/properties/reported/?$rid={next}");
-            let patch = value(next, size);
+            let patch = patch_body(next, size);
             // Like the C SDK, rely on the twin response instead of a PUBACK.
             drop(
                 client
                     .publish(&topic, patch.as_bytes(), QoS::AtMostOnce)
                     .await?,
             );
-            waiting.insert(next, now);
+            pending.insert(next, now);
             next += 1;
         }
-        if waiting.is_empty() {
+        if pending.is_empty() {
             return Ok(());
         }
         let Some(message) = client.next_message().await else {
             bail!("the connection has ended: {:?}", client.closed().await);
         };
-        let Some((status, rid)) = answer(&message.topic) else {
+        let Some((status, rid)) = parse_response_topic(&message.topic) else {
             continue;
         };
-        if let Some(begin) = waiting.remove(&rid) {
+        if let Some(begin) = pending.remove(&rid) {
             match status {
                 "204" => recorder.acknowledged(begin),
                 status => recorder.failed(format!("a patch was answered with {status}")),
@@ -114,9 +114,9 @@ async fn exchange(
     }
 }
 
-/// Status and request of `$iothub/twin/res/{status}/?$rid={rid}…`.
-fn answer(topic: &str) -> Option<(&str, u64)> {
-    let (status, query) = topic.strip_prefix(ANSWERS)?.split_once("/?")?;
+/// Parses the status and request id from `$iothub/twin/res/{status}/?$rid={rid}…`.
+fn parse_response_topic(topic: &str) -> Option<(&str, u64)> {
+    let (status, query) = topic.strip_prefix(RESPONSE_PREFIX)?.split_once("/?")?;
     let rid = query
         .split('&')
         .find_map(|pair| pair.strip_prefix("$rid="))?;
@@ -124,7 +124,7 @@ fn answer(topic: &str) -> Option<(&str, u64)> {
 }
 
 /// A patch with one property, whose value has `size` characters and differs from the one before.
-fn value(number: u64, size: usize) -> String {
+fn patch_body(number: u64, size: usize) -> String {
     format!("{{\"state\":\"{number:0>size$}\"}}")
 }
 
@@ -133,14 +133,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_names_its_request() {
+    fn a_response_topic_has_the_status_and_request_id() {
         let topic = "$iothub/twin/res/204/?$rid=17&$version=3";
-        assert_eq!(answer(topic), Some(("204", 17)));
-        assert_eq!(answer("devices/d/messages/devicebound/"), None);
+        assert_eq!(parse_response_topic(topic), Some(("204", 17)));
+        assert_eq!(
+            parse_response_topic("devices/d/messages/devicebound/"),
+            None
+        );
     }
 
     #[test]
-    fn a_patch_has_the_size_that_was_asked_for() {
-        assert_eq!(value(7, 4), "{\"state\":\"0007\"}");
+    fn a_patch_has_the_requested_size() {
+        assert_eq!(patch_body(7, 4), "{\"state\":\"0007\"}");
     }
 }

@@ -4,25 +4,25 @@ use anyhow::Context;
 use roost_mqtt::client::{Client, QoS};
 use tokio::time::timeout;
 
-use crate::closed_loop::FAREWELL;
+use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::measurement::{Measurement, Phases, Recorder};
-use crate::seat::Seat;
+use crate::seat::ClientSpec;
 
-/// Connects, sends one message, disconnects, and begins again, as devices do that sleep in between. A visit
-/// counts from its first packet to the acknowledgement.
+/// Simulates a device that sleeps between messages: each visit connects, sends one message and disconnects. Latency is
+/// measured from the first packet to the acknowledgement.
 ///
 /// # Errors
-/// The recorder cannot be made. A visit that fails is recorded in the measurement, and is the last one.
+/// The recorder cannot be created. A visit that fails is recorded in the measurement, and ends the run.
 pub(crate) async fn run(
-    seat: Seat,
+    spec: ClientSpec,
     payload: Vec<u8>,
     phases: Phases,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
     while Instant::now() < phases.until {
         let begin = Instant::now();
-        let visited = timeout(FAREWELL, visit(&seat, &payload)).await;
-        match visited.context("there is no acknowledgement in time") {
+        let visited = timeout(DRAIN_TIMEOUT, visit(&spec, &payload)).await;
+        match visited.context("timed out waiting for the acknowledgement") {
             Ok(Ok(client)) => {
                 recorder.acknowledged(begin);
                 client.disconnect().await;
@@ -36,10 +36,10 @@ pub(crate) async fn run(
     Ok(recorder.finish())
 }
 
-async fn visit(seat: &Seat, payload: &[u8]) -> anyhow::Result<Client> {
-    let client = Client::connect(seat.options.clone()).await?;
+async fn visit(spec: &ClientSpec, payload: &[u8]) -> anyhow::Result<Client> {
+    let client = Client::connect(spec.options.clone()).await?;
     client
-        .publish(&seat.topic, payload, QoS::AtLeastOnce)
+        .publish(&spec.topic, payload, QoS::AtLeastOnce)
         .await?
         .await?;
     Ok(client)

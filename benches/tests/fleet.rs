@@ -1,4 +1,4 @@
-//! A small fleet behind gateways loses a node. Only what does not depend on the machine's speed is checked.
+//! A small fleet behind gateways loses a node. Only goals that are independent of machine speed are checked.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -10,7 +10,7 @@ use roost_chaos::harness::DevCluster;
 fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fleet");
     let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 64, 1)).unwrap();
-    let run = Command::new(env!("CARGO_BIN_EXE_roost-load"))
+    let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([
             "fleet",
             "--devices",
@@ -23,14 +23,14 @@ fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
         .arg(&folder)
         .output()
         .unwrap();
-    // The run has started the killed node again, so it is no child of the cluster.
+    // `roost-load` restarted the killed node, so dropping the cluster would not stop it.
     if let Ok(pid) = std::fs::read_to_string(folder.join("node-3/roost.pid")) {
         Command::new("kill")
             .args(["-9", pid.trim()])
             .status()
             .unwrap();
     }
-    let report = String::from_utf8_lossy(&run.stdout) + String::from_utf8_lossy(&run.stderr);
+    let report = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     for goal in [
         "all are back",
         "bystanders thrown out",

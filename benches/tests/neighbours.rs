@@ -8,10 +8,10 @@ use roost_chaos::harness::{DevCluster, DevFile};
 use serde_json::{Value, json};
 
 #[test]
-fn every_request_that_is_measured_is_one_that_a_hub_takes() {
+fn the_hub_accepts_every_measured_request() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("neighbours");
     let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 65, 1)).unwrap();
-    let measured = Command::new(env!("CARGO_BIN_EXE_roost-load"))
+    let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([
             "neighbours",
             "--fleet",
@@ -25,13 +25,17 @@ fn every_request_that_is_measured_is_one_that_a_hub_takes() {
         .arg(folder.join(DevFile::NAME))
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&measured.stderr);
-    assert!(measured.status.success(), "{told}");
-    let report: Value = serde_json::from_slice(&measured.stdout).unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let requests = report["requests"].as_array().unwrap();
     assert!(requests.len() > 10, "{report}");
-    for one in requests {
-        assert_eq!(one["error"], Value::Null, "{one}");
-        assert_eq!(one["measured"]["others"]["errors"], json!([]), "{one}");
+    for request in requests {
+        assert_eq!(request["error"], Value::Null, "{request}");
+        assert_eq!(
+            request["measured"]["others"]["errors"],
+            json!([]),
+            "{request}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The client for the allocation webhooks of provisioning. It dials as the endpoints of routes do.
+//! The client for the allocation webhooks of provisioning. It has the same network restrictions as routing endpoints.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -44,11 +44,11 @@ impl AllocationWebhook {
     async fn client(&self, url: &Url, confinement: Option<Confinement>) -> Result<Client, Failure> {
         let key = (
             url.origin(),
-            confinement.as_ref().map(|one| one.nodes.clone()),
+            confinement.as_ref().map(|confined| confined.nodes.clone()),
         );
         let cached = {
             let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-            clients.retain(|_, (_, made)| made.elapsed() < CLIENT_LIFETIME);
+            clients.retain(|_, (_, created_at)| created_at.elapsed() < CLIENT_LIFETIME);
             clients.get(&key).map(|(client, _)| client.clone())
         };
         if let Some(client) = cached {
@@ -76,9 +76,13 @@ impl AllocationWebhook {
             .client(&url, confinement)
             .await
             .map_err(|failure| failure.reason)?;
-        let failed = |error: reqwest::Error| transient(error.without_url()).reason;
+        let error_reason = |error: reqwest::Error| transient(error.without_url()).reason;
         let request = client.post(url).header(CONTENT_TYPE, "application/json");
-        let response = request.body(body.to_owned()).send().await.map_err(failed)?;
+        let response = request
+            .body(body.to_owned())
+            .send()
+            .await
+            .map_err(error_reason)?;
         if !response.status().is_success() {
             return Err(format!("HTTP {}", response.status()));
         }

@@ -1,4 +1,4 @@
-//! AMQP 1.0: RabbitMQ 4, Artemis, and Azure's Service Bus and Event Hubs, which take a policy's key by SASL PLAIN.
+//! AMQP 1.0: RabbitMQ 4, Artemis, and Azure's Service Bus and Event Hubs, which accept a policy's key via SASL PLAIN.
 
 mod frames;
 mod message;
@@ -19,13 +19,13 @@ use roost_model::routing::{
 use roost_model::{HubName, Timestamp};
 use url::Url;
 
-use crate::batching::{first_of_each_sender, spread};
+use crate::batching::{first_of_each_sender, place_verdicts};
 use crate::dial::{Dialer, Server};
 use crate::failure::{Deadline, describe};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::Meter;
 use crate::tls::{self, Tls};
-use frames::{CheckedFrames, Fault};
+use frames::{CheckedFrames, FrameErrorSlot};
 
 const WINDOW: usize = 100;
 
@@ -36,7 +36,7 @@ pub(crate) struct Settings {
     /// The path of the URL, which RabbitMQ reads from the host name of `open`.
     virtual_host: Option<String>,
     pub(crate) address: String,
-    /// The target capability, which tells Artemis whether to create a queue or a topic.
+    /// The target capability, which determines whether Artemis creates a queue or a topic.
     capability: Option<String>,
     pub(crate) login: Option<(String, Secret)>,
 }
@@ -47,7 +47,7 @@ struct Link {
     _session: SessionHandle<()>,
     _connection: ConnectionHandle<()>,
     meter: Meter,
-    fault: Fault,
+    frame_error: FrameErrorSlot,
     hub: HubName,
     kind: EndpointKind,
 }
@@ -104,11 +104,11 @@ impl Settings {
 
     pub(crate) async fn connect(
         self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
         let meter = Meter::default();
-        let fault = Fault::default();
+        let frame_error = FrameErrorSlot::default();
         let stream = meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
         let profile = match &self.login {
             Some((name, password)) => SaslProfile::Plain {
@@ -117,7 +117,10 @@ impl Settings {
             },
             None => SaslProfile::Anonymous,
         };
-        let name = format!("roost-{}-{}-{}", to.hub, to.endpoint.name, to.partition);
+        let name = format!(
+            "roost-{}-{}-{}",
+            destination.hub, destination.endpoint.name, destination.partition
+        );
         let host = (self.virtual_host.as_ref())
             .map_or(self.server.host.clone(), |name| format!("vhost:{name}"));
         let builder = Connection::builder()
@@ -125,10 +128,11 @@ impl Settings {
             .hostname(host.as_str())
             .sasl_profile(profile);
         let opened =
-            Box::pin(builder.open_with_stream(CheckedFrames::new(stream, fault.clone()))).await;
-        let mut connection = opened.map_err(|error| fault.or(self.open_failure(&error)))?;
+            Box::pin(builder.open_with_stream(CheckedFrames::new(stream, frame_error.clone())))
+                .await;
+        let mut connection = opened.map_err(|error| frame_error.or(self.open_failure(&error)))?;
         let session = Box::pin(Session::begin(&mut connection)).await;
-        let mut session = session.map_err(|error| fault.or(failure(describe(&error))))?;
+        let mut session = session.map_err(|error| frame_error.or(failure(describe(&error))))?;
         let mut target = Target::builder().address(self.address.as_str()).build();
         target.capabilities = self.capability.map(|name| vec![Symbol::from(name)].into());
         let sender = Box::pin(
@@ -138,16 +142,16 @@ impl Settings {
                 .attach(&mut session),
         )
         .await;
-        let unattached =
-            |error| fault.or(failure(format!("{}: {}", self.address, describe(&error))));
+        let attach_error =
+            |error| frame_error.or(failure(format!("{}: {}", self.address, describe(&error))));
         Ok(Box::new(Link {
-            sender: sender.map_err(unattached)?,
+            sender: sender.map_err(attach_error)?,
             _session: session,
             _connection: connection,
             meter,
-            fault,
-            hub: to.hub.clone(),
-            kind: to.kind,
+            frame_error,
+            hub: destination.hub.clone(),
+            kind: destination.kind,
         }))
     }
 
@@ -161,7 +165,7 @@ impl Settings {
             (error, Some(name)) => Failure::new(
                 FailureKind::NotFound,
                 format!(
-                    "the virtual host {name} does not open; it may not exist, or not for this user: {}",
+                    "the virtual host {name} cannot be opened; it may not exist, or this user may lack access: {}",
                     describe(error)
                 ),
             ),
@@ -183,13 +187,13 @@ impl Sink for Link {
             let mut pending = Vec::new();
             for index in &indices {
                 let sent = match message::of(&self.hub, self.kind, &messages[*index]) {
-                    // It waits for the server's credit.
+                    // Sending waits for link credit from the server.
                     Ok(message) => match deadline
                         .limit(async { Ok(self.sender.send_batchable(message).await) })
                         .await
                     {
                         Ok(sent) => sent.map_err(|error| verdict(Err(error))),
-                        Err(silence) => Err(Verdict::Failed(silence)),
+                        Err(timeout) => Err(Verdict::Failed(timeout)),
                     },
                     Err(too_large) => Err(Verdict::Unfit(too_large.to_string())),
                 };
@@ -209,12 +213,12 @@ impl Sink for Link {
                 };
                 verdicts.push(match deadline.limit(settled).await {
                     Ok(Verdict::Failed(failure)) | Err(failure) => {
-                        Verdict::Failed(self.fault.or(failure))
+                        Verdict::Failed(self.frame_error.or(failure))
                     }
                     Ok(verdict) => verdict,
                 });
             }
-            Ok(spread(&indices, verdicts))
+            Ok(place_verdicts(&indices, verdicts))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! How many messages a sink sends at once.
+//! Selects the messages that a sink sends in one batch.
 
 use std::collections::HashSet;
 
@@ -10,12 +10,12 @@ const MAX_LOOKAHEAD: usize = 64;
 
 /// Bisects refused batches to isolate the offending message, for endpoints that accept or refuse a whole batch.
 #[derive(Debug)]
-pub(crate) struct Halving {
+pub(crate) struct BatchBisector {
     max_size: usize,
     limit: usize,
 }
 
-impl Halving {
+impl BatchBisector {
     pub(crate) fn new(max_size: usize) -> Self {
         Self {
             max_size,
@@ -62,16 +62,16 @@ pub(crate) fn first_of_each_sender(messages: &[RoutedMessage], max_size: usize) 
 }
 
 /// Puts each verdict at its index and fills the gaps with [`Verdict::Unsent`].
-pub(crate) fn spread(
+pub(crate) fn place_verdicts(
     indices: &[usize],
     verdicts: impl IntoIterator<Item = Verdict>,
 ) -> Vec<Verdict> {
-    let mut all = Vec::new();
+    let mut placed = Vec::new();
     for (index, verdict) in indices.iter().zip(verdicts) {
-        all.resize(*index, Verdict::Unsent);
-        all.push(verdict);
+        placed.resize(*index, Verdict::Unsent);
+        placed.push(verdict);
     }
-    all
+    placed
 }
 
 #[cfg(test)]
@@ -81,17 +81,17 @@ mod tests {
     #[test]
     fn halving_isolates_the_refused_messages_in_few_requests() {
         let (numbers, bad): (Vec<u32>, _) = ((0..1000).collect(), [0, 617, 618]);
-        let mut halving = Halving::new(500);
+        let mut bisector = BatchBisector::new(500);
         let mut verdicts = Vec::new();
         let mut requests = 0;
         while verdicts.len() < numbers.len() {
-            let batch = halving.batch(&numbers[verdicts.len()..]);
+            let batch = bisector.batch(&numbers[verdicts.len()..]);
             let verdict = if batch.iter().any(|number| bad.contains(number)) {
                 Verdict::Refused(String::new())
             } else {
                 Verdict::Accepted
             };
-            verdicts.extend(halving.settle(batch.len(), verdict));
+            verdicts.extend(bisector.settle(batch.len(), verdict));
             requests += 1;
         }
         let refused = numbers

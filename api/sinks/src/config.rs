@@ -12,7 +12,7 @@ const METADATA_NETWORKS: [&str; 3] = ["169.254.0.0/16", "fe80::/10", "fd00:ec2::
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RoutingConfig {
-    /// Where `folder://` endpoints write, each hub below its name. Without it they are refused.
+    /// The root folder for `folder://` endpoints, with one subfolder per hub. If unset, such endpoints are refused.
     pub folder: Option<PathBuf>,
     /// Networks that endpoints may not connect to. With the default value, hubs other than the first are also denied
     /// the loopback and the nodes' addresses.
@@ -33,7 +33,7 @@ impl Default for RoutingConfig {
 
 impl RoutingConfig {
     /// Returns `true` if `denied_networks` has its default value.
-    pub(crate) fn denies_by_default(&self) -> bool {
+    pub(crate) fn has_default_deny_list(&self) -> bool {
         self.denied_networks == Self::default().denied_networks
     }
 }

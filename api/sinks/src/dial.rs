@@ -52,15 +52,15 @@ impl std::fmt::Display for Server {
 impl Dialer {
     pub(crate) async fn new(config: &RoutingConfig, confinement: Option<&Confinement>) -> Self {
         let mut confined = None;
-        if let Some(confinement) = confinement.filter(|_| config.denies_by_default()) {
-            let found = join_all(
+        if let Some(confinement) = confinement.filter(|_| config.has_default_deny_list()) {
+            let resolved = join_all(
                 confinement
                     .nodes
                     .iter()
                     .map(|node| lookup_host(node.clone())),
             )
             .await;
-            let nodes = found
+            let nodes = resolved
                 .into_iter()
                 .flatten()
                 .flatten()
@@ -73,24 +73,26 @@ impl Dialer {
         }
     }
 
-    pub(crate) fn permit(&self, address: IpAddr) -> Result<(), Failure> {
+    pub(crate) fn check_allowed(&self, address: IpAddr) -> Result<(), Failure> {
         // Linux connects the unspecified address to the loopback.
-        let reached = match address.to_canonical() {
+        let effective = match address.to_canonical() {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
             other => other,
         };
         let mut denied = self.denied.iter();
         if let Some(network) =
-            denied.find(|network| network.contains(address) || network.contains(reached))
+            denied.find(|network| network.contains(address) || network.contains(effective))
         {
             return Err(Failure::new(
                 FailureKind::Unauthorized,
-                format!("{address} is in {network}, which the node's routing.denied_networks has"),
+                format!(
+                    "{address} is in {network}, which is listed in the node's routing.denied_networks"
+                ),
             ));
         }
         match self.confined.as_deref() {
-            Some((confinement, nodes)) if nodes.contains(&reached) || is_local(reached) => {
+            Some((confinement, nodes)) if nodes.contains(&effective) || is_local(effective) => {
                 confinement.violate(&format!(
                     "{address} is an address of a node, which only the first hub may reach \
                  (under least privilege, only its owner) \
@@ -103,7 +105,7 @@ impl Dialer {
 
     /// Resolves a server. Fails if any of the host's addresses is denied.
     pub(crate) async fn resolve(&self, server: &Server) -> Result<Vec<SocketAddr>, Failure> {
-        let found = lookup_host((server.host.as_str(), server.port))
+        let resolved = lookup_host((server.host.as_str(), server.port))
             .await
             .map_err(|error| {
                 Failure::new(
@@ -111,12 +113,13 @@ impl Dialer {
                     format!("cannot resolve {}: {error}", server.host),
                 )
             })?;
-        found
-            .map(|address| self.permit(address.ip()).map(|()| address))
+        resolved
+            .map(|address| self.check_allowed(address.ip()).map(|()| address))
             .collect()
     }
 
-    /// For clients that dial by themselves: the servers that resolve and are not denied. Fails if there is none.
+    /// Returns the servers that resolve and are not denied, or an error if there are none. Used for client libraries
+    /// that open their own connections.
     pub(crate) async fn usable(
         &self,
         servers: impl Iterator<Item = Server>,
@@ -146,14 +149,15 @@ impl Dialer {
     }
 }
 
-/// Returns whether this machine has the address: the kernel then chooses it as the source, too. No packet is sent.
+/// Returns whether `address` is local, by checking that the kernel selects it as the source address for itself. No
+/// packet is sent.
 fn is_local(address: IpAddr) -> bool {
-    let any: IpAddr = match address {
+    let unspecified: IpAddr = match address {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     let source = || {
-        let socket = UdpSocket::bind((any, 0))?;
+        let socket = UdpSocket::bind((unspecified, 0))?;
         socket.connect((address, 1))?;
         socket.local_addr()
     };

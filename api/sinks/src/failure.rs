@@ -7,7 +7,7 @@ use roost_model::routing::{Failure, FailureKind};
 use tokio::time::{Instant, timeout_at};
 
 /// Shorter than the route worker's timeout, which would discard the verdicts received so far.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The messages of rustls for a server without TLS, and their explanations. They are matched as text, because several
 /// client libraries do not keep the error's type.
@@ -22,7 +22,7 @@ const TLS_ERRORS: [(&str, &str); 2] = [
     ),
 ];
 
-/// Returns the error with all its causes, each once.
+/// Formats an error and its sources, omitting repeated messages.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
     let text = causes
@@ -51,7 +51,7 @@ pub(crate) struct Deadline(Instant);
 
 impl Deadline {
     pub(crate) fn start() -> Self {
-        Self(Instant::now() + ANSWER_TIMEOUT)
+        Self(Instant::now() + RESPONSE_TIMEOUT)
     }
 
     /// Awaits `work` until the deadline. A result that is ready is returned even after the deadline.
@@ -59,12 +59,12 @@ impl Deadline {
         self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let silent = |_| {
+        let timed_out = |_| {
             Failure::new(
                 FailureKind::Timeout,
-                format!("no answer within {ANSWER_TIMEOUT:?}"),
+                format!("no answer within {RESPONSE_TIMEOUT:?}"),
             )
         };
-        timeout_at(self.0, work).await.map_err(silent)?
+        timeout_at(self.0, work).await.map_err(timed_out)?
     }
 }

@@ -1,4 +1,5 @@
-//! One file in an object store, a folder or the hub's own store, streamed in parts and visible only when it is whole.
+//! One file in an object store, a folder or the hub's own store, streamed in parts and visible only when it is
+//! complete.
 //!
 //! Files are never replaced. If the name exists and that file starts with the same bytes, the write is a no-op.
 //! Otherwise the file is rewritten under a name that includes its digest.
@@ -31,7 +32,7 @@ pub use blocking::BlockingBucket;
 use content::{Content, Encoder};
 use folder::StagedFile;
 use object::Upload;
-use own::OwnFile;
+use own::HubFile;
 use store::{Location, Store};
 
 pub(crate) struct Settings {
@@ -50,7 +51,7 @@ struct File {
 enum Writer {
     Folder(StagedFile),
     Object(Upload),
-    Own(OwnFile),
+    Hub(HubFile),
 }
 
 impl Settings {
@@ -84,27 +85,34 @@ impl Settings {
 
     pub(crate) async fn create(
         self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
         confinement: Option<&Confinement>,
         hub: Option<HubClient>,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let path = self.location.prefix + &to.file_name;
+        let path = self.location.prefix + &destination.file_name;
         let writer = match self.location.store {
             Store::Folder(root) => Writer::Folder(
-                StagedFile::create(root, to.hub.to_string(), path, confinement.cloned()).await?,
+                StagedFile::create(
+                    root,
+                    destination.hub.to_string(),
+                    path,
+                    confinement.cloned(),
+                )
+                .await?,
             ),
             Store::Remote(remote) => Writer::Object(remote.open(dialer)?.upload(&path)?),
-            Store::Own => {
-                let absent = || Failure::new(FailureKind::InternalError, "the hub is starting");
-                Writer::Own(OwnFile::create(hub.ok_or_else(absent)?, &path)?)
+            Store::Hub => {
+                let not_started =
+                    || Failure::new(FailureKind::InternalError, "the hub is starting");
+                Writer::Hub(HubFile::create(hub.ok_or_else(not_started)?, &path)?)
             }
         };
         Ok(Box::new(File {
-            name: to.file_name.clone(),
+            name: destination.file_name.clone(),
             encoder: Some(Encoder::new(
                 self.encoding,
-                &content::name_with(&to.file_name, None),
+                &content::name_with_digest(&destination.file_name, None),
             )),
             writer,
             other_name: None,
@@ -118,34 +126,39 @@ impl File {
         &mut self,
         encode: impl FnOnce(&mut Encoder) -> Vec<u8> + Send + 'static,
     ) -> Result<Content, Failure> {
-        let broken = || Failure::new(FailureKind::InternalError, "the file has failed before");
-        let mut encoder = self.encoder.take().ok_or_else(broken)?;
+        let already_failed = || {
+            Failure::new(
+                FailureKind::InternalError,
+                "an earlier write to the file failed",
+            )
+        };
+        let mut encoder = self.encoder.take().ok_or_else(already_failed)?;
         let encoded = spawn_blocking(move || (encode(&mut encoder), encoder)).await;
         let (bytes, encoder) = encoded.map_err(transient)?;
         match &mut self.writer {
             Writer::Folder(file) => file.write(bytes).await?,
             Writer::Object(upload) => upload.write(&bytes).await?,
-            Writer::Own(file) => file.write(bytes).await,
+            Writer::Hub(file) => file.write(bytes).await,
         }
         Ok(self.encoder.insert(encoder).content())
     }
 
     async fn publish(&mut self) -> Result<(), Failure> {
         let content = self.write(Encoder::flush).await?;
-        let other_name = content::name_with(&self.name, Some(&content));
+        let other_name = content::name_with_digest(&self.name, Some(&content));
         // A name with the digest identifies the content, even for write-only credentials.
         let is_named_by_content = other_name == self.name;
         let is_stored = match &mut self.writer {
             Writer::Folder(file) => {
-                file.publish().await? || file.existing_begins_with(content).await?
+                file.publish().await? || file.existing_starts_with(content).await?
             }
-            Writer::Own(file) => {
-                file.publish().await? || file.existing_begins_with(&content).await?
+            Writer::Hub(file) => {
+                file.publish().await? || file.existing_starts_with(&content).await?
             }
             Writer::Object(upload) => {
                 upload.publish(is_named_by_content).await?
                     || upload
-                        .existing_begins_with(&content)
+                        .existing_starts_with(&content)
                         .await?
                         .unwrap_or(is_named_by_content)
             }

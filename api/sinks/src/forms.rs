@@ -10,7 +10,7 @@ use serde::de::IgnoredAny;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
-/// The header or property that has [`global_id`].
+/// The header or property that contains the [`global_id`].
 pub(crate) const EVENT_ID: &str = "roost-event-id";
 
 /// A line of a JSON file, as IoT Hub writes it.
@@ -47,19 +47,19 @@ impl<'m> JsonRecord<'m> {
 }
 
 impl Serialize for Properties<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(self.0.properties())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.properties())
     }
 }
 
 impl Serialize for SystemProperties<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(self.0.system_properties())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.system_properties())
     }
 }
 
 impl Serialize for Body<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let text = self
             .0
             .declared_json()
@@ -68,15 +68,16 @@ impl Serialize for Body<'_> {
             // Valid JSON has line breaks between its tokens only.
             Some(Ok(json)) if json.get().contains(['\n', '\r']) => {
                 let line = RawValue::from_string(json.get().replace(['\n', '\r'], " "));
-                line.map_err(serde::ser::Error::custom)?.serialize(to)
+                line.map_err(serde::ser::Error::custom)?
+                    .serialize(serializer)
             }
-            Some(Ok(json)) => json.serialize(to),
-            _ => to.serialize_str(&STANDARD.encode(&self.0.event.body)),
+            Some(Ok(json)) => json.serialize(serializer),
+            _ => serializer.serialize_str(&STANDARD.encode(&self.0.event.body)),
         }
     }
 }
 
-/// Appends a value of this crate, whose serialization cannot fail.
+/// Appends `value` as JSON. Serializing this crate's types cannot fail.
 pub(crate) fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
     let _ = serde_json::to_writer(out, value);
 }
@@ -93,8 +94,7 @@ pub(crate) fn has_lone_surrogate(json: &str) -> bool {
     matches!(replace_lone_surrogates(json), Cow::Owned(_))
 }
 
-/// Returns the system properties that the hub vouches for beside the sender's id, as Event Hubs and Event Grid name
-/// them.
+/// Returns the sender's authentication method and generation id, under their Event Hubs and Event Grid names.
 pub(crate) fn authentication(
     message: &RoutedMessage,
 ) -> impl Iterator<Item = (&'static str, Cow<'_, str>)> {
@@ -105,21 +105,21 @@ pub(crate) fn authentication(
             "connectionDeviceGenerationId",
         ),
     ];
-    (names.into_iter()).filter_map(|(name, own)| Some((name, message.system_property(own)?)))
+    (names.into_iter()).filter_map(|(name, key)| Some((name, message.system_property(key)?)))
 }
 
-/// `{hub}/{partition}-{sequence}`
+/// Returns the event's globally unique id, `{hub}/{partition}-{sequence}`.
 pub(crate) fn global_id(hub: &HubName, message: &RoutedMessage) -> String {
     format!("{hub}/{}-{}", message.partition, message.sequence)
 }
 
-/// System and application properties in one list, under the names that readers of the event stream know. An
-/// application property is left out if it could pass for one of the hub's.
+/// Returns the system and application properties, named as in the event stream. Omits application properties that could
+/// spoof a system property.
 pub(crate) fn headers<'m>(
     hub: &HubName,
     message: &'m RoutedMessage,
 ) -> Vec<(&'m str, Cow<'m, str>)> {
-    let mut all = vec![
+    let mut entries = vec![
         (EVENT_ID, global_id(hub, message).into()),
         ("iothub-message-source", message.kind().name().into()),
         ("iothub-enqueuedtime", message.enqueued_at.to_iso().into()),
@@ -129,25 +129,25 @@ pub(crate) fn headers<'m>(
         ),
     ];
     let module = message.sender.module.as_ref();
-    all.extend(module.map(|module| ("iothub-connection-module-id", module.as_str().into())));
+    entries.extend(module.map(|module| ("iothub-connection-module-id", module.as_str().into())));
     let system = message.event.system.iter();
-    all.extend(
+    entries.extend(
         system.map(|(name, value): &(SystemProperty, _)| (name.name(), value.as_str().into())),
     );
-    let own = all.len();
+    let system_count = entries.len();
     for (name, value) in message.properties() {
-        let is_taken = all[..own]
+        let is_taken = entries[..system_count]
             .iter()
             .any(|(taken, _)| taken.eq_ignore_ascii_case(name));
         if !is_taken && !has_prefix(name, "iothub-connection-") {
-            all.push((name, value.into()));
+            entries.push((name, value.into()));
         }
     }
-    all
+    entries
 }
 
 /// Returns `true` if `name` starts with `prefix`, ignoring ASCII case.
 pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
     name.get(..prefix.len())
-        .is_some_and(|begin| begin.eq_ignore_ascii_case(prefix))
+        .is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }

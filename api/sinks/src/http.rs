@@ -1,4 +1,4 @@
-//! The HTTP client of webhooks, InfluxDB and object stores, and what its statuses mean.
+//! The HTTP client of webhooks, InfluxDB and object stores, and the classification of response statuses.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,7 +17,7 @@ use crate::invalid::{InvalidSetting, invalid};
 use crate::tls::Tls;
 
 /// The number of response bytes read for an error message.
-const ANSWER_BYTES: usize = 1024;
+const MAX_ERROR_BODY_BYTES: usize = 1024;
 
 /// The credentials of an HTTP request.
 pub(crate) enum Credentials {
@@ -29,8 +29,8 @@ pub(crate) enum Credentials {
 /// Builds a client for requests to `url`. It follows no redirect and uses no proxy: either would bypass the dialer.
 pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Failure> {
     match url.host() {
-        Some(Host::Ipv4(address)) => dialer.permit(address.into())?,
-        Some(Host::Ipv6(address)) => dialer.permit(address.into())?,
+        Some(Host::Ipv4(address)) => dialer.check_allowed(address.into())?,
+        Some(Host::Ipv6(address)) => dialer.check_allowed(address.into())?,
         _ => {}
     }
     Client::builder()
@@ -82,11 +82,11 @@ impl Credentials {
     }
 }
 
-/// Sends a request. The verdict is `Accepted` if `means_stored` holds for the status, and `Refused` if the status
-/// blames the content.
+/// Sends a request. The verdict is `Accepted` if `is_accepted` holds for the status, and `Refused` if the status
+/// indicates an invalid request body.
 pub(crate) async fn post(
     request: RequestBuilder,
-    means_stored: fn(StatusCode) -> bool,
+    is_accepted: fn(StatusCode) -> bool,
     now: Timestamp,
 ) -> Verdict {
     let deadline = Deadline::start();
@@ -113,20 +113,20 @@ pub(crate) async fn post(
             format!(" to {location}, and redirects are not followed")
         }
         _ if status.is_success() => {
-            ", which is not the answer to a write; check the url".to_owned()
+            ", which is not the expected response to a write; check the url".to_owned()
         }
         _ => String::new(),
     };
     // Read the body on success too, so that the connection can be reused.
-    let answer = deadline
-        .limit(async { Ok(beginning_of(response).await) })
+    let content = deadline
+        .limit(async { Ok(read_body_prefix(response).await) })
         .await;
-    if means_stored(status) {
+    if is_accepted(status) {
         return Verdict::Accepted;
     }
-    let reason = match answer.as_deref().unwrap_or_default().trim() {
+    let reason = match content.as_deref().unwrap_or_default().trim() {
         "" => format!("HTTP {status}{note}"),
-        answer => format!("HTTP {status}{note}: {answer}"),
+        content => format!("HTTP {status}{note}: {content}"),
     };
     let kind = match status.as_u16() {
         400 | 413 | 422 => return Verdict::Refused(reason),
@@ -144,15 +144,15 @@ pub(crate) async fn post(
 
 /// Reads a body of at most `max_bytes`.
 pub(crate) async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
-    let failed = |error: reqwest::Error| transient(error.without_url()).reason;
-    let mut answer = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(failed)? {
-        if answer.len() + chunk.len() > max_bytes {
-            return Err(format!("the answer has more than {max_bytes} bytes"));
+    let error_reason = |error: reqwest::Error| transient(error.without_url()).reason;
+    let mut content = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(error_reason)? {
+        if content.len() + chunk.len() > max_bytes {
+            return Err(format!("the response has more than {max_bytes} bytes"));
         }
-        answer.extend_from_slice(&chunk);
+        content.extend_from_slice(&chunk);
     }
-    Ok(answer)
+    Ok(content)
 }
 
 /// Parses `Retry-After`, which is either seconds or a date (RFC 9110, 10.2.3).
@@ -170,15 +170,15 @@ fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
 }
 
 /// Reads the start of the body. Truncation is marked with `…`, so that redaction recognizes a truncated secret.
-async fn beginning_of(mut response: Response) -> String {
+async fn read_body_prefix(mut response: Response) -> String {
     let mut bytes = Vec::new();
-    while bytes.len() < ANSWER_BYTES
+    while bytes.len() < MAX_ERROR_BODY_BYTES
         && let Ok(Some(chunk)) = response.chunk().await
     {
         bytes.extend_from_slice(&chunk);
     }
-    if bytes.len() >= ANSWER_BYTES {
-        bytes.truncate(ANSWER_BYTES);
+    if bytes.len() >= MAX_ERROR_BODY_BYTES {
+        bytes.truncate(MAX_ERROR_BODY_BYTES);
         bytes.extend_from_slice("…".as_bytes());
     }
     String::from_utf8_lossy(&bytes).into_owned()
@@ -201,11 +201,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_secret_is_masked_where_a_long_answer_is_cut() {
+    async fn a_secret_is_redacted_where_a_long_response_is_truncated() {
         let endpoint = serde_json::json!({"name": "hook", "token": "t0ken-of-the-hook"});
         let endpoint: Endpoint = serde_json::from_value(endpoint).unwrap();
-        let body = format!("{}key t0ken-of-the-hook", " ".repeat(ANSWER_BYTES - 12));
-        let answer = beginning_of(http::Response::new(body).into()).await;
-        assert_eq!(endpoint.redact(&answer), "key ****…");
+        let body = format!(
+            "{}key t0ken-of-the-hook",
+            " ".repeat(MAX_ERROR_BODY_BYTES - 12)
+        );
+        let content = read_body_prefix(http::Response::new(body).into()).await;
+        assert_eq!(endpoint.redact(&content), "key ****…");
     }
 }

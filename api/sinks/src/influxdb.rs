@@ -9,7 +9,7 @@ use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, Failure, RoutedMessage};
 use url::Url;
 
-use crate::batching::Halving;
+use crate::batching::BatchBisector;
 use crate::dial::Dialer;
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
@@ -30,7 +30,7 @@ pub(crate) struct Settings {
 struct Influx {
     settings: Settings,
     client: Client,
-    batches: Halving,
+    batches: BatchBisector,
 }
 
 impl Settings {
@@ -64,7 +64,7 @@ impl Settings {
     pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
         Ok(Box::new(Influx {
             client: http::client(&self.url, &self.tls, dialer)?,
-            batches: Halving::new(BATCH_LINES),
+            batches: BatchBisector::new(BATCH_LINES),
             settings: self,
         }))
     }

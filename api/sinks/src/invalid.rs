@@ -42,6 +42,6 @@ pub(crate) fn first_url(endpoint: &Endpoint) -> Result<Url, InvalidSetting> {
 
 /// Returns the value of a parameter in a URL's query.
 pub(crate) fn parameter(url: &Url, name: &str) -> Option<String> {
-    let (_, value) = url.query_pairs().find(|(given, _)| given == name)?;
+    let (_, value) = url.query_pairs().find(|(key, _)| key == name)?;
     Some(value.into_owned())
 }

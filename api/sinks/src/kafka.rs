@@ -22,12 +22,14 @@ use crate::tls::Tls;
 use relay::Relay;
 
 const DEFAULT_PORT: u16 = 9092;
-/// These two add up to less than the route worker's timeout, so that the client's more specific error is reported.
+/// This timeout and [`DELIVERY_TIMEOUT`] add up to less than the route worker's timeout, so that the client's more
+/// specific error is reported.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
-/// A partition has one batch in flight at a time. Half of the lowest limit of Event Hubs; Kafka's own is 1 MiB.
+/// The maximum batch size: half of the lowest Event Hubs limit (Kafka's is 1 MiB). A partition has one batch in flight
+/// at a time.
 const BATCH_BYTES: u32 = 128 << 10;
-/// A page is queued at once, so there is little to wait for.
+/// How long the producer waits to fill a batch. It is short because a whole page of messages is enqueued at once.
 const LINGER: Duration = Duration::from_millis(2);
 /// The client's own limit is 100 MiB. The largest response is the metadata of a cluster.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -35,7 +37,7 @@ const MAX_RESPONSE_BYTES: usize = 4 << 20;
 pub(crate) struct Settings {
     servers: Vec<Server>,
     sasl: AuthConfig,
-    /// For the client, and for a [`Relay`].
+    /// The TLS settings for the Kafka client and for a [`Relay`].
     tls: Option<(TlsConfig, Tls)>,
     topic: String,
     batch_bytes: usize,
@@ -46,7 +48,7 @@ struct KafkaSink {
     _relay: Option<Relay>,
     batch_bytes: usize,
     /// The number of messages still to send individually after the topic refused a batch.
-    alone: usize,
+    unbatched_remaining: usize,
     hub: HubName,
     topic: String,
 }
@@ -109,33 +111,33 @@ impl Settings {
 
     pub(crate) async fn connect(
         self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
         let servers = dialer.usable(self.servers.iter().cloned()).await?;
         let servers = Vec::from_iter(servers.iter().map(Server::to_string)).join(",");
         let mut relay = None;
-        let mut opened = self.open(to, &servers, None).await;
+        let mut opened = self.open(destination, &servers, None).await;
         if let (Err(failure), Some((_, tls))) = (&opened, &self.tls)
             && failure.reason.contains("CaUsedAsEndEntity")
         {
             let relay = relay.insert(Relay::start(dialer.clone(), tls.clone()).await?);
-            let relayed = self.open(to, &servers, Some(relay)).await;
+            let relayed = self.open(destination, &servers, Some(relay)).await;
             opened = relayed.map_err(|failure| relay.last_failure().unwrap_or(failure));
         }
         Ok(Box::new(KafkaSink {
             producer: opened?,
             _relay: relay,
             batch_bytes: self.batch_bytes,
-            alone: 0,
-            hub: to.hub.clone(),
+            unbatched_remaining: 0,
+            hub: destination.hub.clone(),
             topic: self.topic,
         }))
     }
 
     async fn open(
         &self,
-        to: &Destination,
+        destination: &Destination,
         servers: &str,
         relay: Option<&Relay>,
     ) -> Result<Producer, Failure> {
@@ -143,7 +145,11 @@ impl Settings {
         let has_sasl = self.sasl.requires_sasl();
         let explain = |error: KrafkaError| with_hint(failure(&error), has_tls, has_sasl);
         let builder = Kafka::builder(servers)
-            .client_id(format!("roost-{}-{}", to.hub.short(), to.partition))
+            .client_id(format!(
+                "roost-{}-{}",
+                destination.hub.short(),
+                destination.partition
+            ))
             .max_response_size(MAX_RESPONSE_BYTES)
             .connect_timeout(REQUEST_TIMEOUT)
             .request_timeout(REQUEST_TIMEOUT);
@@ -233,8 +239,8 @@ impl Sink for KafkaSink {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            if self.alone > 0 || messages.len() == 1 {
-                self.alone = self.alone.saturating_sub(1);
+            if self.unbatched_remaining > 0 || messages.len() == 1 {
+                self.unbatched_remaining = self.unbatched_remaining.saturating_sub(1);
                 return Ok(self.produce(&messages[..1]).await);
             }
             let mut verdicts = self.produce(messages).await;
@@ -244,7 +250,7 @@ impl Sink for KafkaSink {
                     && message.event.body.len() <= self.batch_bytes
                 {
                     *verdict = Verdict::Unsent;
-                    self.alone += 1;
+                    self.unbatched_remaining += 1;
                 }
             }
             Ok(verdicts)

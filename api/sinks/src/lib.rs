@@ -15,7 +15,7 @@
 //! | `nats` | `nats` | `Nats-Msg-Id` |
 //!
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
-//! its responses are limited in size (`metered`, `http`) before anything decodes it.
+//! its responses are limited in size (`metered`, `http`) before they are decoded.
 
 mod allocation;
 mod amqp;
@@ -55,7 +55,7 @@ use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
 pub use tls::TrustedCertificates;
 
-/// Opens the sinks of all kinds.
+/// Opens a sink for any kind of endpoint.
 #[derive(Debug)]
 pub struct Sinks {
     config: RoutingConfig,
@@ -109,22 +109,30 @@ impl Sinks {
 
     async fn open(
         &self,
-        to: &Destination,
+        destination: &Destination,
         confinement: Option<&Confinement>,
     ) -> Result<Box<dyn Sink>, Failure> {
         let dialer = &Dialer::new(&self.config, confinement).await;
-        let opening: BoxFuture<'_, _> = match self.parse(to.kind, &to.endpoint)? {
-            Settings::Webhook(settings) => return settings.connect(to, dialer),
+        let opening: BoxFuture<'_, _> = match self.parse(destination.kind, &destination.endpoint)? {
+            Settings::Webhook(settings) => return settings.connect(destination, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
-            Settings::Kafka(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Kafka(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Files(settings) => {
-                let hub = self.hubs.get().and_then(|hubs| hubs.named(to.hub.as_str()));
-                Box::pin(settings.create(to, dialer, confinement, hub.map(|system| system.hub())))
+                let hub = self
+                    .hubs
+                    .get()
+                    .and_then(|hubs| hubs.named(destination.hub.as_str()));
+                Box::pin(settings.create(
+                    destination,
+                    dialer,
+                    confinement,
+                    hub.map(|system| system.hub()),
+                ))
             }
-            Settings::Postgresql(settings) => Box::pin(settings.connect(to, dialer)),
-            Settings::Mqtt(settings) => Box::pin(settings.connect(to, dialer)),
-            Settings::Amqp(settings) => Box::pin(settings.connect(to, dialer)),
-            Settings::Nats(settings) => Box::pin(settings.connect(to, dialer)),
+            Settings::Postgresql(settings) => Box::pin(settings.connect(destination, dialer)),
+            Settings::Mqtt(settings) => Box::pin(settings.connect(destination, dialer)),
+            Settings::Amqp(settings) => Box::pin(settings.connect(destination, dialer)),
+            Settings::Nats(settings) => Box::pin(settings.connect(destination, dialer)),
         };
         opening.await
     }
@@ -136,16 +144,19 @@ impl Connector for Sinks {
         parsed.map(drop).map_err(|error| error.to_string())
     }
 
-    fn connect<'a>(&'a self, to: &'a Destination) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open(to, None))
+    fn connect<'a>(
+        &'a self,
+        destination: &'a Destination,
+    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
+        Box::pin(self.open(destination, None))
     }
 
     fn connect_confined<'a>(
         &'a self,
-        to: &'a Destination,
+        destination: &'a Destination,
         confinement: &'a Confinement,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open(to, Some(confinement)))
+        Box::pin(self.open(destination, Some(confinement)))
     }
 
     fn call_provider<'a>(
@@ -161,18 +172,18 @@ impl Connector for Sinks {
 
     fn open_object_store<'a>(
         &'a self,
-        to: &'a Destination,
+        destination: &'a Destination,
         confinement: Option<&'a Confinement>,
     ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
         Box::pin(async move {
             let dialer = Dialer::new(&self.config, confinement).await;
-            let opened = match self.parse(to.kind, &to.endpoint)? {
-                Settings::Files(settings) => settings.open_bucket(&to.endpoint, &dialer),
+            let opened = match self.parse(destination.kind, &destination.endpoint)? {
+                Settings::Files(settings) => settings.open_bucket(&destination.endpoint, &dialer),
                 _ => None,
             };
             let reason = format!(
-                "the endpoint {} is no object store: expected s3://, gs:// or a storage container",
-                to.endpoint.name
+                "the endpoint {} is not an object store: expected s3://, gs:// or a storage container",
+                destination.endpoint.name
             );
             opened.unwrap_or_else(|| Err(Failure::new(FailureKind::NotFound, reason)))
         })

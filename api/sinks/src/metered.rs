@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Far more than the acknowledgements of a full window need.
-const MAX_ANSWER_BYTES: usize = 1 << 20;
+/// The read limit per request. It far exceeds the size of the acknowledgements for a full send window.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Counts the bytes that a stream has read since the last request. Clones share the count.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +30,7 @@ impl Meter {
         }
     }
 
-    /// Begins the count for the next request.
+    /// Resets the count for the next request.
     pub(crate) fn reset(&self) {
         self.0.store(0, Ordering::Relaxed);
     }
@@ -42,8 +42,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.meter.0.load(Ordering::Relaxed) > MAX_ANSWER_BYTES {
-            let reason = format!("the server's answer exceeds {MAX_ANSWER_BYTES} bytes");
+        if self.meter.0.load(Ordering::Relaxed) > MAX_RESPONSE_BYTES {
+            let reason = format!("the server's response exceeds {MAX_RESPONSE_BYTES} bytes");
             return Poll::Ready(Err(io::Error::other(reason)));
         }
         let before = buffer.filled().len();

@@ -1,4 +1,4 @@
-//! Another MQTT broker, with QoS 1, which keeps the order of one connection [MQTT-4.6.0-6].
+//! Publishes to an external MQTT broker with QoS 1, which preserves order within a connection [MQTT-4.6.0-6].
 //!
 //! The sink prefers MQTT 5, in which brokers advertise limits and can refuse messages, and falls back to 3.1.1.
 
@@ -27,7 +27,7 @@ use packet::Reason;
 
 /// Maximum number of unacknowledged messages. Matches Mosquitto's default for outgoing messages.
 const WINDOW: usize = 20;
-const BATCH: usize = 500;
+const MAX_BATCH_SIZE: usize = 500;
 /// The sink sends no pings: the route worker closes idle connections sooner, and reopens closed ones.
 const KEEP_ALIVE_SECONDS: u16 = 120;
 
@@ -75,12 +75,12 @@ impl Settings {
                 "client_id must contain {partition}, because each partition has its own connection",
             ));
         }
-        let texts = [
+        let strings = [
             client_id.as_deref(),
             endpoint.username.as_deref(),
             endpoint.password.as_ref().map(Secret::expose),
         ];
-        if texts
+        if strings
             .into_iter()
             .flatten()
             .any(|text| text.len() > u16::MAX.into())
@@ -103,13 +103,16 @@ impl Settings {
 
     pub(crate) async fn connect(
         self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        // Every leader uses the same client id, so that the broker disconnects a deposed one.
+        // Every leader uses the same client id, so that the broker disconnects the previous leader.
         let client_id = match &self.client_id {
-            Some(id) => id.replace("{partition}", &to.partition.to_string()),
-            None => format!("{}-{}-{}", to.hub, to.endpoint.name, to.partition),
+            Some(id) => id.replace("{partition}", &destination.partition.to_string()),
+            None => format!(
+                "{}-{}-{}",
+                destination.hub, destination.endpoint.name, destination.partition
+            ),
         };
         let options = ConnectOptions {
             username: self.username.clone(),
@@ -127,21 +130,21 @@ impl Settings {
             let mut stream =
                 meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
             let mut incoming = BytesMut::new();
-            let answer = async {
+            let response = async {
                 let mut connect = BytesMut::new();
                 encode_connect(&mut connect, version, &options).map_err(std::io::Error::other)?;
                 stream.write_all(&connect).await?;
                 stream.flush().await?;
                 packet::read(&mut stream, &mut incoming).await
             };
-            let connack = answer.await.map(|packet| match packet {
+            let connack = response.await.map(|packet| match packet {
                 Some(Packet::ConnAck { code, limits, .. }) => Some((Reason(code), limits)),
                 _ => None,
             });
             match connack {
                 Ok(Some((Reason::SUCCESS, limits))) if limits.has_qos_1 => {
                     let settings = self;
-                    let hub = to.hub.clone();
+                    let hub = destination.hub.clone();
                     return Ok(Box::new(Broker {
                         settings,
                         hub,
@@ -152,8 +155,8 @@ impl Settings {
                         limits,
                     }));
                 }
-                // Some brokers just close the connection for a version that they do not know.
-                Ok(Some((Reason::OLD_UNKNOWN_VERSION | Reason::UNKNOWN_VERSION, _))) | Err(_)
+                // Some brokers just close the connection for an unsupported version.
+                Ok(Some((Reason::V3_UNKNOWN_VERSION | Reason::UNKNOWN_VERSION, _))) | Err(_)
                     if version == Version::Five =>
                 {
                     version = Version::Three;
@@ -244,10 +247,10 @@ impl Broker {
             let received = packet::read(&mut self.stream, &mut self.incoming).await;
             match received.map_err(transient)? {
                 Some(Packet::PubAck { id, code }) => {
-                    if let Some(open @ Verdict::Unsent) =
+                    if let Some(pending @ Verdict::Unsent) =
                         verdicts.get_mut(usize::from(id).wrapping_sub(1))
                     {
-                        *open = verdict(Reason(code));
+                        *pending = verdict(Reason(code));
                         in_flight -= 1;
                     }
                 }
@@ -268,7 +271,7 @@ impl Sink for Broker {
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
             self.meter.reset();
-            let batch = &messages[..messages.len().min(BATCH)];
+            let batch = &messages[..messages.len().min(MAX_BATCH_SIZE)];
             let mut verdicts = Vec::new();
             let Err(mut failure) = Deadline::start()
                 .limit(self.publish(batch, &mut verdicts))
@@ -276,12 +279,12 @@ impl Sink for Broker {
             else {
                 return Ok(verdicts);
             };
-            let open = verdicts
+            let pending = verdicts
                 .iter_mut()
                 .zip(batch)
                 .filter(|(verdict, _)| **verdict == Verdict::Unsent);
-            let open: Vec<_> = open.collect();
-            let Some(largest) = open
+            let pending: Vec<_> = pending.collect();
+            let Some(largest) = pending
                 .iter()
                 .map(|(_, message)| self.payload(message).len())
                 .max()
@@ -292,10 +295,10 @@ impl Sink for Broker {
             // Version 3.1.1 has no way to refuse a message but to close the connection.
             if failure.kind == FailureKind::Transient {
                 failure.reason += &format!(
-                    "; the largest message had {largest} bytes, and if the broker takes less, set maxMessageSizeInBytes"
+                    "; the largest message had {largest} bytes, and if the broker's limit is lower, set maxMessageSizeInBytes"
                 );
             }
-            for (verdict, _) in open {
+            for (verdict, _) in pending {
                 *verdict = Verdict::Failed(failure.clone());
             }
             Ok(verdicts)
@@ -310,10 +313,10 @@ fn verdict(reason: Reason) -> Verdict {
         Reason::NOT_AUTHORIZED | Reason::INVALID_TOPIC | Reason::INVALID_PAYLOAD => {
             Verdict::Refused(format!("the broker refused it: {reason}"))
         }
-        _ => Verdict::Failed(failure("the broker did not take a message", reason)),
+        _ => Verdict::Failed(failure("the broker did not accept a message", reason)),
     }
 }
 
-fn failure(what: &str, reason: Reason) -> Failure {
-    Failure::new(reason.kind(), format!("{what}: {reason}"))
+fn failure(context: &str, reason: Reason) -> Failure {
+    Failure::new(reason.kind(), format!("{context}: {reason}"))
 }

@@ -11,7 +11,7 @@ use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
-use crate::batching::{first_of_each_sender, spread};
+use crate::batching::{first_of_each_sender, place_verdicts};
 use crate::dial::{Dialer, Server};
 use crate::failure::Deadline;
 use crate::forms::{global_id, has_prefix, headers};
@@ -28,7 +28,7 @@ const WINDOW: usize = 256;
 pub(crate) struct Settings {
     servers: Vec<Server>,
     tls: Tls,
-    /// Otherwise TLS is used only if the server demands it.
+    /// If `false`, TLS is used only if the server requires it.
     requires_tls: bool,
     login: Login,
     subject: Template,
@@ -64,11 +64,11 @@ impl Settings {
     /// Connects to the first server that accepts. Partitions start at different servers.
     pub(crate) async fn connect(
         mut self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let name = format!("roost {} {}", to.hub, to.partition);
-        let first = usize::from(to.partition.get()) % self.servers.len();
+        let name = format!("roost {} {}", destination.hub, destination.partition);
+        let first = usize::from(destination.partition.get()) % self.servers.len();
         self.servers.rotate_left(first);
         let open = |server| {
             Connection::open(
@@ -87,8 +87,8 @@ impl Settings {
         }
         Ok(Box::new(JetStream {
             connection: opened?,
-            hub: to.hub.clone(),
-            endpoint: Some(to.endpoint.name.to_ascii_lowercase()),
+            hub: destination.hub.clone(),
+            endpoint: Some(destination.endpoint.name.to_ascii_lowercase()),
             subject: self.subject,
         }))
     }
@@ -118,13 +118,13 @@ pub(crate) fn header_block(
 }
 
 impl JetStream {
-    /// Publishes all, and then reads replies until each has its verdict.
+    /// Publishes the batch, then reads replies until every message has a verdict.
     async fn publish(
         &mut self,
         batch: &[&RoutedMessage],
         verdicts: &mut [Verdict],
     ) -> Result<(), Failure> {
-        let mut open = 0;
+        let mut in_flight = 0;
         self.connection.begin_batch();
         for (index, message) in batch.iter().enumerate() {
             let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
@@ -145,13 +145,13 @@ impl JetStream {
             };
             self.connection
                 .publish(&subject, index, &headers, &message.event.body);
-            open += 1;
+            in_flight += 1;
         }
-        while open > 0 {
+        while in_flight > 0 {
             let (index, reply) = self.connection.next_reply().await?;
             if let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(index) {
                 *unsettled = verdict(reply, || self.subject.fill(batch[index]));
-                open -= 1;
+                in_flight -= 1;
             }
         }
         Ok(())
@@ -176,14 +176,14 @@ impl Sink for JetStream {
                 .limit(self.publish(&batch, &mut verdicts))
                 .await
             {
-                for open in verdicts
+                for pending in verdicts
                     .iter_mut()
                     .filter(|verdict| **verdict == Verdict::Unsent)
                 {
-                    *open = Verdict::Failed(failure.clone());
+                    *pending = Verdict::Failed(failure.clone());
                 }
             }
-            Ok(spread(&indices, verdicts))
+            Ok(place_verdicts(&indices, verdicts))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The client for OpenID Connect providers. It dials as the endpoints of routes do.
+//! The client for OpenID Connect providers. It has the same network restrictions as routing endpoints.
 
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, RequestBuilder, Response};

@@ -43,8 +43,8 @@ pub struct OtlpExporter {
     level: Severity,
     /// How far each hub's feed has been sent.
     positions: BTreeMap<UnitId, FeedPosition>,
-    /// Why the last request failed; a change is logged.
-    problem: Option<String>,
+    /// The error of the last request, kept so that a repeated error is logged only once.
+    last_error: Option<String>,
 }
 
 impl OtlpExporter {
@@ -56,9 +56,9 @@ impl OtlpExporter {
         let Some(url) = config.url()? else {
             return Ok(None);
         };
-        let mut trust = Endpoint::default();
-        trust.ca_certificate = config.read_ca()?;
-        let tls = Tls::parse(&trust)
+        let mut endpoint = Endpoint::default();
+        endpoint.ca_certificate = config.read_ca()?;
+        let tls = Tls::parse(&endpoint)
             .map_err(|_| InvalidOtlpConfig::new("ca", "must be a file of certificates in PEM"))?;
         Ok(Some(OtlpExporter {
             url,
@@ -66,7 +66,7 @@ impl OtlpExporter {
             tls,
             level: config.level.into(),
             positions: BTreeMap::new(),
-            problem: None,
+            last_error: None,
         }))
     }
 
@@ -141,8 +141,8 @@ impl OtlpExporter {
         let count = operations.len() as u64;
         let reason = match http::post(request, |status| status.is_success(), hub.now()).await {
             Verdict::Accepted => {
-                if self.problem.take().is_some() {
-                    tracing::info!("the OpenTelemetry collector takes the feed again");
+                if self.last_error.take().is_some() {
+                    tracing::info!("the OpenTelemetry collector accepts the feed again");
                 }
                 count_exported(count, 0);
                 return Ok(());
@@ -155,7 +155,7 @@ impl OtlpExporter {
             {
                 self.warn(
                     &failure.reason,
-                    "the OpenTelemetry collector does not take the feed, trying again",
+                    "the OpenTelemetry collector does not accept the feed, trying again",
                 );
                 return Err(failure);
             }
@@ -174,9 +174,9 @@ impl OtlpExporter {
     }
 
     fn warn(&mut self, reason: &str, message: &str) {
-        if self.problem.as_deref() != Some(reason) {
+        if self.last_error.as_deref() != Some(reason) {
             tracing::warn!(reason, "{message}");
-            self.problem = Some(reason.to_owned());
+            self.last_error = Some(reason.to_owned());
         }
     }
 }

@@ -17,22 +17,22 @@ use tokio_postgres::Error;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::batching::Halving;
+use crate::batching::BatchBisector;
 use crate::dial::Dialer;
 use crate::failure::transient;
 use crate::metered::{Meter, Metered};
-use error::{failure, is_about_a_row, is_about_a_value, reason};
+use error::{failure, is_row_error, is_value_error, reason};
 pub(crate) use settings::Settings;
-use table::{Bodies, Table};
+use table::{BodyFormat, Table};
 
 const BATCH_ROWS: usize = 5000;
 
 struct Postgres {
     table: Table,
-    batches: Halving,
+    batches: BatchBisector,
     meter: Meter,
-    /// Why the connection has ended; the client only says that it has.
-    ended: watch::Receiver<Option<Failure>>,
+    /// The error that closed the connection. The client's own error omits the cause.
+    connection_error: watch::Receiver<Option<Failure>>,
     /// Dropping it closes the connection, even in the middle of a statement.
     _connection: JoinSet<()>,
 }
@@ -40,34 +40,36 @@ struct Postgres {
 impl Settings {
     pub(crate) async fn connect(
         self,
-        to: &Destination,
+        destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let mut secure = MakeRustlsConnect::new(self.tls.config());
-        let secure =
-            MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(&mut secure, &self.server.host);
+        let mut connector = MakeRustlsConnect::new(self.tls.config());
+        let connector = MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(
+            &mut connector,
+            &self.server.host,
+        );
         let meter = Meter::default();
         let stream = meter.attach(dialer.connect(&self.server).await?);
         let connected = self
             .config
-            .connect_raw(stream, secure.map_err(transient)?)
+            .connect_raw(stream, connector.map_err(transient)?)
             .await;
         let (client, mut connection) = connected.map_err(|error| failure(&error))?;
-        let (end, ended) = watch::channel(None);
-        // Polled by message, because the connection as a future logs the server's notices.
+        let (error_sender, connection_error) = watch::channel(None);
+        // Use `poll_message`, because awaiting the connection would log the server's notices.
         let drive = async move {
             while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
                 if let Err(error) = message {
-                    end.send_replace(Some(failure(&error)));
+                    error_sender.send_replace(Some(failure(&error)));
                     return;
                 }
             }
         };
         Ok(Box::new(Postgres {
-            table: Table::new(client, self.table, to),
-            batches: Halving::new(BATCH_ROWS),
+            table: Table::new(client, self.table, destination),
+            batches: BatchBisector::new(BATCH_ROWS),
             meter,
-            ended,
+            connection_error,
             _connection: JoinSet::from_iter([drive]),
         }))
     }
@@ -75,14 +77,14 @@ impl Settings {
 
 impl Postgres {
     async fn store(&mut self, batch: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
-        let mut inserted = self.table.insert(batch, Bodies::AsJson).await;
-        if batch.len() == 1 && inserted.as_ref().is_err_and(is_about_a_value) {
+        let mut inserted = self.table.insert(batch, BodyFormat::AsJson).await;
+        if batch.len() == 1 && inserted.as_ref().is_err_and(is_value_error) {
             // `jsonb` is stricter than JSON, for example about the size of numbers.
-            inserted = self.table.insert(batch, Bodies::AsBytes).await;
+            inserted = self.table.insert(batch, BodyFormat::AsBytes).await;
         }
         let count = match inserted {
             Ok(count) => count,
-            Err(error) if is_about_a_row(&error) => {
+            Err(error) if is_row_error(&error) => {
                 return Ok(self
                     .batches
                     .settle(batch.len(), Verdict::Refused(reason(&error))));
@@ -100,7 +102,7 @@ impl Postgres {
             let stored = self.table.stored(batch).await.map_err(|error| {
                 let mut failure = self.failure(&error);
                 failure.reason += &format!(
-                    "; the index {index} may have passed over rows, and to tell them from repeats the user needs \
+                    "; the index {index} may have caused rows to be skipped; to distinguish them from duplicates, the user needs \
                      SELECT on hub, partition, sequence and enqueued_at"
                 );
                 failure
@@ -117,8 +119,12 @@ impl Postgres {
     }
 
     fn failure(&self, error: &Error) -> Failure {
-        let ended = self.ended.borrow().clone().filter(|_| error.is_closed());
-        ended.unwrap_or_else(|| failure(error))
+        let connection_error = self
+            .connection_error
+            .borrow()
+            .clone()
+            .filter(|_| error.is_closed());
+        connection_error.unwrap_or_else(|| failure(error))
     }
 }
 

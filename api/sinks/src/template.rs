@@ -16,26 +16,28 @@ const MAX_FILLED_LEVELS: usize = 200;
 pub(crate) struct Template {
     text: String,
     /// The protocol's reserved characters, which are percent-encoded in ids.
-    special: &'static str,
+    reserved: &'static str,
 }
 
 impl Template {
     const PLACEHOLDERS: [&str; 4] = ["{deviceId}", "{moduleId}", "{source}", TOPIC];
 
-    /// Parses a template. The first character of `special` must be the level separator.
+    /// Parses a template. The first character of `reserved` must be the level separator.
     pub(crate) fn parse(
         field: &'static str,
         text: Option<&str>,
-        special: &'static str,
+        reserved: &'static str,
     ) -> Result<Self, InvalidSetting> {
         let text = text.unwrap_or_default();
         let fixed = Self::PLACEHOLDERS
             .iter()
-            .fold(text.to_owned(), |rest, one| rest.replace(one, "x"));
-        let is_wrong = |character: char| {
-            character.is_control() || "{}".contains(character) || special[1..].contains(character)
+            .fold(text.to_owned(), |rest, placeholder| {
+                rest.replace(placeholder, "x")
+            });
+        let is_forbidden = |character: char| {
+            character.is_control() || "{}".contains(character) || reserved[1..].contains(character)
         };
-        if fixed.is_empty() || fixed.len() > 1024 || fixed.contains(is_wrong) {
+        if fixed.is_empty() || fixed.len() > 1024 || fixed.contains(is_forbidden) {
             let known = Self::PLACEHOLDERS.join(", ");
             return Err(invalid(
                 field,
@@ -44,7 +46,7 @@ impl Template {
         }
         Ok(Self {
             text: text.to_owned(),
-            special,
+            reserved,
         })
     }
 
@@ -63,11 +65,11 @@ impl Template {
         let used = Self::PLACEHOLDERS
             .iter()
             .zip(values)
-            .filter(|(one, _)| self.text.contains(**one));
-        let text = used.fold(self.text.clone(), |text, (one, value)| {
-            text.replace(one, &self.escape_id(value))
+            .filter(|(placeholder, _)| self.text.contains(**placeholder));
+        let text = used.fold(self.text.clone(), |text, (placeholder, value)| {
+            text.replace(placeholder, &self.escape_id(value))
         });
-        // Last, because a topic can contain the name of a placeholder.
+        // Substitute `{topic}` last, because a topic can contain the name of a placeholder.
         if text.contains(TOPIC) {
             text.replace(TOPIC, &self.topic(message))
         } else {
@@ -90,7 +92,7 @@ impl Template {
     }
 
     fn separator(&self) -> &'static str {
-        &self.special[..1]
+        &self.reserved[..1]
     }
 
     /// Returns the topic of a plain MQTT publish with the protocol's separator, and otherwise
@@ -111,7 +113,7 @@ impl Template {
             level => self.escape(level, is_forbidden_in_topic),
         });
         let topic = levels.collect::<Vec<_>>().join(self.separator());
-        // Servers take commands below `$`.
+        // Servers treat topics that start with `$` as commands.
         match topic.strip_prefix('$') {
             Some(rest) => format!("%24{rest}"),
             None => topic,
@@ -126,7 +128,7 @@ impl Template {
     fn escape(&self, level: &str, is_reserved: fn(char) -> bool) -> String {
         let mut text = String::new();
         for character in level.chars() {
-            if is_reserved(character) || self.special.contains(character) {
+            if is_reserved(character) || self.reserved.contains(character) {
                 text.extend(
                     character
                         .encode_utf8(&mut [0; 4])

@@ -11,7 +11,7 @@ use roost_model::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::influxdb::line::NoPoint;
+use crate::influxdb::line::PointError;
 use crate::template::Template;
 
 mod answers;
@@ -61,16 +61,16 @@ pub(crate) fn hub() -> HubName {
     HubName::parse("hub.example").unwrap()
 }
 
-pub(crate) fn endpoint(members: Value) -> Endpoint {
-    serde_json::from_value(members).unwrap()
+pub(crate) fn endpoint(fields: Value) -> Endpoint {
+    serde_json::from_value(fields).unwrap()
 }
 
-fn destination(kind: EndpointKind, members: Value) -> Destination {
+fn destination(kind: EndpointKind, fields: Value) -> Destination {
     Destination {
         hub: hub(),
         partition: PartitionId(0),
         kind,
-        endpoint: endpoint(members),
+        endpoint: endpoint(fields),
         file_name: "00-00000000000000000007.json".into(),
     }
 }
@@ -92,16 +92,16 @@ async fn failure_of(sinks: &Sinks, to: &Destination, confinement: Option<&Confin
 }
 
 #[test]
-fn only_half_of_a_surrogate_pair_is_lone() {
-    let sound = [r#""\ud83d\ude00""#, r#""C:\\ud83d""#, r#""\u00e4\n""#];
-    let torn = [
+fn only_unpaired_surrogates_are_detected() {
+    let valid = [r#""\ud83d\ude00""#, r#""C:\\ud83d""#, r#""\u00e4\n""#];
+    let unpaired = [
         r#""ab\ud83d""#,
         r#""\ude00""#,
         r#""\ud83d \ude00""#,
         r#""\\\ud83d""#,
     ];
-    assert!(!sound.into_iter().any(forms::has_lone_surrogate));
-    assert!(torn.into_iter().all(forms::has_lone_surrogate));
+    assert!(!valid.into_iter().any(forms::has_lone_surrogate));
+    assert!(unpaired.into_iter().all(forms::has_lone_surrogate));
 }
 
 #[test]
@@ -115,10 +115,10 @@ fn a_point_has_flat_fields_and_text_stays_text() {
         )
     );
     assert!(line("21.5").unwrap().contains(" value=21.5 "));
-    assert_eq!(line("{}"), Err(NoPoint::NoValue));
-    assert_eq!(line("warm"), Err(NoPoint::NotJson));
+    assert_eq!(line("{}"), Err(PointError::NoValue));
+    assert_eq!(line("warm"), Err(PointError::NotJson));
     let wide = format!(r#"{{"{}":[{}1]}}"#, "n".repeat(2000), "1,".repeat(2000));
-    assert_eq!(line(&wide), Err(NoPoint::TooLong));
+    assert_eq!(line(&wide), Err(PointError::TooLong));
     let named = line(r#"{"deviceId":"probe 7","site":1}"#).unwrap();
     assert!(
         named.contains(r#" deviceId_="probe 7",site_=1 "#),
@@ -132,7 +132,7 @@ fn a_point_has_flat_fields_and_text_stays_text() {
 }
 
 #[test]
-fn a_device_cannot_pass_for_another_or_command_a_stream() {
+fn a_device_cannot_spoof_system_or_nats_headers() {
     let forged = [
         ("IoTHub-Connection-Module-Id", "m"),
         ("roost-event-id", "x"),
@@ -164,9 +164,9 @@ fn a_device_cannot_pass_for_another_or_command_a_stream() {
 fn ids_keep_the_form_of_release_0_2_where_that_is_unique() {
     let headers = nats::header_block(&hub(), None, &message("d", &[], "{}"));
     assert!(headers.contains("\nNats-Msg-Id: hub.example/2-3000009\r\n"));
-    let [whole, one, other] = [[7, 8, 9], [7, 8, 10], [7, 9, 10]]
+    let [consecutive, one, other] = [[7, 8, 9], [7, 8, 10], [7, 9, 10]]
         .map(|batch| webhook::batch_suffix(&batch.map(SequenceNumber)));
-    assert_eq!(whole, "+3");
+    assert_eq!(consecutive, "+3");
     assert!(one.starts_with("+3+") && other.starts_with("+3+") && one != other);
 }
 
@@ -194,7 +194,7 @@ fn only_one_message_of_a_device_is_in_flight() {
 }
 
 #[test]
-fn a_connection_string_of_azure_names_a_link() {
+fn an_azure_connection_string_is_parsed_into_amqp_settings() {
     let text = "Endpoint=sb://ns.example.net/;SharedAccessKeyName=send;SharedAccessKey=a2V5=;EntityPath=alarms";
     let endpoint = endpoint(json!({"connectionString": text}));
     let target = amqp::Settings::parse(&endpoint).unwrap();
@@ -304,8 +304,8 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         ),
     ];
     let sinks = Sinks::new(RoutingConfig::default());
-    for (kind, members, cause) in cases {
-        let error = sinks.check(kind, &endpoint(members)).unwrap_err();
+    for (kind, fields, cause) in cases {
+        let error = sinks.check(kind, &endpoint(fields)).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }
@@ -339,21 +339,21 @@ async fn no_kind_of_endpoint_is_dialled_in_a_denied_network() {
         } else {
             format!("{scheme}://{server}")
         };
-        let mut members = json!({"url": url, "serviceUrl": format!("http://{server}"), "username": "u", "password": "p"});
-        for member in ["address", "topic", "subject", "table"] {
-            members[member] = json!("a");
+        let mut fields = json!({"url": url, "serviceUrl": format!("http://{server}"), "username": "u", "password": "p"});
+        for field in ["address", "topic", "subject", "table"] {
+            fields[field] = json!("a");
         }
         if kind == Influxdb {
-            members["url"] = json!(format!("{url}/write"));
+            fields["url"] = json!(format!("{url}/write"));
         }
-        let to = destination(kind, members);
-        let further_hub = Confinement {
+        let to = destination(kind, fields);
+        let confined_hub = Confinement {
             is_enforced: true,
             ..Confinement::default()
         };
         for (sinks, confinement) in [
             (&sinks, None),
-            (&Sinks::new(RoutingConfig::default()), Some(&further_hub)),
+            (&Sinks::new(RoutingConfig::default()), Some(&confined_hub)),
         ] {
             let failure = failure_of(sinks, &to, confinement).await;
             assert!(
@@ -374,7 +374,7 @@ async fn node_addresses_are_denied_only_under_enforced_confinement_and_the_defau
         is_enforced,
         ..Confinement::default()
     };
-    let own_list = RoutingConfig {
+    let custom_list = RoutingConfig {
         denied_networks: Vec::new(),
         folder: None,
     };
@@ -382,12 +382,12 @@ async fn node_addresses_are_denied_only_under_enforced_confinement_and_the_defau
     for address in ["127.0.0.2", "0.0.0.0", "::", "192.0.2.7"] {
         let permits = async |config, is_enforced| {
             let dialer = Dialer::new(config, Some(&confinement(is_enforced))).await;
-            dialer.permit(address.parse().unwrap()).is_ok()
+            dialer.check_allowed(address.parse().unwrap()).is_ok()
         };
         assert!(
             !permits(&defaults, true).await && permits(&defaults, false).await,
             "{address}"
         );
-        assert!(permits(&own_list, true).await, "{address}");
+        assert!(permits(&custom_list, true).await, "{address}");
     }
 }

@@ -18,8 +18,8 @@ use crate::failure::describe;
 use crate::invalid::{InvalidSetting, invalid};
 pub use given::TrustedCertificates;
 
-/// Read once, when the first endpoint needs them.
-static MACHINE_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
+/// The system's root certificates, loaded on first use.
+static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     Arc::new(roots)
@@ -39,9 +39,9 @@ pub(crate) fn check(endpoint: &Endpoint) -> Result<(), InvalidSetting> {
         return Ok(());
     }
     let url = endpoint.url.as_deref().unwrap_or_default();
-    let plain = ["http", "kafka", "mqtt", "amqp", "nats", "folder"];
+    let plaintext_schemes = ["http", "kafka", "mqtt", "amqp", "nats", "folder"];
     match url.split_once("://") {
-        Some((scheme, _)) if plain.contains(&scheme) => Err(invalid(
+        Some((scheme, _)) if plaintext_schemes.contains(&scheme) => Err(invalid(
             "url",
             format!("certificates have no use with {scheme}://, which has no TLS"),
         )),
@@ -56,7 +56,7 @@ impl Tls {
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid("url", error))?;
         let builder = match &endpoint.ca_certificate {
-            None => builder.with_root_certificates(Arc::clone(&MACHINE_ROOTS)),
+            None => builder.with_root_certificates(Arc::clone(&SYSTEM_ROOTS)),
             Some(pem) => {
                 let trusted = certificates("caCertificate", pem)?;
                 // The verifier would skip a malformed certificate.

@@ -14,7 +14,7 @@ use roost_model::{HubName, MessageSource, SequenceNumber, Timestamp};
 use serde::{Serialize, Serializer};
 use url::Url;
 
-use crate::batching::{Halving, first_of_each_sender, spread};
+use crate::batching::{BatchBisector, first_of_each_sender, place_verdicts};
 use crate::dial::Dialer;
 use crate::forms::{Body, Properties, global_id, write_json};
 use crate::http::{self, Credentials};
@@ -24,7 +24,7 @@ use crate::tls::Tls;
 const MAX_BATCH_SIZE: u32 = 5000;
 /// Maximum number of concurrent requests per route worker when events are not batched.
 const CONCURRENCY: usize = 8;
-const OWN_HEADERS: [&str; 4] = [
+const RESERVED_HEADERS: [&str; 4] = [
     "host",
     "content-type",
     "content-length",
@@ -53,7 +53,7 @@ pub(crate) struct Settings {
     credentials: Credentials,
     headers: HeaderMap,
     key: Option<Box<hmac::Key>>,
-    /// None sends each event by itself.
+    /// `None` disables batching.
     batch_size: Option<u32>,
 }
 
@@ -61,7 +61,7 @@ struct Webhook {
     settings: Settings,
     hub: HubName,
     client: Client,
-    batches: Option<Halving>,
+    batches: Option<BatchBisector>,
 }
 
 /// Serializes system properties under both their routing names and their Event Grid names.
@@ -91,9 +91,11 @@ struct Data<'m> {
 impl Serialize for SystemProperties<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let both = self.0.system_properties().flat_map(|(name, value)| {
-            let other = EVENT_GRID_NAMES.iter().find(|(own, _)| *own == name);
-            let other = other.map(|(_, other)| (*other, value.clone()));
-            std::iter::once((name, value)).chain(other)
+            let alias = EVENT_GRID_NAMES
+                .iter()
+                .find(|(routing_name, _)| *routing_name == name);
+            let alias = alias.map(|(_, alias)| (*alias, value.clone()));
+            std::iter::once((name, value)).chain(alias)
         });
         to.collect_map(both.chain([("iothub-message-source", Cow::from(self.0.kind().name()))]))
     }
@@ -126,20 +128,22 @@ impl Settings {
         Ok(Box::new(Webhook {
             hub: to.hub.clone(),
             client: http::client(&self.url, &self.tls, dialer)?,
-            batches: self.batch_size.map(|size| Halving::new(size as usize)),
+            batches: self
+                .batch_size
+                .map(|size| BatchBisector::new(size as usize)),
             settings: self,
         }))
     }
 }
 
 fn headers(endpoint: &Endpoint) -> Result<HeaderMap, InvalidSetting> {
-    let given = endpoint.headers.iter().flatten();
-    let parsed = given.map(|(name, value)| {
+    let configured = endpoint.headers.iter().flatten();
+    let parsed = configured.map(|(name, value)| {
         match (
             HeaderName::try_from(name),
             HeaderValue::try_from(value.expose()),
         ) {
-            (Ok(name), _) if OWN_HEADERS.contains(&name.as_str()) => {
+            (Ok(name), _) if RESERVED_HEADERS.contains(&name.as_str()) => {
                 Err(invalid("headers", format!("the hub sets {name} itself")))
             }
             (Ok(name), Ok(value)) => Ok((name, value)),
@@ -169,14 +173,17 @@ fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting>
 /// Returns the suffix of a batch's `webhook-id`: its length, plus a digest if the events are not consecutive. The
 /// digest distinguishes batches with the same first event and length, which two endpoints can produce.
 pub(crate) fn batch_suffix(sequences: &[SequenceNumber]) -> String {
-    if sequences.windows(2).all(|pair| pair[0].next() == pair[1]) {
+    if sequences
+        .windows(2)
+        .hasher(|pair| pair[0].next() == pair[1])
+    {
         return format!("+{}", sequences.len());
     }
-    let mut all = digest::Context::new(&digest::SHA256);
+    let mut hasher = digest::Context::new(&digest::SHA256);
     for sequence in sequences {
-        all.update(&sequence.get().to_be_bytes());
+        hasher.update(&sequence.get().to_be_bytes());
     }
-    let digest = URL_SAFE_NO_PAD.encode(&all.finish().as_ref()[..9]);
+    let digest = URL_SAFE_NO_PAD.encode(&hasher.finish().as_ref()[..9]);
     format!("+{}+{digest}", sequences.len())
 }
 
@@ -217,7 +224,9 @@ impl Webhook {
         let mut id = global_id(&self.hub, &messages[0]).replace('.', "_");
         let content_type = if self.batches.is_some() {
             write_json(&mut body, &events);
-            id += &batch_suffix(&Vec::from_iter(messages.iter().map(|one| one.sequence)));
+            id += &batch_suffix(&Vec::from_iter(
+                messages.iter().map(|message| message.sequence),
+            ));
             "application/cloudevents-batch+json; charset=utf-8"
         } else {
             write_json(&mut body, &events[0]);
@@ -260,7 +269,7 @@ impl Sink for Webhook {
                 let requests = indices
                     .iter()
                     .map(|index| self.post(&messages[*index..=*index], now));
-                return Ok(spread(&indices, join_all(requests).await));
+                return Ok(place_verdicts(&indices, join_all(requests).await));
             };
             let verdict = self.post(batch, now).await;
             let settled = self

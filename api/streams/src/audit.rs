@@ -19,9 +19,9 @@ pub(crate) struct Audit {
     /// The hub's label, cached because it is unavailable once the hub is deleted.
     label: String,
     generation: Generation,
-    begun: Instant,
+    started_at: Instant,
     /// The task that stores the latest event.
-    storing: Option<JoinHandle<()>>,
+    store_task: Option<JoinHandle<()>>,
 }
 
 impl Audit {
@@ -30,8 +30,8 @@ impl Audit {
             label: hub.unit().label(),
             hub,
             generation,
-            begun: Instant::now(),
-            storing: None,
+            started_at: Instant::now(),
+            store_task: None,
         }
     }
 
@@ -45,11 +45,11 @@ impl Audit {
         stream.end = Some(StreamEnd {
             cause: end.cause.name().to_owned(),
             reason: end.reason.clone(),
-            duration_ms: self.begun.elapsed().as_millis() as u64,
+            duration_ms: self.started_at.elapsed().as_millis() as u64,
         });
         self.record("device stream closed", stream);
-        if let Some(storing) = self.storing {
-            let _ = tokio::time::timeout(EVENT_TIMEOUT, storing).await;
+        if let Some(store_task) = self.store_task {
+            let _ = tokio::time::timeout(EVENT_TIMEOUT, store_task).await;
         }
     }
 
@@ -73,8 +73,8 @@ impl Audit {
         );
         let hub = self.hub.clone();
         let generation = self.generation;
-        let previous = self.storing.take();
-        self.storing = Some(self.hub.spawn(async move {
+        let previous = self.store_task.take();
+        self.store_task = Some(self.hub.spawn(async move {
             if let Some(previous) = previous {
                 let _ = previous.await;
             }
@@ -86,7 +86,7 @@ impl Audit {
     }
 }
 
-/// Names who requested a stream. In place of a policy, a user's stream has `user` and a space before their name.
+/// Formats the requester of a stream for the audit log. For a user, `policy` is already `user <name>`.
 fn caller(policy: &str) -> String {
     if policy.starts_with("user ") {
         policy.to_owned()

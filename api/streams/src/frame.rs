@@ -31,7 +31,7 @@ pub(crate) enum Decoded {
     Close(u16, String),
 }
 
-/// The rule of the protocol that a client broke.
+/// A description of a client's protocol violation.
 pub(crate) type Violation = &'static str;
 
 #[derive(Debug, Default)]
@@ -66,7 +66,8 @@ impl Decoder {
         &mut self.input
     }
 
-    /// The next item; `None` when more input is needed. Small frames that arrived together are returned together.
+    /// Returns the next item, or `None` if more input is needed. Small frames that arrived together are returned
+    /// together.
     pub(crate) fn decode(&mut self) -> Result<Option<Decoded>, Violation> {
         loop {
             self.copy_payload();
@@ -81,10 +82,10 @@ impl Decoder {
                 continue;
             }
             let header = Header::parse(&self.input, self.in_message);
-            let is_whole =
+            let is_complete =
                 |header: &Header| header.length <= (self.input.len() - header.size) as u64;
             let can_append = self.output.len() < MAX_FRAGMENT_BYTES / 2
-                && matches!(&header, Ok(Some(next)) if next.opcode < CLOSE && is_whole(next));
+                && matches!(&header, Ok(Some(next)) if next.opcode < CLOSE && is_complete(next));
             if !self.output.is_empty() && !can_append {
                 return Ok(Some(self.take_frames()));
             }
@@ -95,7 +96,7 @@ impl Decoder {
                     self.frame = header;
                     self.begin_fragment();
                 }
-                Some(header) if is_whole(&header) => return self.control(header).map(Some),
+                Some(header) if is_complete(&header) => return self.control(header).map(Some),
                 _ => return Ok(None),
             }
         }
@@ -200,7 +201,7 @@ impl Header {
     }
 }
 
-/// A ping or a pong.
+/// Encodes a control frame.
 pub(crate) fn control_frame(opcode: u8, payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::new();
     put_header(&mut frame, FIN | opcode, payload.len());
@@ -208,7 +209,7 @@ pub(crate) fn control_frame(opcode: u8, payload: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-/// A close frame, with as much of the reason as fits.
+/// Encodes a close frame, truncating the reason to fit.
 pub(crate) fn close_frame(code: u16, reason: &str) -> Bytes {
     let reason = &reason[..reason.floor_char_boundary(MAX_CONTROL_BYTES - 2)];
     control_frame(CLOSE, &[&code.to_be_bytes(), reason.as_bytes()].concat())

@@ -13,8 +13,9 @@
 //! | `splice` | both pipes at the host: pairing, counting, limits and revocation |
 //! | `audit`, `metrics` | log lines, events and metrics |
 //!
-//! Each stage buffers at most one message of about 64 KiB, so an end that stops reading applies back-pressure to the
-//! other. The requests between nodes, the tokens and the counts of open streams are in `roost_actors`.
+//! The host is the node to which the first end connected. Each stage buffers at most one message of about 64 KiB, so an
+//! end that stops reading applies back-pressure to the other. The requests between nodes, the tokens and the counts of
+//! open streams are in `roost_actors`.
 
 mod audit;
 mod frame;
@@ -56,15 +57,15 @@ pub async fn request_as(
 
 fn count_request(
     hub: &HubClient,
-    answer: Result<Option<StreamTicket>, HubError>,
+    response: Result<Option<StreamTicket>, HubError>,
 ) -> Result<Option<StreamTicket>, HubError> {
-    let result = match &answer {
+    let result = match &response {
         Ok(Some(_)) => "Accepted",
         Ok(None) => "Rejected",
         Err(error) => error.code().name(),
     };
     metrics::requested(hub.unit().label(), result);
-    answer
+    response
 }
 
 /// Relays one end of a stream until the stream ends. `socket` has completed the WebSocket handshake, and `stop`
@@ -80,21 +81,21 @@ pub async fn relay(
         JoinedStream::Host(stream) => {
             let (ours, theirs) = StreamPipe::pair();
             tokio::join!(
-                socket::carry(socket, side, ours, pending()),
+                socket::relay_socket(socket, side, ours, pending()),
                 splice::run(hub, stream, side, theirs, stop),
             );
         }
         JoinedStream::Guest(guest) => {
             let mut summary = guest.summary;
             let audit = Audit::new(hub, guest.generation);
-            let carried = socket::carry(socket, side, guest.pipe, stop).await;
+            let outcome = socket::relay_socket(socket, side, guest.pipe, stop).await;
             // The host normally records the end, but it may have failed.
-            if carried.end.cause == Cause::NodeLost {
+            if outcome.end.cause == Cause::NodeLost {
                 (summary.bytes_to_device, summary.bytes_from_device) = match side {
-                    Side::Service => (carried.read, carried.written),
-                    Side::Device => (carried.written, carried.read),
+                    Side::Service => (outcome.read, outcome.written),
+                    Side::Device => (outcome.written, outcome.read),
                 };
-                audit.ended(summary, &carried.end).await;
+                audit.ended(summary, &outcome.end).await;
             }
         }
     }

@@ -39,14 +39,14 @@ pub(crate) struct End {
 
 macro_rules! causes {
     ($($cause:ident = $number:literal, $name:literal, $code:ident;)*) => {
-        /// Who or what ended a stream.
+        /// The cause of a stream's termination.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Cause {
             $($cause = $number,)*
         }
 
         impl Cause {
-            /// Its name in metrics, events and the log.
+            /// Returns the name used in metrics, events and the log.
             pub(crate) fn name(self) -> &'static str {
                 match self {
                     $(Self::$cause => $name,)*
@@ -122,7 +122,7 @@ impl End {
         }
     }
 
-    /// One side has closed its WebSocket.
+    /// Creates the `End` for a WebSocket that `side` has closed.
     pub(crate) fn by(side: Side, code: u16, reason: String) -> End {
         let cause = match side {
             Side::Service => Cause::Service,
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_keep_their_bytes() {
+    fn the_wire_format_is_stable() {
         let end = End::new(Cause::Revoked, "no");
         assert_eq!(end.encode(), b"no\xf0\x03\x03\x01"[..]);
         assert_eq!(Message::decode(Ok(&end.encode())), Message::End(end));

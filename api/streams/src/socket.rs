@@ -19,9 +19,9 @@ const MAX_UNANSWERED_PINGS: u32 = 3;
 /// How long a client may take to read the close frame and to close its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The outcome of one end.
+/// The close reason and byte counts of one WebSocket.
 #[derive(Debug)]
-pub(crate) struct Carried {
+pub(crate) struct RelayOutcome {
     pub(crate) end: End,
     /// Payload bytes from the client.
     pub(crate) read: u64,
@@ -37,7 +37,7 @@ struct Shared {
     /// Reading is paused because the pipe is full, so missing pongs do not count against the client.
     is_blocked: AtomicBool,
     ping_due: Notify,
-    /// The payload of the client's latest ping; earlier ones need no answer (RFC 6455, 5.5.3).
+    /// The payload of the client's latest ping; earlier ones need no pong (RFC 6455, 5.5.3).
     last_ping: watch::Sender<Bytes>,
     read: AtomicU64,
     written: AtomicU64,
@@ -50,12 +50,12 @@ struct Writer<W> {
 }
 
 /// Relays until the client, the pipe or `stop` ends the stream, then notifies the remaining sides.
-pub(crate) async fn carry(
+pub(crate) async fn relay_socket(
     socket: impl AsyncRead + AsyncWrite,
     side: Side,
     pipe: StreamPipe,
     stop: impl Future<Output = ()>,
-) -> Carried {
+) -> RelayOutcome {
     let (mut reader, socket) = tokio::io::split(socket);
     let unwritten = Bytes::new();
     let mut writer = Writer { socket, unwritten };
@@ -71,7 +71,7 @@ pub(crate) async fn carry(
         () = stop => (End::node_stopping(), false),
     };
     drop(receiver);
-    let tell_pipe = async {
+    let notify_pipe = async {
         if !is_from_pipe {
             let _ = sender.send(end.encode()).await;
         }
@@ -82,8 +82,8 @@ pub(crate) async fn carry(
         // Closing a socket with unread input resets it, and the client may lose what it has not read yet.
         tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
     };
-    let _ = tokio::join!(tell_pipe, tokio::time::timeout(CLOSE_TIMEOUT, close));
-    Carried {
+    let _ = tokio::join!(notify_pipe, tokio::time::timeout(CLOSE_TIMEOUT, close));
+    RelayOutcome {
         end,
         read: shared.read.into_inner(),
         written: shared.written.into_inner(),
@@ -193,25 +193,25 @@ mod tests {
     use super::*;
     use crate::frame::tests::masked;
 
-    fn connect() -> (DuplexStream, StreamPipe, JoinHandle<Carried>) {
+    fn connect() -> (DuplexStream, StreamPipe, JoinHandle<RelayOutcome>) {
         let ((client, server), (ours, theirs)) = (tokio::io::duplex(1024), StreamPipe::pair());
-        let carrying = tokio::spawn(carry(server, Side::Device, ours, pending()));
-        (client, theirs, carrying)
+        let relay_task = tokio::spawn(relay_socket(server, Side::Device, ours, pending()));
+        (client, theirs, relay_task)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_misses_three_pings_is_closed() {
-        let ((mut client, _pipe, carrying), begun) = (connect(), Instant::now());
+        let ((mut client, _pipe, relay_task), started_at) = (connect(), Instant::now());
         let mut received = Vec::new();
         client.read_to_end(&mut received).await.unwrap();
-        assert_eq!(begun.elapsed(), PING_INTERVAL * 4);
+        assert_eq!(started_at.elapsed(), PING_INTERVAL * 4);
         assert!(received.starts_with(b"\x89\0\x89\0\x89\0\x88"));
-        assert_eq!(carrying.await.unwrap().end.cause, Cause::Unresponsive);
+        assert_eq!(relay_task.await.unwrap().end.cause, Cause::Unresponsive);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_pipe_stops_the_client_without_ending_its_stream() {
-        let (mut client, mut pipe, carrying) = connect();
+    async fn a_full_pipe_blocks_the_client_without_ending_its_stream() {
+        let (mut client, mut pipe, relay_task) = connect();
         let frame = masked(0x82, &[7; 60_000]);
         let mut sent = 0;
         while timeout(PING_INTERVAL * 10, client.write_all(&frame))
@@ -220,13 +220,16 @@ mod tests {
         {
             sent += 1;
         }
-        assert_eq!(sent, 2, "one frame in the pipe, and one before it");
-        assert!(!carrying.is_finished());
+        assert_eq!(
+            sent, 2,
+            "one frame in the pipe, and one waiting to enter it"
+        );
+        assert!(!relay_task.is_finished());
         drop(client);
         for _ in 0..sent {
             assert_eq!(pipe.receiver.recv().await.unwrap().len(), 4 + 60_000 + 5);
         }
-        assert_eq!(carrying.await.unwrap().end.cause, Cause::Device);
+        assert_eq!(relay_task.await.unwrap().end.cause, Cause::Device);
     }
 
     /// Repeats, because the two directions are polled in random order.
@@ -235,8 +238,8 @@ mod tests {
         for _ in 0..100 {
             let (mut client, _pipe, _) = connect();
             client.write_all(&masked(0x89, b"hi")).await.unwrap();
-            let answer = client.read_u32().await.unwrap();
-            assert_eq!(answer.to_be_bytes(), *b"\x8a\x02hi");
+            let response = client.read_u32().await.unwrap();
+            assert_eq!(response.to_be_bytes(), *b"\x8a\x02hi");
         }
     }
 }

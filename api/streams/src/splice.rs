@@ -26,7 +26,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(2);
 struct Splice {
     hub: HubClient,
     stream: HostedStream,
-    /// The side of the first end.
+    /// The side that connected first.
     side: Side,
     metrics: OpenStream,
     /// `tunnels.max_bytes_per_second`.
@@ -43,7 +43,7 @@ pub(crate) async fn run(
     mut first: StreamPipe,
     stop: impl Future<Output = ()>,
 ) {
-    let arrival = stream.second_end();
+    let second_connected = stream.second_end();
     let mut second = None;
     let mut audit = Audit::new(hub.clone(), stream.generation());
     let splice = Splice {
@@ -55,14 +55,14 @@ pub(crate) async fn run(
         forwarded: AtomicU64::new(0),
     };
     let relay = async {
-        let (pipe, early) = match splice.pair(&mut first.receiver, arrival).await {
+        let (pipe, early_message) = match splice.pair(&mut first.receiver, second_connected).await {
             Ok(paired) => paired,
             Err(end) => return end,
         };
         audit.opened(splice.stream.summary());
         let StreamPipe { sender, receiver } = second.insert(pipe);
         tokio::select! {
-            end = splice.forward(side, early, &mut first.receiver, sender) => end,
+            end = splice.forward(side, early_message, &mut first.receiver, sender) => end,
             end = splice.forward(side.other(), None, receiver, &mut first.sender) => end,
         }
     };
@@ -75,12 +75,16 @@ pub(crate) async fn run(
     };
     let summary = splice.stream.summary();
     drop(splice);
-    let tell = async |pipe: Option<StreamPipe>| {
+    let send_end = async |pipe: Option<StreamPipe>| {
         if let Some(mut pipe) = pipe {
             let _ = timeout(END_TIMEOUT, pipe.sender.send(end.encode())).await;
         }
     };
-    tokio::join!(tell(Some(first)), tell(second), audit.ended(summary, &end));
+    tokio::join!(
+        send_end(Some(first)),
+        send_end(second),
+        audit.ended(summary, &end)
+    );
 }
 
 impl Splice {
@@ -88,25 +92,26 @@ impl Splice {
     async fn pair(
         &self,
         first: &mut PipeReceiver,
-        arrival: impl Future<Output = StreamPipe>,
+        second_connected: impl Future<Output = StreamPipe>,
     ) -> Result<(StreamPipe, Option<Bytes>), End> {
-        let mut early = None;
-        let first_leaves = async {
+        let mut early_message = None;
+        let first_closed = async {
             let received = first.recv().await;
             if let Message::End(end) = Message::decode(received.as_ref().map_err(|end| *end)) {
                 return end;
             }
-            early = received.ok();
+            early_message = received.ok();
             std::future::pending().await
         };
         let second = tokio::select! {
-            second = timeout(HANDSHAKE_TIMEOUT, arrival) => second,
-            end = first_leaves => return Err(end),
+            second = timeout(HANDSHAKE_TIMEOUT, second_connected) => second,
+            end = first_closed => return Err(end),
         };
-        second.map(|pipe| (pipe, early)).map_err(|_| {
-            let absent = self.side.other().name();
-            let reason =
-                format!("the {absent} did not connect within {STREAM_HANDSHAKE_SECONDS} seconds");
+        second.map(|pipe| (pipe, early_message)).map_err(|_| {
+            let missing_side = self.side.other().name();
+            let reason = format!(
+                "the {missing_side} did not connect within {STREAM_HANDSHAKE_SECONDS} seconds"
+            );
             End::new(Cause::HandshakeTimeout, reason)
         })
     }
@@ -115,14 +120,14 @@ impl Splice {
     async fn forward(
         &self,
         from: Side,
-        mut early: Option<Bytes>,
+        mut early_message: Option<Bytes>,
         receiver: &mut PipeReceiver,
         sender: &mut PipeSender,
     ) -> End {
-        let mut next_turn = Instant::now();
+        let mut next_send_at = Instant::now();
         let mut meter = self.hub.unit().cluster().budget().meter();
         loop {
-            let message = match early.take() {
+            let message = match early_message.take() {
                 Some(message) => message,
                 None => match receiver.recv().await {
                     Ok(message) => message,
@@ -139,9 +144,9 @@ impl Splice {
             };
             if let rate @ 1.. = self.rate.load(Relaxed) {
                 // Allow catching up after a late wake-up, so that timer resolution does not lower the rate.
-                next_turn = next_turn.max(Instant::now() - SETTINGS_CHECK_INTERVAL / 10);
-                next_turn += Duration::from_secs_f64(payload_bytes as f64 / rate as f64);
-                tokio::time::sleep_until(next_turn).await;
+                next_send_at = next_send_at.max(Instant::now() - SETTINGS_CHECK_INTERVAL / 10);
+                next_send_at += Duration::from_secs_f64(payload_bytes as f64 / rate as f64);
+                tokio::time::sleep_until(next_send_at).await;
             }
             meter.spend(message.len()).await;
             match sender.send(message).await {
@@ -177,8 +182,8 @@ impl Splice {
     }
 
     async fn enforce_limits(&self) -> End {
-        let begun = Instant::now();
-        let mut last_active = begun;
+        let started_at = Instant::now();
+        let mut last_active = started_at;
         let mut forwarded = 0;
         loop {
             self.stream.check_settings();
@@ -188,17 +193,17 @@ impl Splice {
             if before != forwarded {
                 last_active = Instant::now();
             }
-            let is_past = |since: Instant, seconds: u32| {
+            let has_elapsed = |since: Instant, seconds: u32| {
                 seconds > 0 && since.elapsed().as_secs() >= u64::from(seconds)
             };
-            let longest = limits.max_duration_seconds;
+            let max_duration = limits.max_duration_seconds;
             let idle = limits.idle_timeout_seconds;
-            if is_past(begun, longest) {
+            if has_elapsed(started_at, max_duration) {
                 let reason =
-                    format!("open for too long: tunnels.max_duration_seconds is {longest}");
+                    format!("open for too long: tunnels.max_duration_seconds is {max_duration}");
                 return End::new(Cause::MaxDuration, reason);
             }
-            if is_past(last_active, idle) {
+            if has_elapsed(last_active, idle) {
                 let reason = format!("idle for too long: tunnels.idle_timeout_seconds is {idle}");
                 return End::new(Cause::Idle, reason);
             }

@@ -1,4 +1,4 @@
-//! The device's end: a module that stays connected to its hub, and joins streams to the ports that are allowed.
+//! The device's end: a module that stays connected to its hub, and forwards streams to the allowed ports.
 //!
 //! It speaks MQTT over a WebSocket, so the hub's HTTPS port is all that it needs to reach.
 
@@ -23,7 +23,7 @@ use crate::websocket::WebSocket;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// The hub ends the session when its token expires; open tunnels go on.
+/// The hub ends the session when its token expires; open tunnels are not affected.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 const KEEP_ALIVE_SECONDS: u16 = 30;
 /// CONNACK's "not authorized".
@@ -58,15 +58,17 @@ impl Agent {
             match agent.connect(address).await {
                 Ok(client) => {
                     tracing::info!(address, identity = %agent.identity, "connected");
-                    let since = Instant::now();
-                    agent.take_requests(&client, address).await;
+                    let connected_at = Instant::now();
+                    agent.serve_requests(&client, address).await;
                     tracing::warn!(address, "disconnected: {}", client.closed().await);
                     // Two agents with one identity must not displace each other in a tight loop.
-                    if since.elapsed() > MAX_BACKOFF {
+                    if connected_at.elapsed() > MAX_BACKOFF {
                         failures = 0;
                     }
                 }
-                Err(error) => tracing::warn!(address, "cannot connect: {}", causes(&*error)),
+                Err(error) => {
+                    tracing::warn!(address, "cannot connect: {}", format_error_chain(&*error))
+                }
             }
             let backoff = exponential_backoff(INITIAL_BACKOFF, MAX_BACKOFF, failures);
             tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
@@ -104,7 +106,7 @@ impl Agent {
     }
 
     /// Serves stream requests until the MQTT connection ends. Open tunnels outlive it.
-    async fn take_requests(self: &Arc<Self>, client: &Client, address: &str) {
+    async fn serve_requests(self: &Arc<Self>, client: &Client, address: &str) {
         while let Some(message) = client.next_message().await {
             if let Some(request) = StreamRequest::parse(&message.topic) {
                 let url = format!("https://{address}{}", request.path);
@@ -113,25 +115,29 @@ impl Agent {
         }
     }
 
-    /// Accepts a stream once its WebSocket is open, and serves it to its end.
+    /// Accepts a stream once its WebSocket is open, and serves it until it closes.
     async fn accept(self: Arc<Self>, client: Client, request: StreamRequest, url: String) {
         let opened = WebSocket::connect(self.http.get(url).bearer_auth(&request.token)).await;
         let multiplex = request.multiplex.map(|offered| offered.min(VERSION));
-        let answer = request.answer_topic(opened.is_ok(), multiplex);
+        let topic = request.response_topic(opened.is_ok(), multiplex);
         // Without the response, the hub closes the stream.
-        let _ = client.publish(&answer, &[], QoS::AtMostOnce).await;
+        let _ = client.publish(&topic, &[], QoS::AtMostOnce).await;
         drop(client);
         let stream = request.id.as_str();
         match (opened, multiplex) {
             (Ok(socket), Some(_)) => serve::multiplexed(socket, &self.allowed, stream).await,
             (Ok(socket), None) => serve::single(socket, &self.allowed, stream, &request.name).await,
-            (Err(error), _) => tracing::warn!(stream, "cannot open a stream: {}", causes(&error)),
+            (Err(error), _) => tracing::warn!(
+                stream,
+                "cannot open a stream: {}",
+                format_error_chain(&error)
+            ),
         }
     }
 }
 
-/// An error with its sources, in one line.
-fn causes(error: &(dyn Error + 'static)) -> String {
+/// Formats an error and its sources on one line.
+fn format_error_chain(error: &(dyn Error + 'static)) -> String {
     let chain = std::iter::successors(Some(error), |&error| error.source());
     Vec::from_iter(chain.map(ToString::to_string)).join(": ")
 }

@@ -1,4 +1,4 @@
-//! Why a connection through a tunnel failed.
+//! The error type for tunnelled connections.
 
 use std::io;
 

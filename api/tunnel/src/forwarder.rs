@@ -13,7 +13,7 @@ use yamux::{Mode, Stream};
 use crate::error::TunnelError;
 use crate::mux::{self, MAX_CONNECTIONS, Multiplexer, Status, VERSION};
 use crate::records::{self, Until};
-use crate::websocket::{Ending, WebSocket};
+use crate::websocket::{CloseState, WebSocket};
 use crate::{local, plain};
 
 /// Must exceed the agent's connect timeout.
@@ -38,10 +38,10 @@ pub struct DeviceStream {
 
 /// An open connection to a target.
 #[derive(Debug)]
-pub struct Connection(Carrier);
+pub struct Connection(Transport);
 
 #[derive(Debug)]
-enum Carrier {
+enum Transport {
     Multiplexed(Stream, Slot),
     Plain(Box<WebSocket>),
 }
@@ -49,10 +49,10 @@ enum Carrier {
 /// A multiplexed device stream. It is closed when dropped.
 #[derive(Debug)]
 struct Tunnel {
-    opens: mpsc::Sender<oneshot::Sender<Stream>>,
+    open_requests: mpsc::Sender<oneshot::Sender<Stream>>,
     /// Connection slots. Closed when the tunnel accepts no more connections.
     slots: Arc<Semaphore>,
-    ending: Ending,
+    close_state: CloseState,
 }
 
 /// One connection's share of a tunnel.
@@ -63,7 +63,7 @@ struct Slot {
 }
 
 impl Forwarder {
-    /// Connects to a target of the device. `request` asks the hub for a stream, when no open one has room.
+    /// Connects to a target of the device. Calls `request` for a new stream if no open tunnel has a free slot.
     ///
     /// # Errors
     /// Those of `request`, and [`TunnelError`].
@@ -86,7 +86,7 @@ impl Forwarder {
                 None => {
                     let stream = request().await?;
                     if !stream.is_multiplexed {
-                        return Ok(Connection(Carrier::Plain(Box::new(stream.socket))));
+                        return Ok(Connection(Transport::Plain(Box::new(stream.socket))));
                     }
                     let tunnel = Tunnel::start(stream.socket);
                     tunnels.push(Arc::clone(&tunnel));
@@ -94,8 +94,8 @@ impl Forwarder {
                 }
             };
             drop(tunnels);
-            match slot.tunnel.greet(target).await {
-                Ok(stream) => return Ok(Connection(Carrier::Multiplexed(stream, slot))),
+            match slot.tunnel.open_stream(target).await {
+                Ok(stream) => return Ok(Connection(Transport::Multiplexed(stream, slot))),
                 Err(refused @ TunnelError::Refused(_)) => return Err(refused.into()),
                 // An old tunnel may have died unnoticed; no byte of the connection was sent yet.
                 Err(_) if is_reused => slot.tunnel.slots.close(),
@@ -109,7 +109,7 @@ impl Forwarder {
 }
 
 impl Connection {
-    /// Carries a local connection until both directions have ended. A failure resets it.
+    /// Forwards a local connection until both directions have ended. A failure resets it.
     ///
     /// # Errors
     /// [`TunnelError`].
@@ -117,11 +117,11 @@ impl Connection {
         let _ = socket.set_nodelay(true);
         local::reset_on_close(&socket);
         let (input, output) = socket.split();
-        let carried = self.carry_until(input, output, Until::BothClosed).await;
-        carried.map(|()| local::close(socket))
+        let result = self.carry_until(input, output, Until::BothClosed).await;
+        result.map(|()| local::close(socket))
     }
 
-    /// Carries standard input and output until the target has closed its side, and the input has ended or is idle.
+    /// Forwards standard input and output until the target has closed its side, and the input has ended or is idle.
     ///
     /// # Errors
     /// [`TunnelError`].
@@ -140,13 +140,13 @@ impl Connection {
         until: Until,
     ) -> Result<(), TunnelError> {
         match self.0 {
-            Carrier::Plain(socket) => {
+            Transport::Plain(socket) => {
                 Box::pin(plain::carry(*socket, input, output, HALF_CLOSE_LINGER)).await
             }
-            Carrier::Multiplexed(stream, slot) => {
+            Transport::Multiplexed(stream, slot) => {
                 match records::carry(stream, input, output, until).await {
                     Err(TunnelError::Reset) => Err(slot.tunnel.failure()),
-                    carried => carried,
+                    result => result,
                 }
             }
         }
@@ -155,17 +155,17 @@ impl Connection {
 
 impl Tunnel {
     fn start(socket: WebSocket) -> Arc<Tunnel> {
-        let (opens, requests) = mpsc::channel(MAX_CONNECTIONS);
+        let (open_requests, requests) = mpsc::channel(MAX_CONNECTIONS);
         let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let ending = socket.ending();
+        let close_state = socket.close_state();
         let tunnel = Arc::new(Tunnel {
-            opens,
+            open_requests,
             slots: Arc::clone(&slots),
-            ending: ending.clone(),
+            close_state: close_state.clone(),
         });
         tokio::spawn(async move {
             drive(mux::multiplexer(socket, Mode::Client), requests).await;
-            ending.set_lost();
+            close_state.set_lost();
             slots.close();
         });
         tunnel
@@ -179,17 +179,17 @@ impl Tunnel {
     }
 
     /// Opens a yamux stream, and has the agent connect it to a target.
-    async fn greet(&self, target: &str) -> Result<Stream, TunnelError> {
-        let greeted = async {
+    async fn open_stream(&self, target: &str) -> Result<Stream, TunnelError> {
+        let handshake = async {
             let (open, opened) = oneshot::channel();
-            self.opens.send(open).await.ok()?;
+            self.open_requests.send(open).await.ok()?;
             let mut stream = opened.await.ok()?;
             mux::write_greeting(&mut stream, VERSION, target)
                 .await
                 .ok()?;
             Some((mux::read_greeting(&mut stream).await.ok()?, stream))
         };
-        match tokio::time::timeout(GREETING_TIMEOUT, greeted).await {
+        match tokio::time::timeout(GREETING_TIMEOUT, handshake).await {
             Ok(Some(((status, _), stream))) if status == Status::Connected as u8 => Ok(stream),
             Ok(Some(((_, reason), _))) => Err(TunnelError::Refused(reason)),
             Ok(None) => Err(self.failure()),
@@ -197,9 +197,9 @@ impl Tunnel {
         }
     }
 
-    /// Why one of its yamux streams has ended early.
+    /// Returns the error to report for a yamux stream that ended early.
     fn failure(&self) -> TunnelError {
-        self.ending.error().unwrap_or(TunnelError::Reset)
+        self.close_state.error().unwrap_or(TunnelError::Reset)
     }
 }
 

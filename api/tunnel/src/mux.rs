@@ -51,7 +51,7 @@ pub(crate) fn multiplexer(socket: WebSocket, mode: Mode) -> Multiplexer {
     yamux::Connection::new(socket.compat(), config, mode)
 }
 
-/// Writes a version or status, and as much of the text as fits.
+/// Writes a version or status, followed by `text` truncated to 255 bytes.
 pub(crate) async fn write_greeting(stream: &mut Stream, code: u8, text: &str) -> io::Result<()> {
     let text = &text.as_bytes()[..text.floor_char_boundary(u8::MAX.into())];
     stream

@@ -1,4 +1,4 @@
-//! One connection in a stream of its own, as Azure's proxy samples carry it. A WebSocket has no half-close.
+//! Forwards one connection per stream, as Azure's proxy samples do. A WebSocket has no half-close.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -19,12 +19,12 @@ use crate::mux::MAX_FRAME_BYTES;
 
 const HEADER_BYTES: usize = 4;
 /// How long to keep forwarding a local peer's output after it has stopped reading.
-const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long standard input may be idle after the target has closed its side.
 const IDLE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// When a connection is over.
+/// The condition that ends a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
     BothClosed,
@@ -40,8 +40,8 @@ pub(crate) async fn carry(
     until: Until,
 ) -> Result<(), TunnelError> {
     let (mut reader, mut writer) = stream.split();
-    let steps = AtomicU64::new(0);
-    let mut sending = pin!(send(input, &mut writer, &steps));
+    let read_counter = AtomicU64::new(0);
+    let mut sending = pin!(send(input, &mut writer, &read_counter));
     let mut is_sent = false;
     let received = {
         let mut receiving = pin!(receive(&mut reader, output));
@@ -56,13 +56,13 @@ pub(crate) async fn carry(
     };
     match received {
         Ok(()) => {
-            let mut nothing = [0];
-            let mut reset = reader.read(&mut nothing);
+            let mut scratch = [0];
+            let mut reset = reader.read(&mut scratch);
             if !is_sent {
                 tokio::select! {
                     sent = sending => sent?,
                     _ = &mut reset => return Ok(()),
-                    () = idle(&steps), if until == Until::RemoteClosed => return Ok(()),
+                    () = idle(&read_counter), if until == Until::RemoteClosed => return Ok(()),
                 }
             }
             // Exiting now would lose queued data. Wait for the agent's reset, which confirms that it has everything.
@@ -72,7 +72,7 @@ pub(crate) async fn carry(
             Ok(())
         }
         Err(error @ TunnelError::Local(_)) => {
-            let _ = tokio::time::timeout(LAST_ANSWER_TIMEOUT, sending).await;
+            let _ = tokio::time::timeout(FINAL_OUTPUT_TIMEOUT, sending).await;
             Err(error)
         }
         Err(error) => Err(error),
@@ -80,27 +80,28 @@ pub(crate) async fn carry(
 }
 
 /// Resolves once [`send`] has been blocked in a single read for [`IDLE_INPUT_TIMEOUT`].
-async fn idle(steps: &AtomicU64) {
+async fn idle(read_counter: &AtomicU64) {
     loop {
-        let before = steps.load(Relaxed);
+        let before = read_counter.load(Relaxed);
         tokio::time::sleep(IDLE_INPUT_TIMEOUT).await;
-        if before % 2 == 1 && steps.load(Relaxed) == before {
+        if before % 2 == 1 && read_counter.load(Relaxed) == before {
             return;
         }
     }
 }
 
-/// Sends until the end of the input; `steps` is odd while it reads. Never returns after a reset, which the receiving side reports.
+/// Sends until the end of the input; `read_counter` is odd while it reads. Never returns after a reset, which the
+/// receiving side reports.
 async fn send(
     mut input: impl AsyncRead + Unpin,
     stream: &mut (impl futures::AsyncWrite + Unpin),
-    steps: &AtomicU64,
+    read_counter: &AtomicU64,
 ) -> Result<(), TunnelError> {
     let mut record = vec![0; MAX_FRAME_BYTES];
     loop {
-        steps.fetch_add(1, Relaxed);
+        read_counter.fetch_add(1, Relaxed);
         let read = input.read(&mut record[HEADER_BYTES..]).await;
-        steps.fetch_add(1, Relaxed);
+        read_counter.fetch_add(1, Relaxed);
         let count = read.map_err(TunnelError::Local)?;
         record[..HEADER_BYTES].copy_from_slice(&(count as u32).to_be_bytes());
         if stream
@@ -116,7 +117,7 @@ async fn send(
     }
 }
 
-/// Receives until the half-close, and passes that on.
+/// Receives until the half-close, then shuts down `output`.
 async fn receive(
     stream: &mut (impl futures::AsyncRead + Unpin),
     mut output: impl AsyncWrite + Unpin,

@@ -26,11 +26,11 @@ use crate::error::TunnelError;
 
 /// With its header, a message fills four TLS records, and stays below the 64 KiB that Azure's clients expect.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 - 8;
-/// The library clears its buffer before each read, which returns one TLS record.
+/// Fits one TLS record, the most that a read returns. More would waste time: the library zeroes it before each read.
 const READ_BUFFER_BYTES: usize = 17 * 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The hub pings every 30 seconds.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(95);
+/// Allows for three missed pings, which the hub sends every 30 seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(95);
 /// RFC 6455, 1.3.
 const ACCEPT_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
@@ -40,13 +40,13 @@ pub struct WebSocket {
     messages: WebSocketStream<Upgraded>,
     unread: Bytes,
     unsent: BytesMut,
-    silence: Pin<Box<Sleep>>,
-    ending: Ending,
+    idle_timer: Pin<Box<Sleep>>,
+    close_state: CloseState,
 }
 
-/// Why a [`WebSocket`] has ended, once it has. `None` inside stands for a normal close.
+/// The close reason of a [`WebSocket`]: unset while it is open, and `None` after a normal close.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Ending(Arc<OnceLock<Option<String>>>);
+pub(crate) struct CloseState(Arc<OnceLock<Option<String>>>);
 
 /// Why a WebSocket was not opened.
 #[derive(Debug, thiserror::Error)]
@@ -55,9 +55,9 @@ pub enum HandshakeError {
     Request(#[from] reqwest::Error),
     #[error("the WebSocket was refused with {status}: {}", hub_message(body))]
     Refused { status: StatusCode, body: String },
-    #[error("the answer to the WebSocket handshake has a wrong Sec-WebSocket-Accept")]
+    #[error("the response to the WebSocket handshake has a wrong Sec-WebSocket-Accept")]
     WrongAccept,
-    #[error("no answer to the WebSocket handshake within {HANDSHAKE_TIMEOUT:?}")]
+    #[error("no response to the WebSocket handshake within {HANDSHAKE_TIMEOUT:?}")]
     TimedOut,
 }
 
@@ -84,12 +84,12 @@ pub async fn upgrade(request: RequestBuilder) -> Result<Upgraded, HandshakeError
             return Err(HandshakeError::Refused { status, body });
         }
         match response.headers().get(SEC_WEBSOCKET_ACCEPT) {
-            Some(given) if *given == STANDARD.encode(accept) => Ok(response.upgrade().await?),
+            Some(actual) if *actual == STANDARD.encode(accept) => Ok(response.upgrade().await?),
             _ => Err(HandshakeError::WrongAccept),
         }
     };
-    let answer = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
-    answer.unwrap_or(Err(HandshakeError::TimedOut))
+    let result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
+    result.unwrap_or(Err(HandshakeError::TimedOut))
 }
 
 /// Returns the message of a hub error body, or else the start of the body.
@@ -112,29 +112,30 @@ impl WebSocket {
             messages: WebSocketStream::from_raw_socket(connection, Role::Client, config).await,
             unread: Bytes::new(),
             unsent: BytesMut::new(),
-            silence: Box::pin(tokio::time::sleep(SILENCE_TIMEOUT)),
-            ending: Ending::default(),
+            idle_timer: Box::pin(tokio::time::sleep(IDLE_TIMEOUT)),
+            close_state: CloseState::default(),
         })
     }
 
-    pub(crate) fn ending(&self) -> Ending {
-        self.ending.clone()
+    pub(crate) fn close_state(&self) -> CloseState {
+        self.close_state.clone()
     }
 
-    /// Takes the next message into `unread`, or records the end.
+    /// Reads the next message into `unread`, or records the close reason.
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Poll::Ready(message) = self.messages.poll_next_unpin(cx) else {
-            ready!(self.silence.as_mut().poll(cx));
-            self.ending.set(Some("the hub does not answer".to_owned()));
+            ready!(self.idle_timer.as_mut().poll(cx));
+            self.close_state
+                .set(Some("the hub does not answer".to_owned()));
             return Poll::Ready(());
         };
-        self.silence
+        self.idle_timer
             .as_mut()
-            .reset(Instant::now() + SILENCE_TIMEOUT);
+            .reset(Instant::now() + IDLE_TIMEOUT);
         match message {
             Some(Ok(Message::Close(frame))) => {
                 let frame = frame.filter(|frame| frame.code != CloseCode::Normal);
-                self.ending.set(frame.map(|frame| {
+                self.close_state.set(frame.map(|frame| {
                     if frame.reason.is_empty() {
                         format!("closed with code {}", frame.code)
                     } else {
@@ -148,9 +149,9 @@ impl WebSocket {
             Some(Ok(_)) => {}
             Some(Err(error)) => {
                 tracing::debug!(%error, "a WebSocket broke");
-                self.ending.set(Some(CONNECTION_LOST.to_owned()));
+                self.close_state.set(Some(CONNECTION_LOST.to_owned()));
             }
-            None => self.ending.set(None),
+            None => self.close_state.set(None),
         }
         Poll::Ready(())
     }
@@ -169,7 +170,7 @@ impl WebSocket {
 
 const CONNECTION_LOST: &str = "the connection to the hub was lost";
 
-impl Ending {
+impl CloseState {
     fn set(&self, reason: Option<String>) {
         let _ = self.0.set(reason);
     }
@@ -194,7 +195,7 @@ impl AsyncRead for WebSocket {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         while self.unread.is_empty() {
-            match self.ending.0.get() {
+            match self.close_state.0.get() {
                 Some(None) => return Poll::Ready(Ok(())),
                 Some(Some(reason)) => return Poll::Ready(Err(io::Error::other(reason.clone()))),
                 None => ready!(self.poll_message(cx)),

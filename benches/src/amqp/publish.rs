@@ -28,7 +28,7 @@ pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
     let hub = Arc::new(Hub::read(&options.hub)?);
     let names = (0..options.connections).map(|number| format!("amqp-{number}"));
     let devices = provision::devices(&hub.file, names).await?;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut connecting = Vec::new();
     for (number, device) in devices.into_iter().enumerate() {
         let hub = Arc::clone(&hub);
@@ -40,9 +40,9 @@ pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
     for peer in connecting {
         peers.push(peer.await??);
     }
-    let connected = began.elapsed();
+    let connected = started_at.elapsed();
     let run = &options.run;
-    let phases = Phases::begin_now(run.warm_up, run.seconds);
+    let phases = Phases::start_now(run.warm_up, run.seconds);
     let window = run.window;
     let message = message(run);
     let threads = peers.into_iter().map(|mut peer| {
@@ -55,7 +55,7 @@ pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
             Ok::<_, anyhow::Error>(recorder.finish())
         })
     });
-    // All of them are started before the first is waited for.
+    // Collect, so that all threads start before the first is joined.
     let threads: Vec<_> = threads.collect();
     let joined = tokio::task::spawn_blocking(move || {
         let mut sum = Measurement::new()?;
@@ -91,24 +91,24 @@ fn send(
     phases: Phases,
     recorder: &mut Recorder,
 ) -> anyhow::Result<()> {
-    let mut waiting: HashMap<u32, Instant> = HashMap::new();
+    let mut pending: HashMap<u32, Instant> = HashMap::new();
     loop {
         let now = Instant::now();
-        while waiting.len() < window && now < phases.until {
-            waiting.insert(peer.queue_message(LINK, 0, message), now);
+        while pending.len() < window && now < phases.until {
+            pending.insert(peer.queue_message(LINK, 0, message), now);
         }
-        if waiting.is_empty() {
+        if pending.is_empty() {
             return Ok(());
         }
         if peer.wire.queued() > 0 {
             peer.wire.flush()?;
         }
-        let said = peer.hear()?.context("closed by the hub")?;
-        match said.performative {
+        let frame = peer.hear()?.context("closed by the hub")?;
+        match frame.performative {
             Performative::Disposition(settled) => {
                 let last = settled.last.unwrap_or(settled.first);
                 for delivery in settled.first.0..=last.0 {
-                    match (waiting.remove(&delivery), &settled.state) {
+                    match (pending.remove(&delivery), &settled.state) {
                         (Some(begin), Some(DeliveryState::Accepted)) => {
                             recorder.acknowledged(begin);
                         }

@@ -4,16 +4,16 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::Measured;
+use super::Measurements;
 use crate::options::Commands;
 
-/// What a run found; one line of JSON, or a table.
+/// The results of a run, printed as one line of JSON or as a table.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     label: String,
     devices: usize,
     window: usize,
-    /// Bytes of a message.
+    /// Message size in bytes.
     size: usize,
     /// Length of the measurement.
     seconds: f64,
@@ -22,21 +22,21 @@ pub(super) struct Report {
     delivered_per_second: f64,
     /// Messages that devices received from the first to the last, warm-up included.
     delivered_in_all: u64,
-    /// From the request to its answer.
+    /// The latency from the request to its response.
     stored_p50_us: u64,
     stored_p99_us: u64,
-    /// From the request until the device has the message.
+    /// The latency from the request until the device has the message.
     delivered_p50_us: u64,
     delivered_p99_us: u64,
-    /// Messages in queues at the end; 0 when everything that was delivered was completed.
+    /// Messages in queues at the end; 0 when every delivered message was completed.
     left: u64,
     errors: usize,
     first_error: Option<String>,
 }
 
 impl Report {
-    pub(super) fn new(options: &Commands, measured: &Measured, left: u64) -> Self {
-        let Measured { stored, delivered } = measured;
+    pub(super) fn new(options: &Commands, measured: &Measurements, left: u64) -> Self {
+        let Measurements { stored, delivered } = measured;
         let seconds = options.seconds.as_secs_f64();
         let count = delivered.latency.len();
         #[expect(clippy::cast_precision_loss, reason = "far below 2^52 messages")]

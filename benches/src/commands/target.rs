@@ -14,14 +14,14 @@ use crate::options::Commands;
 use crate::provision;
 use crate::targets::Targets;
 
-type Expected = Arc<Mutex<HashMap<u64, oneshot::Sender<()>>>>;
+type PendingDeliveries = Arc<Mutex<HashMap<u64, oneshot::Sender<()>>>>;
 
 /// A connected device, and a back end that sends to it through another node.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     device: DeviceId,
     service: ServiceClient,
-    expected: Expected,
+    pending: PendingDeliveries,
     next: Arc<AtomicU64>,
     /// Keeps the connection open.
     _client: Client,
@@ -31,7 +31,10 @@ impl Target {
     /// # Errors
     /// The registry cannot be used, or a device cannot connect and subscribe.
     pub(super) async fn all(options: &Commands) -> anyhow::Result<Vec<Self>> {
-        let folder = options.hub.parent().context("dev.json lies in a folder")?;
+        let folder = options
+            .hub
+            .parent()
+            .context("the path of dev.json has no parent folder")?;
         let hub = DevFile::read(folder)?;
         let addresses = hub.nodes.iter().map(|node| node.mqtt_address()).collect();
         let targets = Targets::new(addresses).map_err(|error| anyhow!(error))?;
@@ -67,9 +70,9 @@ impl Target {
         let filter = azure::devicebound_filter(&credential.identity);
         let granted = client.subscribe(&[(&filter, QoS::AtLeastOnce)]).await?;
         ensure!(granted == [Some(QoS::AtLeastOnce)], "{filter}: {granted:?}");
-        let expected = Expected::default();
+        let pending = PendingDeliveries::default();
         let reader = client.clone();
-        let arrived = Arc::clone(&expected);
+        let arrived = Arc::clone(&pending);
         tokio::spawn(async move {
             while let Some(message) = reader.next_message().await {
                 let number = message
@@ -86,7 +89,7 @@ impl Target {
         Ok(Self {
             device: credential.identity.device.clone(),
             service,
-            expected,
+            pending,
             next: Arc::default(),
             _client: client,
         })
@@ -96,7 +99,7 @@ impl Target {
     pub(super) fn expect(&self) -> (u64, oneshot::Receiver<()>) {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (send, arrival) = oneshot::channel();
-        lock(&self.expected).insert(number, send);
+        lock(&self.pending).insert(number, send);
         (number, arrival)
     }
 
@@ -116,7 +119,7 @@ impl Target {
 }
 
 fn lock(
-    expected: &Mutex<HashMap<u64, oneshot::Sender<()>>>,
+    pending: &Mutex<HashMap<u64, oneshot::Sender<()>>>,
 ) -> std::sync::MutexGuard<'_, HashMap<u64, oneshot::Sender<()>>> {
-    expected.lock().unwrap_or_else(PoisonError::into_inner)
+    pending.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,5 @@
-//! The scenarios in which something happens to nodes or credentials, and what the other devices may notice of it.
+//! Scenarios that disrupt nodes or credentials and measure the effect on bystanders: devices that are not directly
+//! affected.
 
 use std::time::{Duration, Instant};
 
@@ -15,19 +16,19 @@ use crate::process::Process;
 const WAIT_GOAL_SECONDS: f64 = 2.0;
 /// Other nodes detect a pause only by timeout.
 const PAUSE_WAIT_GOAL_SECONDS: f64 = 4.0;
-const RETURN_GOAL: Duration = Duration::from_secs(90);
+const RECONNECT_GOAL: Duration = Duration::from_secs(90);
 const MEMORY_GOAL: f64 = 2.0;
 const LOG_GOAL_MB: f64 = 10.0;
 
-/// How long devices are waited for.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the devices of a paused node take to give it up.
+/// The timeout for all devices to reconnect.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the devices of a paused node wait before switching to another node.
 const PAUSE_DETECTION: Duration = Duration::from_secs(5);
 /// How long the fleet dials a cluster that is down.
 const OUTAGE: Duration = Duration::from_secs(3);
 
-/// A node before the failure.
-struct Before {
+/// A node's resource usage before the failure.
+struct NodeBaseline {
     node: usize,
     process: Process,
     resident: u64,
@@ -40,10 +41,10 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
     let mut before = Vec::new();
     for node in stage.cluster.nodes() {
         let process = stage.cluster.running(node)?;
-        process.forget_peak()?;
+        process.reset_peak()?;
         let resident = process.resident()?;
         let log_bytes = stage.cluster.log_bytes(node);
-        before.push(Before {
+        before.push(NodeBaseline {
             node,
             process,
             resident,
@@ -59,7 +60,7 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
         Scenario::Move => move_hub(stage, goals).await?,
         Scenario::DeletedPolicy => delete_policy(stage, goals).await?,
         Scenario::ExpiredTokens => expire_tokens(stage, goals).await?,
-        Scenario::MessageRush | Scenario::ConnectRush => bail!("a rush is no failure"),
+        Scenario::MessageRush | Scenario::ConnectRush => bail!("not a failure scenario"),
     }
     sleep(stage.options.phase(10, 2)).await;
     stage.drain().await?;
@@ -71,10 +72,10 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
             Scenario::Pause => PAUSE_WAIT_GOAL_SECONDS,
             _ => WAIT_GOAL_SECONDS,
         };
-        let figure = format!("bystanders wait {}", counts.describe_waits());
+        let measurement = format!("bystanders wait {}", counts.describe_latencies());
         goals.check(
-            counts.wait_quantile(1.0) <= goal,
-            &figure,
+            counts.latency_quantile(1.0) <= goal,
+            &measurement,
             &format!("{goal} s at most"),
         );
     }
@@ -82,7 +83,7 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
     Ok(())
 }
 
-fn check_nodes(stage: &Stage<'_>, before: &[Before], goals: &mut Goals) {
+fn check_nodes(stage: &Stage<'_>, before: &[NodeBaseline], goals: &mut Goals) {
     let growth = before.iter().filter_map(|before| {
         let process = stage.cluster.process(before.node)?;
         // A node that takes over a hub is expected to use more memory.
@@ -91,54 +92,57 @@ fn check_nodes(stage: &Stage<'_>, before: &[Before], goals: &mut Goals) {
         Some(peak as f64 / before.resident as f64)
     });
     if let Some(growth) = growth.reduce(f64::max) {
-        let figure = format!("a survivor's memory peaks at {growth:.2} times what it was");
+        let measurement = format!("a survivor's memory peaks at {growth:.2} times what it was");
         goals.check(
             growth < MEMORY_GOAL,
-            &figure,
+            &measurement,
             &format!("below {MEMORY_GOAL}"),
         );
     }
-    let logged = |before: &Before| {
+    let logged = |before: &NodeBaseline| {
         stage
             .cluster
             .log_bytes(before.node)
             .saturating_sub(before.log_bytes)
     };
     let megabytes = before.iter().map(logged).max().unwrap_or(0) as f64 / 1e6;
-    let figure = format!("the longest log grows by {megabytes:.2} MB");
+    let measurement = format!("the longest log grows by {megabytes:.2} MB");
     goals.check(
         megabytes < LOG_GOAL_MB,
-        &figure,
+        &measurement,
         &format!("below {LOG_GOAL_MB} MB"),
     );
 }
 
-/// Tells the workers whose connections may end from now on.
+/// Notifies the workers of the connections that are expected to close.
 async fn announce(stage: &Stage<'_>, affected: Affected) -> anyhow::Result<()> {
-    let order = stage.fleet.order(|orders| {
-        orders.disturbance += 1;
-        orders.affected = affected;
+    let update = stage.fleet.update_settings(|settings| {
+        settings.disturbance += 1;
+        settings.affected = affected;
     });
-    order.await
+    update.await
 }
 
 async fn avoid(stage: &Stage<'_>, node: Option<usize>) -> anyhow::Result<()> {
-    stage.fleet.order(|orders| orders.avoided = node).await
+    stage
+        .fleet
+        .update_settings(|settings| settings.avoided = node)
+        .await
 }
 
 /// Waits until the affected devices have lost their connections and all are attached again.
-async fn check_return(
+async fn check_reconnect(
     stage: &Stage<'_>,
     event: &str,
     at: Instant,
     goals: &mut Goals,
 ) -> anyhow::Result<()> {
     let all = stage.options.devices;
-    let is_back = |gauges: Gauges| gauges.affected == 0 && gauges.attached == all;
-    let are_back = stage.fleet.until(RETURN_TIMEOUT, is_back).await?;
-    let took = at.elapsed();
+    let is_reconnected = |gauges: Gauges| gauges.affected == 0 && gauges.attached == all;
+    let all_reconnected = stage.fleet.until(RECONNECT_TIMEOUT, is_reconnected).await?;
+    let elapsed = at.elapsed();
     let gauges = stage.fleet.gauges();
-    let who = if are_back {
+    let status = if all_reconnected {
         "all are back".to_owned()
     } else {
         format!(
@@ -147,16 +151,16 @@ async fn check_return(
             gauges.affected
         )
     };
-    let figure = format!("{who} {:.1} s after {event}", took.as_secs_f64());
+    let measurement = format!("{status} {:.1} s after {event}", elapsed.as_secs_f64());
     goals.check(
-        are_back && took <= RETURN_GOAL,
-        &figure,
-        &format!("all within {RETURN_GOAL:?}"),
+        all_reconnected && elapsed <= RECONNECT_GOAL,
+        &measurement,
+        &format!("all within {RECONNECT_GOAL:?}"),
     );
     Ok(())
 }
 
-/// Waits until the sessions of a node that went away `at` have been cleaned up, which is part of the cost.
+/// Waits until the sessions of a node that failed at time `at` have been cleaned up, which is part of the cost.
 async fn await_cleanup(stage: &Stage<'_>, at: Instant) {
     sleep(stage.options.phase(15, 12).saturating_sub(at.elapsed())).await;
 }
@@ -167,7 +171,7 @@ async fn kill(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     stage.cluster.signal(node, Signal::KILL)?;
     let killed = Instant::now();
     avoid(stage, Some(node)).await?;
-    check_return(stage, "the kill", killed, goals).await?;
+    check_reconnect(stage, "the kill", killed, goals).await?;
     await_cleanup(stage, killed).await;
     Ok(())
 }
@@ -179,7 +183,7 @@ async fn pause(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     let at = Instant::now();
     sleep(PAUSE_DETECTION).await;
     avoid(stage, Some(node)).await?;
-    check_return(stage, "the pause", at, goals).await?;
+    check_reconnect(stage, "the pause", at, goals).await?;
     await_cleanup(stage, at).await;
     drop(paused);
     stage.cluster.until_ready(node).await
@@ -195,7 +199,7 @@ async fn cold_start(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> 
     for node in stage.cluster.nodes() {
         stage.cluster.start(node).await?;
     }
-    check_return(stage, "the start", started, goals).await
+    check_reconnect(stage, "the start", started, goals).await
 }
 
 async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
@@ -211,7 +215,7 @@ async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result
         stage.cluster.start(node).await?;
         stage.cluster.until_ready(node).await?;
         let event = format!("node {id} was told to stop");
-        check_return(stage, &event, stopped, goals).await?;
+        check_reconnect(stage, &event, stopped, goals).await?;
     }
     Ok(())
 }
@@ -225,7 +229,7 @@ async fn move_hub(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
         "the hub has moved in {:.1} s",
         begin.elapsed().as_secs_f64()
     );
-    check_return(stage, "the move", Instant::now(), goals).await
+    check_reconnect(stage, "the move", Instant::now(), goals).await
 }
 
 async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
@@ -234,12 +238,12 @@ async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<(
     let affected = stage.fleet.gauges().affected;
     let deleted = stage.cluster.command(&["policy", "delete", POLICY]).await;
     let seconds = begin.elapsed().as_secs_f64();
-    let figure = match &deleted {
+    let measurement = match &deleted {
         Ok(_) => format!("a policy with {affected} sessions is deleted in {seconds:.1} s"),
         Err(error) => format!("{error:#}"),
     };
-    goals.check(deleted.is_ok(), figure.trim(), "it succeeds");
-    check_return(stage, "the deletion began", begin, goals).await
+    goals.check(deleted.is_ok(), measurement.trim(), "it succeeds");
+    check_reconnect(stage, "the deletion began", begin, goals).await
 }
 
 async fn expire_tokens(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
@@ -254,5 +258,5 @@ async fn expire_tokens(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<(
     );
     sleep(Duration::from_millis(left)).await;
     let event = format!("the tokens of {} expired", stage.fleet.gauges().affected);
-    check_return(stage, &event, Instant::now(), goals).await
+    check_reconnect(stage, &event, Instant::now(), goals).await
 }

@@ -6,9 +6,10 @@ use anyhow::ensure;
 pub(super) struct Goals(Vec<(bool, String)>);
 
 impl Goals {
-    /// `figure` is what was measured, `goal` what it should be.
-    pub(super) fn check(&mut self, is_met: bool, figure: &str, goal: &str) {
-        self.0.push((is_met, format!("{figure} (goal: {goal})")));
+    /// Records whether `measurement` meets `goal`.
+    pub(super) fn check(&mut self, is_met: bool, measurement: &str, goal: &str) {
+        self.0
+            .push((is_met, format!("{measurement} (goal: {goal})")));
     }
 
     /// # Errors

@@ -12,7 +12,7 @@ Examples, each beside a running `roost dev`:
   roost-load fleet --devices 30000 --over mqtt --scenario pause
   roost-load fleet --devices 3000 --scenario connect-rush --quick
 
-It imports the devices d0, d1, … with a key that everybody knows, and kills, pauses and starts the cluster's nodes.
+It imports the devices d0, d1, … with a fixed, public key, and kills, pauses and starts the cluster's nodes.
 All nodes run again at its end.";
 
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ pub(crate) struct Fleet {
     /// Total messages per second; devices send in turn.
     #[arg(long, default_value_t = 2_000, value_parser = within(1, 10_000_000))]
     pub(super) rate: usize,
-    /// Bytes of a message.
+    /// Message size in bytes.
     #[arg(long, default_value_t = 256, value_parser = within(1, 60_000))]
     pub(super) size: usize,
     /// Client processes [default: one for all gateways, or for each 10,000 sockets]
@@ -59,7 +59,7 @@ pub(super) enum Transport {
 pub(super) enum Scenario {
     /// The last node is killed, and its devices dial the others.
     Kill,
-    /// The last node is paused; its devices dial the others after 5 s, and it goes on when they are back.
+    /// The last node is paused; its devices dial the others after 5 s, and it resumes once they have reconnected.
     Pause,
     /// All nodes are killed, and start again while the fleet dials them.
     ColdStart,
@@ -80,12 +80,12 @@ pub(super) enum Scenario {
 }
 
 impl Fleet {
-    /// The length of a phase: `full` seconds, or `quick` ones.
+    /// Returns a phase's duration: `quick` seconds with `--quick`, and `full` seconds otherwise.
     pub(super) fn phase(&self, full: u64, quick: u64) -> Duration {
         Duration::from_secs(if self.quick { quick } else { full })
     }
 }
 
-fn within(least: u64, most: u64) -> RangedU64ValueParser<usize> {
-    RangedU64ValueParser::new().range(least..=most)
+fn within(min: u64, max: u64) -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::new().range(min..=max)
 }

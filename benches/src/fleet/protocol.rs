@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Devices of one gateway.
+/// The number of devices per gateway.
 pub(super) const GATEWAY_SIZE: usize = 1_000;
 /// Maximum number of distinct reasons recorded.
 const MAX_REASONS: usize = 32;
 
-/// The first line that a worker reads.
+/// A worker's fixed configuration, sent as the first line of its input.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Assignment {
     pub(super) folder: PathBuf,
     pub(super) role: Role,
     /// The numbers of its devices.
     pub(super) devices: Range<usize>,
-    /// Decides the first node of all its connections. Without it they are spread over the nodes.
+    /// Selects the initial node of all the worker's connections. If `None`, they are spread over the nodes.
     pub(super) first_turn: Option<usize>,
     pub(super) message_size: usize,
     pub(super) reads_twins: bool,
@@ -43,13 +43,13 @@ pub(super) enum Temporary {
     ExpiresAt(u64),
 }
 
-/// Each further line that a worker reads.
+/// A worker's runtime settings, sent as one line for each change.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Orders {
-    /// Counts the orders.
+pub(super) struct Settings {
+    /// Incremented with each change.
     pub(super) sequence: u64,
     pub(super) load: Load,
-    /// Counts the disturbances.
+    /// Incremented with each disturbance (an injected failure).
     pub(super) disturbance: u32,
     pub(super) affected: Affected,
     /// The index of a node that devices leave and do not dial.
@@ -71,29 +71,29 @@ pub(super) enum Load {
 pub(super) enum Affected {
     #[default]
     Nobody,
-    /// Those at the node with this index.
+    /// Connections to the node with this index.
     Node(usize),
-    /// Those with the temporary credential.
+    /// Connections with the temporary credential.
     Temporary,
     All,
 }
 
-/// Each line that a worker writes.
+/// A worker's periodic report, written as one line.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) gauges: Gauges,
-    /// Since the last report.
+    /// The counts since the last report.
     pub(super) counts: Counts,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Gauges {
-    /// The orders that are in force.
+    /// The sequence number of the applied [`Settings`].
     pub(super) sequence: u64,
     pub(super) attached: usize,
     /// Attached devices whose connection the disturbance is about to end.
     pub(super) affected: usize,
-    /// Messages or connects without an answer.
+    /// Messages or connects that await a response.
     pub(super) in_flight: usize,
 }
 
@@ -101,9 +101,9 @@ pub(super) struct Gauges {
 pub(super) struct Counts {
     pub(super) acknowledged: u64,
     pub(super) refused: u64,
-    /// Offered while the device was away, or its window was full.
+    /// Messages skipped because the device was disconnected or its window was full.
     pub(super) unsent: u64,
-    /// Devices that lost their connection or link, although the disturbance was not about them.
+    /// Bystanders that lost their connection or link.
     pub(super) thrown_out: u64,
     /// Histogram of bystanders' response times in microseconds, to three significant digits.
     pub(super) waits: BTreeMap<u64, u64>,
@@ -112,7 +112,7 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn record_wait(&mut self, wait: Duration) {
+    pub(super) fn record_latency(&mut self, wait: Duration) {
         let micros = wait.as_micros() as u64;
         let step = 10_u64.pow(micros.max(1).ilog10().saturating_sub(2));
         *self.waits.entry(micros.next_multiple_of(step)).or_default() += 1;
@@ -146,7 +146,7 @@ impl Counts {
     }
 
     /// Returns the `share` quantile of the waits in seconds, or 0 if there are none.
-    pub(super) fn wait_quantile(&self, share: f64) -> f64 {
+    pub(super) fn latency_quantile(&self, share: f64) -> f64 {
         let rank = (self.waits.values().sum::<u64>() as f64 * share).ceil() as u64;
         let mut seen = 0;
         let found = self.waits.iter().find(|(_, count)| {
@@ -156,8 +156,8 @@ impl Counts {
         found.map_or(0.0, |(micros, _)| *micros as f64 / 1e6)
     }
 
-    pub(super) fn describe_waits(&self) -> String {
-        let [p50, p99, longest] = [0.5, 0.99, 1.0].map(|share| self.wait_quantile(share));
+    pub(super) fn describe_latencies(&self) -> String {
+        let [p50, p99, longest] = [0.5, 0.99, 1.0].map(|share| self.latency_quantile(share));
         format!("p50 {p50:.3} s, p99 {p99:.3} s, longest {longest:.3} s")
     }
 }
@@ -167,21 +167,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_of_several_workers_are_merged_and_never_rounded_down() {
+    fn latencies_of_several_workers_are_merged_and_never_rounded_down() {
         let mut one = Counts::default();
         let mut other = Counts::default();
-        (0..99).for_each(|_| one.record_wait(Duration::from_millis(5)));
-        other.record_wait(Duration::from_micros(2_000_001));
+        (0..99).for_each(|_| one.record_latency(Duration::from_millis(5)));
+        other.record_latency(Duration::from_micros(2_000_001));
         let line = serde_json::to_string(&other).unwrap();
         one.add(&serde_json::from_str(&line).unwrap());
         assert_eq!(
-            [0.5, 0.99, 1.0].map(|share| one.wait_quantile(share)),
+            [0.5, 0.99, 1.0].map(|share| one.latency_quantile(share)),
             [0.005, 0.005, 2.01]
         );
     }
 
     #[test]
-    fn reasons_that_differ_in_the_device_are_one() {
+    fn reasons_that_differ_only_in_the_device_are_merged() {
         let mut counts = Counts::default();
         counts.record_reason("d17 is refused with code 3");
         counts.record_reason("d18 is refused with code 3");

@@ -1,4 +1,4 @@
-//! The scenarios in which the hub is offered three times its peak.
+//! Overload scenarios, which offer the hub three times its peak throughput.
 
 use std::time::Duration;
 
@@ -13,19 +13,20 @@ use super::workers::Workers;
 
 /// The rush offers this many times the peak.
 const OVERLOAD: f64 = 3.0;
-/// The part of its peak that the hub should complete meanwhile.
+/// The fraction of its peak throughput that the hub should sustain under overload.
 const COMPLETION_GOAL: f64 = 0.8;
-/// Unanswered messages and connects with which the peak is measured.
+/// The numbers of messages and connects in flight while measuring the peak.
 const PEAK_MESSAGES: usize = 8_000;
 const PEAK_CONNECTS: usize = 200;
 const WARM_UP: Duration = Duration::from_secs(1);
-/// The time after which the hub should be as before.
+/// The time after which the hub should have recovered.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// Measures the peak, offers three times as much, and checks the goals. `usual` was counted at the usual rate.
+/// Measures the peak, offers three times as much, and checks the goals. `baseline` holds the counts at the baseline
+/// rate.
 pub(super) async fn run(
     stage: &Stage<'_>,
-    usual: &Counts,
+    baseline: &Counts,
     goals: &mut Goals,
 ) -> anyhow::Result<()> {
     let before = stage.cluster.leadership().await?;
@@ -42,7 +43,7 @@ pub(super) async fn run(
         overload(stage, &visitors, "connects", rate, goals).await?;
         println!(
             "attached devices wait meanwhile: {}",
-            stage.fleet.take_recent().describe_waits()
+            stage.fleet.take_recent().describe_latencies()
         );
         visitors.offer(Load::None).await?;
         sleep(RECOVERY).await;
@@ -50,10 +51,10 @@ pub(super) async fn run(
     } else {
         let rate = measure_peak(stage, &stage.fleet, "messages", PEAK_MESSAGES).await?;
         overload(stage, &stage.fleet, "messages", rate, goals).await?;
-        stage.fleet.offer(stage.usual_rate()).await?;
+        stage.fleet.offer(stage.baseline_rate()).await?;
         sleep(RECOVERY).await;
     }
-    check_recovery(stage, usual, goals).await;
+    check_recovery(stage, baseline, goals).await;
     stage.drain().await?;
 
     let after = stage.cluster.leadership().await?;
@@ -66,7 +67,7 @@ pub(super) async fn run(
 async fn measure_peak(
     stage: &Stage<'_>,
     workers: &Workers,
-    what: &str,
+    unit: &str,
     in_flight: usize,
 ) -> anyhow::Result<f64> {
     workers.offer(Load::InFlight(in_flight)).await?;
@@ -76,14 +77,14 @@ async fn measure_peak(
     let counts = workers.count_for(duration).await;
     ensure!(
         counts.acknowledged > 0,
-        "the hub completes no {what}: {:#?}",
+        "the hub completes no {unit}: {:#?}",
         counts.reasons
     );
     let completed = counts.acknowledged as f64;
     let rate = completed / duration.as_secs_f64();
     let micros = stage.cluster.cpu_since(&cpu).as_secs_f64() * 1e6 / completed;
     println!(
-        "peak: {rate:.0} {what}/s with {in_flight} in flight; CPU for each: nodes {micros:.0} µs"
+        "peak: {rate:.0} {unit}/s with {in_flight} in flight; CPU for each: nodes {micros:.0} µs"
     );
     Ok(rate)
 }
@@ -91,7 +92,7 @@ async fn measure_peak(
 async fn overload(
     stage: &Stage<'_>,
     workers: &Workers,
-    what: &str,
+    unit: &str,
     peak: f64,
     goals: &mut Goals,
 ) -> anyhow::Result<()> {
@@ -101,36 +102,36 @@ async fn overload(
     let per_second = |count: u64| count as f64 / duration.as_secs_f64();
     let rate = per_second(counts.acknowledged);
     println!(
-        "rush: {:.0} {what}/s offered, {:.0} refused or given up, {:.0} held back by full windows; {}",
+        "rush: {:.0} {unit}/s offered, {:.0} refused or given up, {:.0} held back by full windows; {}",
         OVERLOAD * peak,
         per_second(counts.refused),
         per_second(counts.unsent),
-        counts.describe_waits(),
+        counts.describe_latencies(),
     );
-    let figure = format!(
-        "{rate:.0} {what}/s are completed in the rush, {:.0} % of the peak",
+    let measurement = format!(
+        "{rate:.0} {unit}/s are completed in the rush, {:.0} % of the peak",
         100.0 * rate / peak
     );
     goals.check(
         rate >= COMPLETION_GOAL * peak,
-        &figure,
+        &measurement,
         &format!("{:.0} %", 100.0 * COMPLETION_GOAL),
     );
     Ok(())
 }
 
-/// "As before" leaves room for the noise of a shared machine: nine tenths of the rate, and three times the p99 or
-/// 100 ms.
-async fn check_recovery(stage: &Stage<'_>, usual: &Counts, goals: &mut Goals) {
+/// Checks that the hub has recovered. To allow for noise, it requires 90 % of the baseline rate, and a p99 within three
+/// times the baseline or 100 ms, whichever is greater.
+async fn check_recovery(stage: &Stage<'_>, baseline: &Counts, goals: &mut Goals) {
     let duration = stage.options.phase(5, 2);
     let counts = stage.fleet.count_for(duration).await;
     let rate = counts.acknowledged as f64 / duration.as_secs_f64();
-    let p99 = counts.wait_quantile(0.99);
-    let limit = (3.0 * usual.wait_quantile(0.99)).max(0.1);
-    let least = 0.9 * stage.options.rate as f64;
+    let p99 = counts.latency_quantile(0.99);
+    let limit = (3.0 * baseline.latency_quantile(0.99)).max(0.1);
+    let min = 0.9 * stage.options.rate as f64;
     goals.check(
-        rate >= least && p99 <= limit,
+        rate >= min && p99 <= limit,
         &format!("{RECOVERY:?} after the rush: {rate:.0} messages/s, p99 {p99:.3} s"),
-        &format!("as before, at least {least:.0}/s and at most {limit:.3} s"),
+        &format!("as before, at least {min:.0}/s and at most {limit:.3} s"),
     );
 }

@@ -1,4 +1,4 @@
-//! What all scenarios share: the fleet attaches, sends at its usual rate, and is accounted for in the end.
+//! The steps common to all scenarios: attaching the fleet, measuring a baseline, and checking the final counts.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -15,17 +15,17 @@ use crate::cluster::Cluster;
 
 /// The policy that `deleted-policy` deletes.
 pub(super) const POLICY: &str = "load-fleet";
-/// Devices beside the fleet that `connect-rush` connects with.
+/// The number of additional devices that connect and disconnect in `connect-rush`.
 pub(super) const VISITORS: usize = 10_000;
 
 const SOCKETS_PER_PROCESS: usize = 10_000;
 /// Attaching fails after this long without progress.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time that the last messages get for their answers.
+/// The timeout for outstanding responses after the load ends.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 const TIMELINE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// An attached fleet.
+/// The fixture of a scenario: a cluster with an attached fleet.
 #[derive(Debug)]
 pub(super) struct Stage<'a> {
     pub(super) options: &'a Fleet,
@@ -36,7 +36,7 @@ pub(super) struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    /// Imports and attaches the devices, and prints what that costs.
+    /// Imports and attaches the devices, and prints the time, CPU and memory used.
     pub(super) async fn attach(options: &'a Fleet) -> anyhow::Result<Self> {
         let cluster = Cluster::open(&options.data)?;
         prepare(options, &cluster).await?;
@@ -104,13 +104,13 @@ impl<'a> Stage<'a> {
         }
     }
 
-    pub(super) fn usual_rate(&self) -> Load {
+    pub(super) fn baseline_rate(&self) -> Load {
         Load::Rate(self.options.rate as f64)
     }
 
-    /// Begins to send at the usual rate, and measures that for a while.
-    pub(super) async fn usual_load(&self) -> anyhow::Result<Counts> {
-        self.fleet.offer(self.usual_rate()).await?;
+    /// Starts sending at the baseline rate, and measures latency and CPU use.
+    pub(super) async fn measure_baseline(&self) -> anyhow::Result<Counts> {
+        self.fleet.offer(self.baseline_rate()).await?;
         let nodes = self.cluster.cpu_times();
         let client = self.fleet.cpu_time();
         let counts = self.fleet.count_for(self.options.phase(10, 3)).await;
@@ -118,7 +118,7 @@ impl<'a> Stage<'a> {
         println!(
             "at {} messages/s: {}; CPU for a message: nodes {:.0} µs, client {:.0} µs",
             self.options.rate,
-            counts.describe_waits(),
+            counts.describe_latencies(),
             micros(self.cluster.cpu_since(&nodes)) / messages,
             micros(self.fleet.cpu_time().saturating_sub(client)) / messages,
         );
@@ -148,7 +148,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Ends the load, and waits for the last answers.
+    /// Ends the load, and waits for outstanding responses.
     pub(super) async fn drain(&self) -> anyhow::Result<()> {
         self.fleet.offer(Load::None).await?;
         self.fleet
@@ -157,10 +157,10 @@ impl<'a> Stage<'a> {
             .map(drop)
     }
 
-    /// Checks the goals that all scenarios have, and starts the nodes that do not run.
+    /// Checks the goals common to all scenarios, and restarts stopped nodes.
     pub(super) async fn finish(self, goals: &mut Goals) -> anyhow::Result<()> {
         let total = self.fleet.total();
-        let unanswered = self.fleet.gauges().in_flight;
+        let pending = self.fleet.gauges().in_flight;
         drop(self.fleet);
         print_reasons(&total);
         let Counts {
@@ -177,8 +177,8 @@ impl<'a> Stage<'a> {
             "none",
         );
         goals.check(
-            unanswered == 0,
-            &format!("{unanswered} messages without an answer in the end"),
+            pending == 0,
+            &format!("{pending} messages without an answer in the end"),
             "none",
         );
         for node in self.cluster.nodes() {
@@ -211,7 +211,7 @@ async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
         let allowed = cluster.connections_allowed().await?;
         ensure!(
             needed <= allowed,
-            "without one node each other has {needed} sockets, and its limit of open files allows {allowed}: raise \
+            "if one node fails, each other node needs {needed} sockets, and its limit of open files allows {allowed}: raise \
              `ulimit -Hn` for `roost dev`, or give it more nodes"
         );
     }
@@ -234,7 +234,7 @@ async fn temporary(options: &Fleet, cluster: &Cluster) -> anyhow::Result<Option<
     Ok(match options.scenario {
         Scenario::DeletedPolicy => Some(Temporary::Policy(cluster.put_policy(POLICY).await?)),
         Scenario::ExpiredTokens => {
-            // Half of what two cores attach in a second.
+            // Devices per second: half of the rate that two cores achieve.
             let attach_rate = match options.over {
                 Transport::Amqp => 5_000,
                 Transport::Mqtt => 400,

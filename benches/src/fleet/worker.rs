@@ -24,14 +24,14 @@ use shared::{Offer, Shared};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const PACE_INTERVAL: Duration = Duration::from_millis(4);
-/// Messages that wait for a connection's task.
+/// The capacity of a connection's send queue.
 const GATEWAY_QUEUE: usize = 8_192;
 const SOCKET_QUEUE: usize = 16;
 /// The backoff doubles from this value up to the maximum, with jitter between 50 and 100 %.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
-/// Serves the assignment on standard input until that ends.
+/// Reads an assignment from standard input, and runs it until EOF.
 ///
 /// # Errors
 /// The assignment or the cluster's files cannot be read.
@@ -78,7 +78,7 @@ async fn serve() -> anyhow::Result<()> {
     loop {
         tokio::select! {
             line = lines.next_line() => match line? {
-                Some(line) => shared.obey(serde_json::from_str(&line)?),
+                Some(line) => shared.apply_settings(serde_json::from_str(&line)?),
                 None => return Ok(()),
             },
             _ = reports.tick() => {}
@@ -91,7 +91,7 @@ async fn serve() -> anyhow::Result<()> {
     }
 }
 
-/// Connects a gateway or a device, again and again.
+/// Keeps a gateway or device connected, reconnecting with backoff.
 async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Receiver<Offer>) {
     let mut ramp = shared.ramp.acquire().await.ok();
     let mut backoff = INITIAL_BACKOFF;
@@ -108,7 +108,7 @@ async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Recei
         };
         let ended: anyhow::Result<Infallible> = tokio::select! {
             ended = served => ended,
-            () = shared.until_avoided(node) => Err(anyhow!("the device gives its node up")),
+            () = shared.until_avoided(node) => Err(anyhow!("the device switches to another node")),
         };
         let Err(reason) = ended;
         backoff = match connection.attached() {
@@ -121,7 +121,7 @@ async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Recei
     }
 }
 
-/// Hands messages or connects to the slots in turn.
+/// Distributes messages or connects across the slots, round-robin.
 async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
     let mut turns = queues.iter().enumerate().cycle();
     let mut last = Instant::now();
@@ -130,7 +130,7 @@ async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
         sleep(PACE_INTERVAL).await;
         let now = Instant::now();
         let elapsed = now - std::mem::replace(&mut last, now);
-        let count = match shared.orders().load {
+        let count = match shared.settings().load {
             Load::None => 0,
             Load::InFlight(count) => count.saturating_sub(shared.in_flight()),
             Load::Rate(rate) => {

@@ -1,4 +1,4 @@
-//! The scenario's side of its worker processes.
+//! Starts and controls worker processes, and collects their reports.
 
 use std::cell::Cell;
 use std::process::Stdio;
@@ -11,32 +11,32 @@ use serde::Serialize;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::protocol::{Assignment, Counts, GATEWAY_SIZE, Gauges, Load, Orders, Report, Role};
+use super::protocol::{Assignment, Counts, GATEWAY_SIZE, Gauges, Load, Report, Role, Settings};
 use crate::process::Process;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A worker in the middle of thousands of handshakes reads its orders late.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for applying settings. It is long because a worker may be busy with thousands of handshakes.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Worker processes with the same role, terminated on drop.
 #[derive(Debug)]
 pub(super) struct Workers {
     workers: Vec<Worker>,
-    orders: Cell<Orders>,
-    heard: Arc<Mutex<Heard>>,
+    settings: Cell<Settings>,
+    reports: Arc<Mutex<Reports>>,
 }
 
 #[derive(Debug)]
 struct Worker {
     child: Child,
     input: tokio::sync::Mutex<ChildStdin>,
-    /// Its part of the devices, and so of the load.
+    /// The worker's fraction of the devices and of the load.
     share: f64,
 }
 
 /// The sum of all reports.
 #[derive(Debug, Default)]
-struct Heard {
+struct Reports {
     gauges: Vec<Gauges>,
     total: Counts,
     recent: Counts,
@@ -47,15 +47,15 @@ impl Workers {
     /// Divides the assignment's devices among at most `processes` workers.
     pub(super) async fn start(assignment: &Assignment, processes: usize) -> anyhow::Result<Self> {
         let all = assignment.devices.clone();
-        let mut each = all.len().div_ceil(processes);
+        let mut per_worker = all.len().div_ceil(processes);
         if assignment.role == Role::Gateways {
-            each = each.next_multiple_of(GATEWAY_SIZE);
+            per_worker = per_worker.next_multiple_of(GATEWAY_SIZE);
         }
-        // Bystanders would otherwise wait in their worker, behind the handshakes of those who dial again.
+        // Use one node per worker, so that reconnect handshakes in the same process do not delay bystanders.
         let has_own_node = assignment.role == Role::Sockets && processes >= 3;
-        let heard = Arc::new(Mutex::new(Heard::default()));
+        let reports = Arc::new(Mutex::new(Reports::default()));
         let mut workers = Vec::new();
-        for (index, first) in all.clone().step_by(each).enumerate() {
+        for (index, first) in all.clone().step_by(per_worker).enumerate() {
             let mut child = Command::new(std::env::current_exe()?)
                 .arg("fleet-worker")
                 .stdin(Stdio::piped())
@@ -65,7 +65,7 @@ impl Workers {
                 .context("cannot start a worker")?;
             let pipes = child.stdin.take().zip(child.stdout.take());
             let (mut input, output) = pipes.context("a worker has no pipes")?;
-            let devices = first..all.end.min(first + each);
+            let devices = first..all.end.min(first + per_worker);
             let share = devices.len() as f64 / all.len() as f64;
             write_line(
                 &mut input,
@@ -76,8 +76,8 @@ impl Workers {
                 },
             )
             .await?;
-            heard.lock().gauges.push(Gauges::default());
-            tokio::spawn(read_reports(output, index, Arc::clone(&heard)));
+            reports.lock().gauges.push(Gauges::default());
+            tokio::spawn(read_reports(output, index, Arc::clone(&reports)));
             workers.push(Worker {
                 child,
                 input: input.into(),
@@ -86,40 +86,47 @@ impl Workers {
         }
         Ok(Self {
             workers,
-            orders: Cell::default(),
-            heard,
+            settings: Cell::default(),
+            reports,
         })
     }
 
-    /// Changes the orders, and waits until they are in force at all workers.
-    pub(super) async fn order(&self, change: impl FnOnce(&mut Orders)) -> anyhow::Result<()> {
-        let mut orders = self.orders.get();
-        change(&mut orders);
-        orders.sequence += 1;
-        self.orders.set(orders);
+    /// Changes the settings, and waits until all workers have applied them.
+    pub(super) async fn update_settings(
+        &self,
+        change: impl FnOnce(&mut Settings),
+    ) -> anyhow::Result<()> {
+        let mut settings = self.settings.get();
+        change(&mut settings);
+        settings.sequence += 1;
+        self.settings.set(settings);
         for worker in &self.workers {
-            let load = match orders.load {
+            let load = match settings.load {
                 Load::None => Load::None,
                 Load::Rate(rate) => Load::Rate(rate * worker.share),
                 Load::InFlight(count) => {
                     Load::InFlight((count as f64 * worker.share).ceil() as usize)
                 }
             };
-            write_line(&mut *worker.input.lock().await, &Orders { load, ..orders }).await?;
+            write_line(
+                &mut *worker.input.lock().await,
+                &Settings { load, ..settings },
+            )
+            .await?;
         }
-        let is_in_force = |gauges: Gauges| gauges.sequence == orders.sequence;
+        let is_applied = |gauges: Gauges| gauges.sequence == settings.sequence;
         ensure!(
-            self.until(ORDER_TIMEOUT, is_in_force).await?,
+            self.until(UPDATE_TIMEOUT, is_applied).await?,
             "a worker does not answer"
         );
         Ok(())
     }
 
     pub(super) async fn offer(&self, load: Load) -> anyhow::Result<()> {
-        self.order(|orders| orders.load = load).await
+        self.update_settings(|settings| settings.load = load).await
     }
 
-    /// Waits for a condition; false if it does not come true in time.
+    /// Waits for a condition. Returns `false` on timeout.
     pub(super) async fn until(
         &self,
         timeout: Duration,
@@ -127,7 +134,7 @@ impl Workers {
     ) -> anyhow::Result<bool> {
         let deadline = Instant::now() + timeout;
         while !is_met(self.gauges()) {
-            ensure!(!self.heard.lock().has_lost_worker, "a worker has exited");
+            ensure!(!self.reports.lock().has_lost_worker, "a worker has exited");
             if Instant::now() >= deadline {
                 return Ok(false);
             }
@@ -136,10 +143,10 @@ impl Workers {
         Ok(true)
     }
 
-    /// The sum of the workers' gauges, and the oldest orders in force.
+    /// Returns the sum of the workers' gauges, with the lowest sequence number.
     pub(super) fn gauges(&self) -> Gauges {
         let sum = self
-            .heard
+            .reports
             .lock()
             .gauges
             .iter()
@@ -155,15 +162,15 @@ impl Workers {
 
     /// The counts since the start.
     pub(super) fn total(&self) -> Counts {
-        self.heard.lock().total.clone()
+        self.reports.lock().total.clone()
     }
 
     /// The counts since the last call.
     pub(super) fn take_recent(&self) -> Counts {
-        std::mem::take(&mut self.heard.lock().recent)
+        std::mem::take(&mut self.reports.lock().recent)
     }
 
-    /// The counts of the coming `duration`.
+    /// Waits for `duration` and returns the counts for that period.
     pub(super) async fn count_for(&self, duration: Duration) -> Counts {
         self.take_recent();
         tokio::time::sleep(duration).await;
@@ -186,15 +193,15 @@ async fn write_line(input: &mut ChildStdin, value: &impl Serialize) -> anyhow::R
         .context("a worker has exited")
 }
 
-async fn read_reports(output: ChildStdout, index: usize, heard: Arc<Mutex<Heard>>) {
+async fn read_reports(output: ChildStdout, index: usize, reports: Arc<Mutex<Reports>>) {
     let mut lines = BufReader::new(output).lines();
     while let Ok(Some(line)) = lines.next_line().await
         && let Ok(report) = serde_json::from_str::<Report>(&line)
     {
-        let mut heard = heard.lock();
-        heard.gauges[index] = report.gauges;
-        heard.total.add(&report.counts);
-        heard.recent.add(&report.counts);
+        let mut reports = reports.lock();
+        reports.gauges[index] = report.gauges;
+        reports.total.add(&report.counts);
+        reports.recent.add(&report.counts);
     }
-    heard.lock().has_lost_worker = true;
+    reports.lock().has_lost_worker = true;
 }

@@ -25,9 +25,9 @@ impl Cost {
         is_quick: bool,
     ) -> anyhow::Result<Self> {
         let before = process.resident()?;
-        process.forget_peak()?;
+        process.reset_peak()?;
         let begin = Instant::now();
-        request.make().await?;
+        request.execute().await?;
         let seconds = begin.elapsed().as_secs_f64();
         let memory = process.peak()?.saturating_sub(before);
         if is_quick {
@@ -36,7 +36,7 @@ impl Cost {
         let mut times = [Duration::ZERO; ROUNDS];
         for time in &mut times {
             let begin = Instant::now();
-            request.make().await?;
+            request.execute().await?;
             *time = begin.elapsed();
         }
         times.sort_unstable();

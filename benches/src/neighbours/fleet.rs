@@ -9,18 +9,18 @@ use super::https::Https;
 use super::node::Node;
 use super::request::Size;
 
-/// Characters of the longest text that a twin holds, and of a tenth of it.
-pub(super) const LONG: usize = 4_000;
+/// The length of the `long` reported property. The `short` one has a tenth of that.
+pub(super) const LONG_STRING_CHARS: usize = 4_000;
 /// One in this many devices reports these strings.
-const TALKATIVE: usize = 6;
-/// Keys of all of these devices: nobody connects with them.
+const LONG_STRING_INTERVAL: usize = 6;
+/// The key of all imported devices, which never connect.
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 /// No device has this number.
-pub(super) const NOWHERE: u32 = 2_000_000;
+pub(super) const UNUSED_NUMBER: u32 = 2_000_000;
 /// Timeout for all partitions to build their indexes.
-const INDEXING: Patience = Patience::seconds(120);
+const INDEX_TIMEOUT: Patience = Patience::seconds(120);
 
-/// Devices with twins, which are imported, exported and asked for.
+/// Devices with twins, which are imported, exported and queried.
 ///
 /// | | |
 /// |---|---|
@@ -30,12 +30,12 @@ const INDEXING: Patience = Patience::seconds(120);
 #[derive(Debug)]
 pub(super) struct Fleet {
     size: usize,
-    there: usize,
+    imported: usize,
 }
 
 impl Fleet {
     pub(super) fn new(size: usize) -> Self {
-        Self { size, there: 0 }
+        Self { size, imported: 0 }
     }
 
     pub(super) fn of(&self, size: Size) -> usize {
@@ -44,12 +44,12 @@ impl Fleet {
 
     /// Imports the devices that are missing, and waits for the indexes of all.
     pub(super) async fn grow(&mut self, node: &Node, size: Size) -> anyhow::Result<()> {
-        let wanted = self.of(size);
-        if self.there >= wanted {
+        let target = self.of(size);
+        if self.imported >= target {
             return Ok(());
         }
-        import(node, self.there..wanted).send().await?;
-        self.there = wanted;
+        import(node, self.imported..target).send().await?;
+        self.imported = target;
         until_indexed(node, "tags.n").await?;
         until_indexed(node, "tags.texts").await
     }
@@ -64,13 +64,13 @@ pub(super) fn import(node: &Node, numbers: Range<usize>) -> Https {
             "authentication": { "type": "sas",
                 "symmetricKey": { "primaryKey": KEY, "secondaryKey": KEY } },
             "tags": { "n": number, "many": number % 10_000, "few": number % 1_000,
-                "texts": u8::from(number % TALKATIVE == 0) },
+                "texts": u8::from(number % LONG_STRING_INTERVAL == 0) },
             "properties": { "reported": reported(number) },
         });
         let _ = writeln!(lines, "{line}");
     }
     let import = Https::new(node, Method::POST, "/admin/import").body(lines);
-    import.ending("\"failed\":0,\"unlistedErrors\":0")
+    import.expect_in_tail("\"failed\":0,\"unlistedErrors\":0")
 }
 
 pub(super) fn name(number: usize) -> String {
@@ -78,8 +78,10 @@ pub(super) fn name(number: usize) -> String {
 }
 
 fn reported(number: usize) -> serde_json::Value {
-    match number % TALKATIVE {
-        0 => json!({ "long": "a".repeat(LONG), "short": "a".repeat(LONG / 10) }),
+    match number % LONG_STRING_INTERVAL {
+        0 => {
+            json!({ "long": "a".repeat(LONG_STRING_CHARS), "short": "a".repeat(LONG_STRING_CHARS / 10) })
+        }
         _ => json!({ "battery": number % 100 }),
     }
 }
@@ -87,12 +89,12 @@ fn reported(number: usize) -> serde_json::Value {
 /// Queries `path` until no partition needs a scan.
 async fn until_indexed(node: &Node, path: &str) -> anyhow::Result<()> {
     let query =
-        json!({ "query": format!("SELECT deviceId FROM devices WHERE {path} = {NOWHERE}") });
-    until("an index", INDEXING, async || {
+        json!({ "query": format!("SELECT deviceId FROM devices WHERE {path} = {UNUSED_NUMBER}") });
+    until("an index", INDEX_TIMEOUT, async || {
         let request = node.owner.authorized(Method::POST, "/devices/query");
-        let answer = request.json(&query).send().await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        let plan = answer.headers().get("roost-query-plan");
+        let response = request.json(&query).send().await;
+        let response = response.map_err(|error| error.to_string())?;
+        let plan = response.headers().get("roost-query-plan");
         let plan = plan
             .and_then(|plan| plan.to_str().ok())
             .unwrap_or("no plan");

@@ -5,16 +5,16 @@ use reqwest::Method;
 use roost_chaos::harness::ServiceClient;
 use serde_json::Value;
 
-use super::node::{Node, PATIENCE};
+use super::node::{Node, TIMEOUT};
 use super::request::Request;
 
 const CONTINUATION: &str = "x-ms-continuation";
 /// Number of trailing response bytes that are inspected.
-const TAIL: usize = 1024;
-/// A page without rows.
-const NO_ROWS: usize = "[]".len();
+const TAIL_BYTES: usize = 1024;
 
-/// A request of the hub's owner over HTTPS, whose answer is read to its end.
+const EMPTY_PAGE_BYTES: usize = "[]".len();
+
+/// An HTTPS request with the owner policy. Its response is read completely.
 #[derive(Debug)]
 pub(super) struct Https {
     client: ServiceClient,
@@ -51,8 +51,8 @@ impl Https {
         self
     }
 
-    /// The answer must have this text near its end.
-    pub(super) fn ending(mut self, text: &'static str) -> Self {
+    /// Requires `text` to occur near the end of the response.
+    pub(super) fn expect_in_tail(mut self, text: &'static str) -> Self {
         self.end = text;
         self
     }
@@ -68,7 +68,7 @@ impl Https {
         let mut continuation = None;
         loop {
             let request = self.client.authorized(self.method.clone(), &self.path);
-            let mut request = request.timeout(PATIENCE);
+            let mut request = request.timeout(TIMEOUT);
             for (name, value) in &self.headers {
                 request = request.header(*name, *value);
             }
@@ -78,21 +78,26 @@ impl Https {
             if !self.body.is_empty() {
                 request = request.body(self.body.clone());
             }
-            let mut answer = request.send().await?;
-            continuation = answer.headers().get(CONTINUATION).cloned();
-            let status = answer.status();
+            let mut response = request.send().await?;
+            continuation = response.headers().get(CONTINUATION).cloned();
+            let status = response.status();
             let mut length = 0;
             let mut tail = Vec::new();
-            while let Some(part) = answer.chunk().await? {
+            while let Some(part) = response.chunk().await? {
                 length += part.len();
-                tail.extend_from_slice(&part[part.len().saturating_sub(TAIL)..]);
-                tail.drain(..tail.len().saturating_sub(TAIL));
+                tail.extend_from_slice(&part[part.len().saturating_sub(TAIL_BYTES)..]);
+                tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
             }
             let tail = String::from_utf8_lossy(&tail);
-            let is_right = status.is_success() && tail.contains(self.end);
-            ensure!(is_right, "{} {}: {status} {tail}", self.method, self.path);
+            let is_expected = status.is_success() && tail.contains(self.end);
+            ensure!(
+                is_expected,
+                "{} {}: {status} {tail}",
+                self.method,
+                self.path
+            );
             // An empty page with a continuation token hit its time limit; the query is not finished.
-            if continuation.is_none() || length > NO_ROWS {
+            if continuation.is_none() || length > EMPTY_PAGE_BYTES {
                 return Ok(());
             }
         }
@@ -100,7 +105,7 @@ impl Https {
 }
 
 impl Request for Https {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(self.send())
     }
 }
@@ -114,7 +119,7 @@ pub(super) struct Sequence {
 }
 
 impl Request for Sequence {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(Https::send_all(&self.steps))
     }
 

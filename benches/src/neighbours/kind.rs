@@ -1,4 +1,4 @@
-//! The requests that are measured. Each asks for what the limits of a new hub allow, and for a tenth of it.
+//! The requests that are measured. Each runs at the maximum size that the default limits allow, and at a tenth of it.
 
 mod amqp;
 mod certificates;
@@ -24,7 +24,7 @@ use super::request::{Request, Size};
 pub(crate) enum Kind {
     /// An export of all devices and twins.
     Export,
-    /// An import of as many.
+    /// An import of all devices and twins.
     Import,
     /// An import of ten times as many lines, all of them faulty.
     Faulty,
@@ -149,14 +149,14 @@ impl Kind {
     pub(super) fn fleet(self, size: Size) -> Size {
         match self {
             Self::Export => size,
-            _ => Size::Whole,
+            _ => Size::Full,
         }
     }
 
-    /// Makes what the request needs.
+    /// Creates the request and the resources that it needs.
     ///
     /// # Errors
-    /// The hub refuses something.
+    /// A setup request fails.
     pub(super) async fn prepare(
         self,
         node: &Node,

@@ -17,20 +17,20 @@ use crate::provision;
 use crate::targets::Targets;
 
 /// A timeout that only a hang should reach.
-pub(super) const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The timeout for work that the hub does after it has responded.
-pub(super) const BACKGROUND_WORK: Patience = Patience::seconds(120);
+pub(super) const BACKGROUND_TIMEOUT: Patience = Patience::seconds(120);
 
 /// The link on which a device sends telemetry over AMQP.
 pub(super) const TELEMETRY: u32 = 7;
 
-/// The node that is measured, and what its clients need.
+/// The node that is measured, with its connection settings.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
     /// The hub restricted to this node, because delays at other nodes are not measured.
     hub: DevFile,
-    place: DevNode,
+    dev_node: DevNode,
     pub(super) owner: ServiceClient,
     pub(super) process: Process,
     pub(super) trust: Trust,
@@ -42,38 +42,40 @@ impl Node {
     /// # Errors
     /// `dev.json` cannot be read, or names another machine.
     pub(super) fn first_of(file: &Path) -> anyhow::Result<Self> {
-        let folder = file.parent().context("dev.json lies in a folder")?;
+        let folder = file
+            .parent()
+            .context("the path of dev.json has no parent folder")?;
         let mut hub = DevFile::read(folder)?;
         hub.nodes.truncate(1);
-        let place = hub.nodes.first().context("the hub has a node")?.clone();
-        Targets::new(vec![place.mqtt_address()]).map_err(|error| anyhow!(error))?;
+        let dev_node = hub.nodes.first().context("the hub has no nodes")?.clone();
+        Targets::new(vec![dev_node.mqtt_address()]).map_err(|error| anyhow!(error))?;
         Ok(Self {
-            owner: ServiceClient::owner(&hub, &place)?,
-            process: Process(place.pid),
+            owner: ServiceClient::owner(&hub, &dev_node)?,
+            process: Process(dev_node.pid),
             trust: Trust::from_pem(&hub.trust()?)?,
             hub,
-            place,
+            dev_node,
         })
     }
 
-    /// One more client of the hub's owner, with connections of its own.
+    /// Returns a new client with the owner policy and a separate connection pool.
     pub(super) fn back_end(&self) -> anyhow::Result<ServiceClient> {
-        ServiceClient::owner(&self.hub, &self.place)
+        ServiceClient::owner(&self.hub, &self.dev_node)
     }
 
-    /// A device of this name, which is created unless it exists.
+    /// Returns a device's credential, creating the device if needed.
     pub(super) async fn device(&self, name: &str) -> anyhow::Result<DeviceCredential> {
         let devices = provision::devices(&self.hub, std::iter::once(name.to_owned())).await?;
-        devices.into_iter().next().context("a device was asked for")
+        devices.into_iter().next().context("no device was returned")
     }
 
     /// Returns the connect options of a device that authenticates with a certificate.
-    pub(super) fn certified(
+    pub(super) fn certificate_options(
         &self,
         device: &str,
         config: ClientConfig,
     ) -> anyhow::Result<ConnectOptions> {
-        let address = self.place.mqtt_address();
+        let address = self.dev_node.mqtt_address();
         let tls = Tls {
             config: Arc::new(config),
             server_name: address.ip().into(),
@@ -90,20 +92,20 @@ impl Node {
     }
 
     pub(super) fn options(&self, device: &DeviceCredential) -> ConnectOptions {
-        self.trust.options(self.place.mqtt_address(), device)
+        self.trust.options(self.dev_node.mqtt_address(), device)
     }
 
-    /// An AMQP connection with a token of the hub's owner; blocks.
+    /// Opens an AMQP connection with the owner policy. Blocks the thread.
     pub(super) fn peer(&self) -> anyhow::Result<Peer> {
-        let address = self.place.amqp_address();
+        let address = self.dev_node.amqp_address();
         let tls = self.trust.config();
-        let mut peer = Peer::open(address, tls, PATIENCE)?;
-        let status = peer.put_token(&self.owner.token(&[], from_now(PATIENCE * 12)))?;
+        let mut peer = Peer::open(address, tls, TIMEOUT)?;
+        let status = peer.put_token(&self.owner.token(&[], from_now(TIMEOUT * 12)))?;
         ensure!(status == 200, "the token is refused with {status}");
         Ok(peer)
     }
 
-    /// The same with a device's link for telemetry; blocks.
+    /// Like [`Node::peer`], and also attaches the device's telemetry link.
     pub(super) fn sender(&self, device: &DeviceCredential) -> anyhow::Result<Peer> {
         let mut peer = self.peer()?;
         let address = format!("/devices/{}/messages/events", device.identity);

@@ -16,11 +16,11 @@ use serde_json::Value;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep_until, timeout};
 
-use super::node::{Node, PATIENCE, TELEMETRY};
+use super::node::{Node, TELEMETRY, TIMEOUT};
 use crate::measurement::Measurement;
 
 /// Interval between a client's requests.
-const EVERY: Duration = Duration::from_millis(25);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(25);
 const DEVICES: usize = 4;
 const BACK_ENDS: usize = 2;
 
@@ -37,13 +37,13 @@ enum Neighbour {
     Amqp(Box<Peer>),
 }
 
-/// How long the neighbours waited for their answers.
+/// The other clients' latencies, by protocol.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Noticed {
+pub(super) struct NeighbourLatencies {
     pub(super) mqtt: Latency,
     pub(super) https: Latency,
     pub(super) amqp: Latency,
-    /// Why neighbours got no answer.
+    /// The errors of failed requests.
     pub(super) errors: Vec<String>,
 }
 
@@ -58,21 +58,22 @@ pub(super) struct Latency {
 ///
 /// # Errors
 /// A neighbour cannot connect, or the work fails.
-pub(super) async fn beside<T>(
+pub(super) async fn with_neighbours<T>(
     node: &Node,
     work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<(T, Noticed)> {
+) -> anyhow::Result<(T, NeighbourLatencies)> {
     let end = Arc::new(OnceLock::new());
     let mut running = JoinSet::new();
     for (number, neighbour) in neighbours(node).await?.into_iter().enumerate() {
         let end = Arc::clone(&end);
         running.spawn(async move {
             let protocol = neighbour.protocol();
-            let measured = steadily(neighbour, EVERY / 10 * number as u32, &end).await?;
+            let measured =
+                send_on_schedule(neighbour, REQUEST_INTERVAL / 10 * number as u32, &end).await?;
             Ok::<_, anyhow::Error>((protocol, measured))
         });
     }
-    let done = work.await;
+    let result = work.await;
     let _ = end.set(Instant::now());
     let mut sums = [
         Measurement::new()?,
@@ -83,7 +84,7 @@ pub(super) async fn beside<T>(
         let (protocol, measured) = measured??;
         sums[protocol].add(measured)?;
     }
-    Ok((done?, Noticed::new(sums)))
+    Ok((result?, NeighbourLatencies::new(sums)))
 }
 
 /// Connects all neighbours and completes one request on each.
@@ -96,7 +97,7 @@ async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
         neighbours.push(Neighbour::Mqtt { client, topic });
     }
     for _ in 0..BACK_ENDS {
-        // Cloned, it would share connections.
+        // A cloned client would share its connection pool.
         let client = node.back_end()?;
         let path = "/twins/neighbour-0".to_owned();
         neighbours.push(Neighbour::Https { client, path });
@@ -105,14 +106,14 @@ async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
     let peer = block_in_place(|| node.sender(&device))?;
     neighbours.push(Neighbour::Amqp(Box::new(peer)));
     for neighbour in &mut neighbours {
-        neighbour.ask().await?;
+        neighbour.send_request().await?;
     }
     Ok(neighbours)
 }
 
 /// Sends requests on a fixed schedule, one at a time. Latency counts from the scheduled time, which avoids coordinated
 /// omission.
-async fn steadily(
+async fn send_on_schedule(
     mut neighbour: Neighbour,
     after: Duration,
     end: &OnceLock<Instant>,
@@ -121,14 +122,14 @@ async fn steadily(
     let mut due = Instant::now() + after;
     while end.get().is_none_or(|end| due < *end) {
         sleep_until(due.into()).await;
-        let answer = timeout(PATIENCE, neighbour.ask()).await;
-        if let Err(error) = answer.context("there is no answer").flatten() {
+        let response = timeout(TIMEOUT, neighbour.send_request()).await;
+        if let Err(error) = response.context("the request timed out").flatten() {
             measured.errors.push(format!("{error:#}"));
             break;
         }
-        let waited = u64::try_from(due.elapsed().as_micros())?;
-        measured.latency.record(waited)?;
-        due += EVERY;
+        let latency = u64::try_from(due.elapsed().as_micros())?;
+        measured.latency.record(latency)?;
+        due += REQUEST_INTERVAL;
     }
     Ok(measured)
 }
@@ -136,7 +137,7 @@ async fn steadily(
 // === impl Neighbour ===
 
 impl Neighbour {
-    /// Its place among the protocols of [`Noticed`].
+    /// Returns the index of this client's protocol in [`NeighbourLatencies`].
     fn protocol(&self) -> usize {
         match self {
             Self::Mqtt { .. } => 0,
@@ -145,7 +146,7 @@ impl Neighbour {
         }
     }
 
-    async fn ask(&mut self) -> anyhow::Result<()> {
+    async fn send_request(&mut self) -> anyhow::Result<()> {
         match self {
             Self::Mqtt { client, topic } => {
                 let sent = client.publish(topic, BODY, QoS::AtLeastOnce);
@@ -166,7 +167,7 @@ impl Neighbour {
 
 // === impl Noticed ===
 
-impl Noticed {
+impl NeighbourLatencies {
     fn new(sums: [Measurement; 3]) -> Self {
         let [mqtt, https, amqp] = sums.each_ref().map(Latency::of);
         let errors = sums.into_iter().flat_map(|sum| sum.errors).collect();

@@ -4,31 +4,31 @@ use serde::Serialize;
 
 use super::cost::Cost;
 use super::kind::Kind;
-use super::others::{Latency, Noticed};
+use super::others::{Latency, NeighbourLatencies};
 
-/// Milliseconds below which the 99th percentile of the neighbours has to stay.
-const NOTICED: f64 = 100.0;
+/// The upper bound for the other clients' p99 latency.
+const MAX_P99_MILLIS: f64 = 100.0;
 /// Maximum cost ratio for ten times the input.
-const GROWTH: f64 = 12.0;
+const MAX_GROWTH: f64 = 12.0;
 /// The memory by which one request may grow the node, in MiB.
 const MAX_MEBIBYTES: f64 = 64.0;
 /// Noise floor of memory measurements, in bytes.
-const GRAIN: u64 = 2 * 1024 * 1024;
+const MEMORY_NOISE_BYTES: u64 = 2 * 1024 * 1024;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Measured {
     pub(super) tenth: Cost,
     pub(super) whole: Cost,
-    /// How long the longest one took beside the neighbours, in seconds.
+    /// The longest request duration while the other clients were running, in seconds.
     pub(super) longest: f64,
-    pub(super) others: Noticed,
+    pub(super) others: NeighbourLatencies,
 }
 
-/// All kinds: two tables, or one line of JSON.
+/// The results of all request kinds, printed as two tables or one line of JSON.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     /// The neighbours' latency without other load.
-    alone: Noticed,
+    alone: NeighbourLatencies,
     requests: Vec<Row>,
 }
 
@@ -48,11 +48,12 @@ impl Measured {
     }
 
     fn memory_growth(&self) -> f64 {
-        mebibytes(self.whole.memory.max(GRAIN)) / mebibytes(self.tenth.memory.max(GRAIN))
+        mebibytes(self.whole.memory.max(MEMORY_NOISE_BYTES))
+            / mebibytes(self.tenth.memory.max(MEMORY_NOISE_BYTES))
     }
 
-    fn grows_with_its_input(&self) -> bool {
-        self.time_growth() <= GROWTH && self.memory_growth() <= GROWTH
+    fn scales_linearly(&self) -> bool {
+        self.time_growth() <= MAX_GROWTH && self.memory_growth() <= MAX_GROWTH
     }
 }
 
@@ -65,7 +66,7 @@ fn mebibytes(bytes: u64) -> f64 {
 // === impl Report ===
 
 impl Report {
-    pub(super) fn new(alone: Noticed) -> Self {
+    pub(super) fn new(alone: NeighbourLatencies) -> Self {
         let requests = Vec::new();
         Self { alone, requests }
     }
@@ -101,13 +102,15 @@ impl Report {
     fn errors(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let refused = self.requests.iter();
         let refused = refused.filter_map(|row| Some((row.request, row.error.as_ref()?)));
-        let others = self.measured().map(|(request, one)| (request, &one.others));
+        let others = self
+            .measured()
+            .map(|(request, result)| (request, &result.others));
         let others = std::iter::once(("nothing", &self.alone)).chain(others);
-        let left = others.flat_map(|(request, others)| {
+        let neighbour_errors = others.flat_map(|(request, others)| {
             let errors = others.errors.iter();
             errors.map(move |error| (request, error))
         });
-        refused.chain(left)
+        refused.chain(neighbour_errors)
     }
 }
 
@@ -115,50 +118,51 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "| one client's request | takes ms | others' p99 ms: MQTT | HTTPS | AMQP | longest ms: MQTT | HTTPS | AMQP | p99 below {NOTICED} ms |"
+            "| one client's request | takes ms | others' p99 ms: MQTT | HTTPS | AMQP | longest ms: MQTT | HTTPS | AMQP | p99 below {MAX_P99_MILLIS} ms |"
         )?;
         writeln!(f, "| --- |{} --- |", " ---: |".repeat(7))?;
-        noticed(f, "nothing", None, &self.alone)?;
-        for (request, one) in self.measured() {
-            noticed(f, request, Some(one.longest), &one.others)?;
+        write_latency_row(f, "nothing", None, &self.alone)?;
+        for (request, result) in self.measured() {
+            write_latency_row(f, request, Some(result.longest), &result.others)?;
         }
         writeln!(
             f,
-            "\n| request | a tenth of it ms | ms | × | a tenth of it MiB | MiB | × | below {MAX_MEBIBYTES} MiB | at most × {GROWTH} |"
+            "\n| request | a tenth of it ms | ms | × | a tenth of it MiB | MiB | × | below {MAX_MEBIBYTES} MiB | at most × {MAX_GROWTH} |"
         )?;
         writeln!(f, "| --- |{} --- | --- |", " ---: |".repeat(6))?;
-        for (request, one) in self.measured() {
-            let Measured { tenth, whole, .. } = one;
+        for (request, result) in self.measured() {
+            let Measured { tenth, whole, .. } = result;
             writeln!(
                 f,
                 "| {request} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {:.1} | {} | {} |",
                 tenth.seconds * 1e3,
                 whole.seconds * 1e3,
-                one.time_growth(),
+                result.time_growth(),
                 mebibytes(tenth.memory),
                 mebibytes(whole.memory),
-                one.memory_growth(),
-                answer(mebibytes(whole.memory) < MAX_MEBIBYTES),
-                answer(one.grows_with_its_input()),
+                result.memory_growth(),
+                yes_or_no(mebibytes(whole.memory) < MAX_MEBIBYTES),
+                yes_or_no(result.scales_linearly()),
             )?;
         }
         for (index, (request, error)) in self.errors().enumerate() {
-            let before = if index == 0 { "\n" } else { "" };
-            writeln!(f, "{before}{request}: {error}")?;
+            let separator = if index == 0 { "\n" } else { "" };
+            writeln!(f, "{separator}{request}: {error}")?;
         }
         Ok(())
     }
 }
 
-/// A row of the first table.
-fn noticed(
+/// Writes a row of the first table.
+fn write_latency_row(
     f: &mut fmt::Formatter<'_>,
     request: &str,
     seconds: Option<f64>,
-    others: &Noticed,
+    others: &NeighbourLatencies,
 ) -> fmt::Result {
-    let takes = seconds.map_or_else(|| "–".to_owned(), |seconds| format!("{:.1}", seconds * 1e3));
-    write!(f, "| {request} | {takes} |")?;
+    let duration =
+        seconds.map_or_else(|| "–".to_owned(), |seconds| format!("{:.1}", seconds * 1e3));
+    write!(f, "| {request} | {duration} |")?;
     let latencies = [others.mqtt, others.https, others.amqp];
     for latency in latencies {
         write!(f, " {:.1} |", latency.p99)?;
@@ -166,13 +170,13 @@ fn noticed(
     for latency in latencies {
         write!(f, " {:.1} |", latency.longest)?;
     }
-    let is_low = |latency: &Latency| latency.p99 < NOTICED;
-    let unharmed = others.errors.is_empty() && latencies.iter().all(is_low);
-    writeln!(f, " {} |", answer(unharmed))
+    let is_low = |latency: &Latency| latency.p99 < MAX_P99_MILLIS;
+    let meets_goal = others.errors.is_empty() && latencies.iter().all(is_low);
+    writeln!(f, " {} |", yes_or_no(meets_goal))
 }
 
-fn answer(is_so: bool) -> &'static str {
-    if is_so { "yes" } else { "**no**" }
+fn yes_or_no(value: bool) -> &'static str {
+    if value { "yes" } else { "**no**" }
 }
 
 #[cfg(test)]
@@ -180,11 +184,11 @@ mod tests {
     use super::*;
 
     fn measured(seconds: [f64; 2], memory: [u64; 2], p99: f64) -> Measured {
-        let cost = |at: usize| Cost {
-            seconds: seconds[at],
-            memory: memory[at] << 20,
+        let cost = |index: usize| Cost {
+            seconds: seconds[index],
+            memory: memory[index] << 20,
         };
-        let mut others = Noticed::default();
+        let mut others = NeighbourLatencies::default();
         others.https.p99 = p99;
         Measured {
             tenth: cost(0),
@@ -196,11 +200,11 @@ mod tests {
 
     #[test]
     fn superlinear_cost_and_delayed_neighbours_are_reported() {
-        assert!(measured([0.01, 0.12], [0, 20], 1.0).grows_with_its_input());
-        assert!(!measured([0.01, 0.13], [0, 0], 1.0).grows_with_its_input());
-        assert!(!measured([0.01, 0.1], [1, 30], 1.0).grows_with_its_input());
+        assert!(measured([0.01, 0.12], [0, 20], 1.0).scales_linearly());
+        assert!(!measured([0.01, 0.13], [0, 0], 1.0).scales_linearly());
+        assert!(!measured([0.01, 0.1], [1, 30], 1.0).scales_linearly());
 
-        let mut report = Report::new(Noticed::default());
+        let mut report = Report::new(NeighbourLatencies::default());
         report.add(Kind::In, Ok(measured([0.01, 0.1], [0, 0], 99.0)));
         report.add(Kind::Like, Ok(measured([0.01, 0.2], [0, 0], 101.0)));
         report.add(Kind::Export, Err(anyhow::anyhow!("refused")));

@@ -5,27 +5,27 @@ use futures::future::BoxFuture;
 /// A prepared, repeatable request to a hub.
 pub(super) trait Request: Debug + Send {
     /// Sends the request and waits for the expected response.
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>>;
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>>;
 
-    /// Removes from the hub what would affect later measurements.
+    /// Deletes resources that would affect later measurements.
     fn clean_up(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// How much is asked for.
+/// The size of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Size {
     Tenth,
-    /// As much as the limits of a new hub allow.
-    Whole,
+    /// The maximum that the default limits allow.
+    Full,
 }
 
 impl Size {
     pub(super) fn of(self, whole: usize) -> usize {
         match self {
             Self::Tenth => whole / 10,
-            Self::Whole => whole,
+            Self::Full => whole,
         }
     }
 }

@@ -13,11 +13,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The size of a protocol header, and of a frame without a body [2.3.1].
 const HEADER_BYTES: usize = 8;
-/// A sender gets performatives only, which are small.
+/// A sending link receives only performatives, which are small.
 const MAX_FRAME_BYTES: usize = 64 << 10;
 
 #[derive(Debug, thiserror::Error)]
-enum BadFrame {
+enum FrameError {
     #[error(
         "the server sent a frame of {0} bytes, expected {HEADER_BYTES} to {MAX_FRAME_BYTES}; it may not speak AMQP 1.0 here"
     )]
@@ -30,20 +30,20 @@ enum BadFrame {
     Payload,
 }
 
-/// Why the stream has ended the connection. The library does not pass that on.
+/// Holds the frame error that closed the connection, because the client library discards it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Fault(Arc<OnceLock<String>>);
+pub(super) struct FrameErrorSlot(Arc<OnceLock<String>>);
 
 #[derive(Debug)]
 pub(super) struct CheckedFrames<S> {
     stream: S,
     unchecked: BytesMut,
     checked: Bytes,
-    fault: Fault,
+    frame_error: FrameErrorSlot,
 }
 
-impl Fault {
-    /// Returns the stream's own reason if it has one, else the library's.
+impl FrameErrorSlot {
+    /// Returns the recorded frame error if there is one, and `failure` otherwise.
     pub(super) fn or(&self, failure: Failure) -> Failure {
         (self.0.get()).map_or(failure, |reason| {
             Failure::new(FailureKind::InternalError, reason)
@@ -52,17 +52,17 @@ impl Fault {
 }
 
 impl<S> CheckedFrames<S> {
-    pub(super) fn new(stream: S, fault: Fault) -> Self {
+    pub(super) fn new(stream: S, frame_error: FrameErrorSlot) -> Self {
         Self {
             stream,
             unchecked: BytesMut::new(),
             checked: Bytes::new(),
-            fault,
+            frame_error,
         }
     }
 
     /// Returns the next frame or protocol header, if it is complete.
-    fn next_frame(&mut self) -> Result<Option<Bytes>, BadFrame> {
+    fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some(mut header) = self.unchecked.get(..HEADER_BYTES) else {
             return Ok(None);
         };
@@ -72,10 +72,10 @@ impl<S> CheckedFrames<S> {
         let size = header.get_u32() as usize;
         let offset = usize::from(header.get_u8()) * 4;
         if !(HEADER_BYTES..=MAX_FRAME_BYTES).contains(&size) {
-            return Err(BadFrame::Size(size));
+            return Err(FrameError::Size(size));
         }
         if offset != HEADER_BYTES {
-            return Err(BadFrame::Offset);
+            return Err(FrameError::Offset);
         }
         if self.unchecked.len() < size {
             return Ok(None);
@@ -84,9 +84,9 @@ impl<S> CheckedFrames<S> {
         let body = frame.slice(HEADER_BYTES..);
         if !body.is_empty() {
             let mut reader = Reader::new(&body);
-            Value::decode(&mut reader).map_err(BadFrame::Body)?;
+            Value::decode(&mut reader).map_err(FrameError::Body)?;
             if reader.remaining() > 0 {
-                return Err(BadFrame::Payload);
+                return Err(FrameError::Payload);
             }
         }
         Ok(Some(frame))
@@ -103,17 +103,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for CheckedFrames<S> {
             match self.next_frame() {
                 Ok(Some(frame)) => self.checked = frame,
                 Ok(None) => {
-                    let mut space = [0; 4096];
-                    let mut read = ReadBuf::new(&mut space);
+                    let mut scratch = [0; 4096];
+                    let mut read = ReadBuf::new(&mut scratch);
                     ready!(Pin::new(&mut self.stream).poll_read(context, &mut read))?;
                     if read.filled().is_empty() {
                         return Poll::Ready(Ok(()));
                     }
                     self.unchecked.extend_from_slice(read.filled());
                 }
-                Err(bad) => {
-                    self.fault.0.get_or_init(|| bad.to_string());
-                    return Poll::Ready(Err(io::Error::other(bad.to_string())));
+                Err(error) => {
+                    self.frame_error.0.get_or_init(|| error.to_string());
+                    return Poll::Ready(Err(io::Error::other(error.to_string())));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! A routed message as a message of AMQP.
+//! Converts routed messages to AMQP messages.
 
 use fe2o3_amqp::types::messaging::{
     ApplicationProperties, Data, Header, Message, MessageAnnotations, Properties,
@@ -9,7 +9,8 @@ use roost_model::{HubName, SystemProperty};
 
 use crate::forms::{authentication, global_id, headers};
 
-/// Source: Azure documentation, "Service Bus quotas". Checked here, because its refusal looks like a transient error.
+/// Source: Azure documentation, "Service Bus quotas". Checked here, because a rejection by Service Bus looks like a
+/// transient error.
 const MAX_PROPERTY_BYTES: usize = 32 << 10;
 const MAX_PROPERTIES_BYTES: usize = 64 << 10;
 
@@ -25,7 +26,7 @@ pub(super) fn of(
     let system = |name| message.event.system_property(name);
     let id =
         system(SystemProperty::MessageId).map_or_else(|| global_id(hub, message), str::to_owned);
-    // These two are symbols, which hold ASCII only.
+    // The content type and encoding are AMQP symbols, which must be ASCII.
     let symbol = |name| system(name).filter(|text| text.is_ascii()).map(Into::into);
     let properties = Properties {
         message_id: Some(id.into()),
@@ -67,10 +68,10 @@ pub(super) fn of(
             annotations = annotations.insert(*name, value.to_string());
         }
     }
-    let application = (application.into_iter())
-        .fold(ApplicationProperties::builder(), |all, (name, value)| {
-            all.insert(name, value.into_owned())
-        });
+    let application = (application.into_iter()).fold(
+        ApplicationProperties::builder(),
+        |builder, (name, value)| builder.insert(name, value.into_owned()),
+    );
     Ok(Message::builder()
         .header(Header::builder().durable(true).build())
         .message_annotations(annotations.build())

@@ -34,7 +34,7 @@ impl BlockingBucket {
     pub fn open(endpoint: Endpoint, folder: &str) -> io::Result<Self> {
         let config = RoutingConfig::default();
         let location = Location::parse(&endpoint, &config).map_err(io::Error::other)?;
-        // Without a confinement, there is nothing to wait for.
+        // Without a confinement, `Dialer::new` resolves no names and completes immediately.
         let dialer = Dialer::new(&config, None).now_or_never();
         let (Store::Remote(remote), Some(dialer)) = (location.store, dialer) else {
             return Err(io::Error::other("it is not an object store"));
@@ -77,7 +77,7 @@ impl BlockingBucket {
         self.wait(self.bucket.read(key, range))
     }
 
-    /// Stores what `write` writes. Returns `false` if the key exists.
+    /// Creates an object from the output of `write`. Returns `false` if the key exists.
     pub fn create(
         &self,
         key: &str,

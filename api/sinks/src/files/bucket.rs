@@ -34,16 +34,16 @@ impl Bucket {
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let silent = |_| {
+        let timed_out = |_| {
             Failure::new(
                 FailureKind::Timeout,
                 format!("no answer within {REQUEST_TIMEOUT:?}"),
             )
         };
-        let answer = tokio::time::timeout(REQUEST_TIMEOUT, work)
+        let result = tokio::time::timeout(REQUEST_TIMEOUT, work)
             .await
-            .map_err(silent)?;
-        answer.map_err(|failed| Failure::new(failed.kind, self.endpoint.redact(&failed.reason)))
+            .map_err(timed_out)?;
+        result.map_err(|error| Failure::new(error.kind, self.endpoint.redact(&error.reason)))
     }
 
     pub(super) fn path(&self, key: &str) -> Result<Path, Failure> {
@@ -117,8 +117,8 @@ impl ObjectStore for Bucket {
                 .get_range(&self.path(key)?, range.clone())
                 .await;
             let bytes = Some(bytes.map_err(failure)?);
-            let whole = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
-            whole.ok_or_else(|| {
+            let complete = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
+            complete.ok_or_else(|| {
                 Failure::new(FailureKind::NotFound, "the object is shorter than the file")
             })
         }))

@@ -15,7 +15,7 @@ pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
 /// Maximum size of a page of a listing.
 const MAX_LISTING_BYTES: usize = 16 << 20;
 /// Maximum size of any other response. Error responses are truncated to it.
-const MAX_ANSWER_BYTES: usize = 16 << 10;
+const MAX_RESPONSE_BYTES: usize = 16 << 10;
 /// Delays between attempts to upload a part. Without these retries, the route worker would restart a file of up to 63
 /// parts.
 const PART_BACKOFFS: [Duration; 3] = [
@@ -27,7 +27,8 @@ const PART_BACKOFFS: [Duration; 3] = [
 #[derive(Debug, Clone)]
 pub(super) struct StoreClient {
     inner: HttpClient,
-    /// Whether the store takes a condition on the request that completes an upload, which the library cannot set.
+    /// Whether the store supports `If-None-Match` when completing a multipart upload. The library cannot set that
+    /// header.
     completes_conditionally: bool,
 }
 
@@ -49,7 +50,7 @@ impl StoreClient {
         let limit = match head.status {
             StatusCode::PARTIAL_CONTENT => MAX_RANGE_BYTES,
             StatusCode::OK if is_listing => MAX_LISTING_BYTES,
-            _ => MAX_ANSWER_BYTES,
+            _ => MAX_RESPONSE_BYTES,
         };
         let mut chunks = body.bytes_stream();
         let mut bytes = Vec::new();
@@ -59,7 +60,8 @@ impl StoreClient {
             bytes.extend_from_slice(&chunk?);
         }
         if bytes.len() > limit && head.status.is_success() {
-            let error = std::io::Error::other(format!("the server's answer exceeds {limit} bytes"));
+            let error =
+                std::io::Error::other(format!("the server's response exceeds {limit} bytes"));
             return Err(HttpError::new(HttpErrorKind::Decode, error));
         }
         bytes.truncate(limit);
@@ -70,30 +72,32 @@ impl StoreClient {
 #[async_trait::async_trait]
 impl HttpService for StoreClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let has = |parameter| {
+        let query_contains = |parameter| {
             request
                 .uri()
                 .query()
                 .is_some_and(|query| query.contains(parameter))
         };
-        if request.method() == Method::PUT && (has("partNumber=") || has("blockid=")) {
+        if request.method() == Method::PUT
+            && (query_contains("partNumber=") || query_contains("blockid="))
+        {
             for backoff in PART_BACKOFFS {
                 match self.execute(request.clone()).await {
-                    Ok(answer) if !is_retryable(answer.status()) => return Ok(answer),
+                    Ok(response) if !is_retryable(response.status()) => return Ok(response),
                     _ => tokio::time::sleep(backoff).await,
                 }
             }
         } else if self.completes_conditionally
             && request.method() == Method::POST
-            && has("uploadId=")
+            && query_contains("uploadId=")
         {
             let mut conditional = request.clone();
             conditional
                 .headers_mut()
                 .insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
-            let answer = self.execute(conditional).await?;
-            if answer.status() != StatusCode::NOT_IMPLEMENTED {
-                return Ok(answer);
+            let response = self.execute(conditional).await?;
+            if response.status() != StatusCode::NOT_IMPLEMENTED {
+                return Ok(response);
             }
         }
         self.execute(request).await

@@ -18,7 +18,7 @@ pub(super) struct Encoder {
     bytes: u64,
 }
 
-/// The size and the digest of what was encoded.
+/// The size and digest of the encoded bytes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Content {
     pub(super) bytes: u64,
@@ -35,7 +35,7 @@ impl Encoder {
         }
     }
 
-    /// Returns the next bytes of the file. Avro holds back what does not fill a block.
+    /// Returns the next bytes of the file. Avro records are buffered until they fill a block.
     pub(super) fn encode(&mut self, messages: &[RoutedMessage]) -> Vec<u8> {
         let mut out = Vec::new();
         for message in messages {
@@ -78,14 +78,14 @@ impl Encoder {
 }
 
 impl Content {
-    /// Returns `true` if `read` has the digest of this content.
-    pub(super) fn matches(&self, read: Context) -> bool {
-        read.finish().as_ref() == self.digest.as_ref()
+    /// Returns `true` if `hasher` has the digest of this content.
+    pub(super) fn matches(&self, hasher: Context) -> bool {
+        hasher.finish().as_ref() == self.digest.as_ref()
     }
 }
 
 /// Removes any digest from a file name, then inserts that of `content`, if given, before the extension.
-pub(super) fn name_with(name: &str, content: Option<&Content>) -> String {
+pub(super) fn name_with_digest(name: &str, content: Option<&Content>) -> String {
     let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
     // Without a digest a stem ends with a dash and an event's number.
     let is_digest = |end: &str| end.len() == 2 * NAME_DIGEST_BYTES && !end.contains('-');

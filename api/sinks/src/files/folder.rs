@@ -1,4 +1,5 @@
-//! A file below the node's `routing.folder`. It is written as `name#1`, and linked to its name when it is whole.
+//! A file below the node's `routing.folder`. It is written as `name#1`, and hard-linked to its final name when it is
+//! complete.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -37,13 +38,13 @@ impl StagedFile {
     ) -> Result<Self, Failure> {
         let created = spawn_blocking(move || {
             let mut folder = root;
-            enter(&mut folder, &hub)?;
+            push_and_create(&mut folder, &hub)?;
             if let Some(confinement) = &confinement {
                 claim(&folder, confinement)?;
             }
             let (folders, name) = name.rsplit_once('/').unwrap_or(("", &name));
             for part in folders.split_terminator('/') {
-                enter(&mut folder, part)?;
+                push_and_create(&mut folder, part)?;
             }
             let mut number = 0;
             loop {
@@ -61,34 +62,34 @@ impl StagedFile {
     }
 
     pub(super) async fn write(&self, bytes: Vec<u8>) -> Result<(), Failure> {
-        self.run(move |it| (&it.file).write_all(&bytes)).await
+        self.run(move |inner| (&inner.file).write_all(&bytes)).await
     }
 
     /// Syncs the file and moves it to its final name. Returns `false` if that name exists.
     pub(super) async fn publish(&self) -> Result<bool, Failure> {
-        self.run(|it| {
-            it.file.sync_all()?;
-            match fs::hard_link(&it.staged, &it.path) {
-                Ok(()) => fs::remove_file(&it.staged)?,
-                Err(_) if it.path.try_exists()? => return Ok(false),
+        self.run(|inner| {
+            inner.file.sync_all()?;
+            match fs::hard_link(&inner.staged, &inner.path) {
+                Ok(()) => fs::remove_file(&inner.staged)?,
+                Err(_) if inner.path.try_exists()? => return Ok(false),
                 // Some network shares do not support hard links.
-                Err(_) => fs::rename(&it.staged, &it.path)?,
+                Err(_) => fs::rename(&inner.staged, &inner.path)?,
             }
-            sync_parent(&it.path).map(|()| true)
+            sync_parent(&inner.path).map(|()| true)
         })
         .await
     }
 
-    pub(super) async fn existing_begins_with(&self, content: Content) -> Result<bool, Failure> {
-        self.run(move |it| {
-            let mut existing = File::open(&it.path)?.take(content.bytes);
-            let mut read = Context::new(&SHA256);
+    pub(super) async fn existing_starts_with(&self, content: Content) -> Result<bool, Failure> {
+        self.run(move |inner| {
+            let mut existing = File::open(&inner.path)?.take(content.bytes);
+            let mut hasher = Context::new(&SHA256);
             let mut buffer = vec![0; 64 << 10];
             while let count @ 1.. = existing.read(&mut buffer)? {
-                read.update(&buffer[..count]);
+                hasher.update(&buffer[..count]);
             }
-            // Its writer may have died before the name was durable.
-            sync_parent(&it.path).map(|()| content.matches(read))
+            // The file's writer may have crashed before syncing the directory.
+            sync_parent(&inner.path).map(|()| content.matches(hasher))
         })
         .await
     }
@@ -98,21 +99,21 @@ impl StagedFile {
         work: impl FnOnce(&Staged) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let staged = Arc::clone(&self.0);
-        let done = spawn_blocking(move || work(&staged))
+        let result = spawn_blocking(move || work(&staged))
             .await
             .map_err(transient)?;
-        done.map_err(|error| failure(&self.0.path, &error))
+        result.map_err(|error| failure(&self.0.path, &error))
     }
 }
 
 impl Drop for StagedFile {
     fn drop(&mut self) {
         use std::os::unix::fs::MetadataExt as _;
-        let it = Arc::clone(&self.0);
-        // Once it is published, the staged name may be another writer's.
+        let inner = Arc::clone(&self.0);
+        // After publishing, another writer may have reused the temporary name.
         let remove = move || {
-            if fs::metadata(&it.staged)?.ino() == it.file.metadata()?.ino() {
-                fs::remove_file(&it.staged)
+            if fs::metadata(&inner.staged)?.ino() == inner.file.metadata()?.ino() {
+                fs::remove_file(&inner.staged)
             } else {
                 Ok(())
             }
@@ -124,7 +125,7 @@ impl Drop for StagedFile {
 }
 
 /// Appends `name` to `folder`, and creates that directory durably if it is missing.
-fn enter(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
+fn push_and_create(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
     folder.push(name);
     match fs::create_dir(&folder).and_then(|()| sync_parent(folder)) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(failure(folder, &error)),
@@ -141,7 +142,7 @@ fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
         return Ok(());
     };
     let path = folder.join(OWNER_FILE);
-    let is_own = || -> io::Result<bool> {
+    let try_claim = || -> io::Result<bool> {
         let has_content = fs::read_dir(folder)?
             .flatten()
             .any(|entry| entry.file_name() != OWNER_FILE);
@@ -163,7 +164,7 @@ fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
             .and_then(|()| sync_parent(&path))
             .map(|()| true)
     };
-    if is_own().map_err(|error| failure(&path, &error))? {
+    if try_claim().map_err(|error| failure(&path, &error))? {
         Ok(())
     } else {
         confinement.violate(&format!(

@@ -1,4 +1,4 @@
-//! A file in S3, Azure or Google: one request, or an upload in parts.
+//! Uploads a file to S3, Azure or Google, in a single request or as a multipart upload.
 
 use std::sync::Arc;
 
@@ -16,28 +16,28 @@ use crate::failure::{Deadline, describe, transient};
 /// The part size. Smaller files take one request. S3 requires at least 5 MiB, and some stores require equal parts.
 const PART_BYTES: usize = 8 << 20;
 
-/// Dropping it aborts an upload that is not complete.
+/// An upload in progress. It is aborted if dropped before completion.
 pub(super) struct Upload {
     store: Arc<dyn ObjectStore>,
     path: Path,
     buffer: Vec<u8>,
     parts: Option<Box<dyn MultipartUpload>>,
     /// The key of a node-local lock on the file name, if the store cannot complete multipart uploads conditionally.
-    turn: Option<String>,
+    lock_key: Option<String>,
 }
 
 impl Upload {
     pub(super) fn new(
         store: Arc<dyn ObjectStore>,
         path: &str,
-        turn: Option<String>,
+        lock_key: Option<String>,
     ) -> Result<Self, Failure> {
         Ok(Self {
             store,
             path: Path::parse(path).map_err(transient)?,
             buffer: Vec::new(),
             parts: None,
-            turn,
+            lock_key,
         })
     }
 
@@ -70,16 +70,16 @@ impl Upload {
         if let Some(parts) = self.parts.as_mut().filter(|_| !rest.is_empty()) {
             parts.put_part(rest.clone().into()).await.map_err(failure)?;
         }
-        let turn = match self.turn.clone().filter(|_| self.parts.is_some()) {
-            Some(name) => Some(turns::wait_for(name).await),
+        let guard = match self.lock_key.clone().filter(|_| self.parts.is_some()) {
+            Some(name) => Some(turns::acquire(name).await),
             None => None,
         };
-        let is_known_free = match self.store.head(&self.path).await {
+        let is_known_absent = match self.store.head(&self.path).await {
             Ok(_) => return Ok(false),
             Err(Error::NotFound { .. }) => true,
             // Write-only credentials rely on a conditional write. Without one, assume that the name exists.
             Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => {
-                if turn.is_some() && !is_named_by_content {
+                if guard.is_some() && !is_named_by_content {
                     return Ok(false);
                 }
                 false
@@ -98,7 +98,7 @@ impl Upload {
                     .await
                 {
                     Err(error)
-                        if is_known_free && describe(&error).contains("501 Not Implemented") =>
+                        if is_known_absent && describe(&error).contains("501 Not Implemented") =>
                     {
                         self.store.put(&self.path, payload).await
                     }
@@ -132,7 +132,7 @@ impl Upload {
     }
 
     /// Returns whether the existing object starts with `content`, or `None` if the credentials cannot read.
-    pub(super) async fn existing_begins_with(
+    pub(super) async fn existing_starts_with(
         &mut self,
         content: &Content,
     ) -> Result<Option<bool>, Failure> {
@@ -144,10 +144,10 @@ impl Upload {
         if size < content.bytes {
             return Ok(Some(false));
         }
-        let mut read = Context::new(&SHA256);
+        let mut hasher = Context::new(&SHA256);
         for start in (0..content.bytes).step_by(MAX_RANGE_BYTES) {
             let range = start..content.bytes.min(start + MAX_RANGE_BYTES as u64);
-            read.update(
+            hasher.update(
                 &self
                     .store
                     .get_range(&self.path, range)
@@ -155,7 +155,7 @@ impl Upload {
                     .map_err(failure)?,
             );
         }
-        Ok(Some(content.matches(read)))
+        Ok(Some(content.matches(hasher)))
     }
 }
 

@@ -14,24 +14,24 @@ use tokio_util::task::AbortOnDropHandle;
 use super::content::Content;
 use crate::failure::transient;
 
-/// Dropping it abandons a file that is not published.
-pub(super) struct OwnFile {
+/// A file being written. It is discarded if dropped before it is published.
+pub(super) struct HubFile {
     hub: HubClient,
     name: FileName,
     /// `None` ends the file.
-    pieces: mpsc::Sender<Option<Bytes>>,
-    stored: AbortOnDropHandle<Result<(), FileError>>,
+    chunks: mpsc::Sender<Option<Bytes>>,
+    upload_task: AbortOnDropHandle<Result<(), FileError>>,
 }
 
-impl OwnFile {
+impl HubFile {
     pub(super) fn create(hub: HubClient, path: &str) -> Result<Self, Failure> {
         let name = FileName::parse(path).map_err(transient)?;
-        let (pieces, mut received) = mpsc::channel(1);
+        let (chunks, mut receiver) = mpsc::channel(1);
         let bytes = stream::poll_fn(move |context| {
-            received
+            receiver
                 .poll_recv(context)
-                .map(|piece: Option<Option<Bytes>>| match piece {
-                    Some(piece) => piece.map(Ok),
+                .map(|chunk: Option<Option<Bytes>>| match chunk {
+                    Some(chunk) => chunk.map(Ok),
                     None => Some(Err(io::Error::other("the file was abandoned"))),
                 })
         });
@@ -42,40 +42,40 @@ impl OwnFile {
         };
         let client = hub.clone();
         let target = name.clone();
-        let stored = hub.spawn(async move {
+        let upload_task = hub.spawn(async move {
             let put = client.put_file(target, body, FileHeaders::default(), FileCondition::Absent);
             Box::pin(put).await.map(drop)
         });
         Ok(Self {
             hub,
             name,
-            pieces,
-            stored: AbortOnDropHandle::new(stored),
+            chunks,
+            upload_task: AbortOnDropHandle::new(upload_task),
         })
     }
 
-    /// Appends `bytes`. Errors are reported by [`OwnFile::publish`].
+    /// Appends `bytes`. Errors are reported by [`HubFile::publish`].
     pub(super) async fn write(&mut self, bytes: Vec<u8>) {
-        let _ = self.pieces.send(Some(bytes.into())).await;
+        let _ = self.chunks.send(Some(bytes.into())).await;
     }
 
     /// Completes the file. Returns `false` if the name exists.
     pub(super) async fn publish(&mut self) -> Result<bool, Failure> {
-        let _ = self.pieces.send(None).await;
-        match (&mut self.stored).await.map_err(transient)? {
+        let _ = self.chunks.send(None).await;
+        match (&mut self.upload_task).await.map_err(transient)? {
             Ok(()) => Ok(true),
             Err(FileError::Refused(FileRefusal::AlreadyExists)) => Ok(false),
             Err(error) => Err(transient(error)),
         }
     }
 
-    pub(super) async fn existing_begins_with(
+    pub(super) async fn existing_starts_with(
         &mut self,
         content: &Content,
     ) -> Result<bool, Failure> {
         let file = self.hub.file(&self.name).await.map_err(transient)?;
-        let gone = || Failure::new(FailureKind::Transient, "the file was deleted meanwhile");
-        let file = file.ok_or_else(gone)?;
+        let deleted = || Failure::new(FailureKind::Transient, "the file was deleted meanwhile");
+        let file = file.ok_or_else(deleted)?;
         if file.content.size < content.bytes {
             return Ok(false);
         }
@@ -84,10 +84,10 @@ impl OwnFile {
             .read_file(&file, 0..content.bytes)
             .await
             .map_err(transient)?;
-        let mut read = Context::new(&SHA256);
-        while let Some(piece) = bytes.try_next().await.map_err(transient)? {
-            read.update(&piece);
+        let mut hasher = Context::new(&SHA256);
+        while let Some(chunk) = bytes.try_next().await.map_err(transient)? {
+            hasher.update(&chunk);
         }
-        Ok(content.matches(read))
+        Ok(content.matches(hasher))
     }
 }

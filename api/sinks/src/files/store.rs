@@ -1,6 +1,6 @@
 //! The store of an endpoint that writes files.
 //!
-//! Credentials are always the endpoint's own: without them the library would take the machine's.
+//! Endpoints must have explicit credentials, because the library would otherwise use those of the host machine.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,10 +31,10 @@ pub(super) struct Location {
 }
 
 pub(super) enum Store {
-    /// The node's folder, in which each hub has one of its own.
+    /// The node's `routing.folder`, which has one subfolder per hub.
     Folder(PathBuf),
     /// The hub's own store of files.
-    Own,
+    Hub,
     Remote(Box<Remote>),
 }
 
@@ -81,7 +81,7 @@ impl Location {
                     container,
                     azure(
                         ConnectionParts::of(endpoint),
-                        plain("containerName", container)?,
+                        validate_name("containerName", container)?,
                     )?,
                 )?,
                 prefix: String::new(),
@@ -95,11 +95,14 @@ impl Location {
             .filter(|part| !part.is_empty())
             .collect();
         let store = match url.scheme() {
-            "s3" => remote(host, s3(endpoint, plain("bucket in url", host)?)?)?,
-            "gs" => remote(host, google(endpoint, plain("bucket in url", host)?)?)?,
+            "s3" => remote(host, s3(endpoint, validate_name("bucket in url", host)?)?)?,
+            "gs" => remote(
+                host,
+                google(endpoint, validate_name("bucket in url", host)?)?,
+            )?,
             "hub" => {
                 folders.insert(0, host);
-                Store::Own
+                Store::Hub
             }
             _ => {
                 folder(host)?;
@@ -121,7 +124,7 @@ impl Location {
 impl Remote {
     pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, Failure> {
         // Disable the library's retries: the route worker retries files, and `StoreClient` retries parts.
-        let once = RetryConfig {
+        let no_retries = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
         };
@@ -131,17 +134,17 @@ impl Remote {
         let opened = match self.builder {
             Builder::S3(store) => store
                 .with_http_connector(client)
-                .with_retry(once)
+                .with_retry(no_retries)
                 .build()
                 .map(shared),
             Builder::Google(store) => store
                 .with_http_connector(client)
-                .with_retry(once)
+                .with_retry(no_retries)
                 .build()
                 .map(shared),
             Builder::Azure(store) => store
                 .with_http_connector(client)
-                .with_retry(once)
+                .with_retry(no_retries)
                 .build()
                 .map(shared),
         };
@@ -156,8 +159,8 @@ impl Remote {
 
 impl OpenStore {
     pub(super) fn upload(&self, path: &str) -> Result<Upload, Failure> {
-        let turn = (!self.completes_conditionally).then(|| format!("{} {path}", self.service));
-        Upload::new(Arc::clone(&self.objects), path, turn)
+        let lock_key = (!self.completes_conditionally).then(|| format!("{} {path}", self.service));
+        Upload::new(Arc::clone(&self.objects), path, lock_key)
     }
 }
 
@@ -172,7 +175,7 @@ fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSettin
             "the access key's id as username, and its secret as password",
         ));
     };
-    let region = plain(
+    let region = validate_name(
         "region",
         endpoint.region.as_deref().unwrap_or(DEFAULT_REGION),
     )?;
@@ -184,9 +187,9 @@ fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSettin
         .with_endpoint(service.as_str().trim_end_matches('/'))
         .with_bucket_name(bucket)
         .with_region(region)
-        .with_access_key_id(plain("username", key_id)?)
+        .with_access_key_id(validate_name("username", key_id)?)
         .with_secret_access_key(key.expose());
-    // Amazon demands a checksum for a bucket with Object Lock, and some other stores refuse one.
+    // Amazon requires a checksum for a bucket with Object Lock, and some other stores refuse one.
     let builder = if service
         .host_str()
         .is_some_and(|host| host.ends_with(".amazonaws.com"))
@@ -233,7 +236,7 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), 
     let account = match parts.get("BlobEndpoint") {
         // A SAS with an explicit endpoint needs no account name.
         Some(_) if credential == AzureConfigKey::SasKey => "account",
-        _ => plain("AccountName", part("AccountName")?)?,
+        _ => validate_name("AccountName", part("AccountName")?)?,
     };
     let protocol = parts.get("DefaultEndpointsProtocol").unwrap_or("https");
     let suffix = parts.get("EndpointSuffix").unwrap_or("core.windows.net");
@@ -249,14 +252,14 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), 
     Ok((service, Builder::Azure(Box::new(builder))))
 }
 
-fn service_url(given: Option<&str>, default_url: String) -> Result<Url, InvalidSetting> {
-    let url = Url::parse(given.unwrap_or(&default_url)).ok();
-    let is_bare = |url: &Url| {
+fn service_url(configured: Option<&str>, default_url: String) -> Result<Url, InvalidSetting> {
+    let url = Url::parse(configured.unwrap_or(&default_url)).ok();
+    let is_base_url = |url: &Url| {
         ["https", "http"].contains(&url.scheme())
             && url.username().is_empty()
             && url.query().is_none()
     };
-    url.filter(is_bare).ok_or_else(|| {
+    url.filter(is_base_url).ok_or_else(|| {
         invalid(
             "address of the service",
             "expected one such as https://host:9000",
@@ -265,7 +268,7 @@ fn service_url(given: Option<&str>, default_url: String) -> Result<Url, InvalidS
 }
 
 /// Checks that `name` needs no escaping in a path, host name or header.
-fn plain<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetting> {
+fn validate_name<'t>(field: &'static str, name: &'t str) -> Result<&'t str, InvalidSetting> {
     if name.is_ascii() && is_name(name) {
         Ok(name)
     } else {
@@ -305,8 +308,8 @@ mod tests {
     #[test]
     fn only_amazon_gets_the_checksum_that_object_lock_demands() {
         let has_checksum = |service: Option<&str>| {
-            let members = json!({"serviceUrl": service, "username": "u", "password": "p"});
-            let Ok((_, Builder::S3(builder))) = s3(&endpoint(members), "b") else {
+            let fields = json!({"serviceUrl": service, "username": "u", "password": "p"});
+            let Ok((_, Builder::S3(builder))) = s3(&endpoint(fields), "b") else {
                 panic!("the settings are refused");
             };
             builder

@@ -6,11 +6,11 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-static NAMES: Mutex<BTreeMap<String, Weak<Mutex<()>>>> = Mutex::const_new(BTreeMap::new());
+static LOCKS: Mutex<BTreeMap<String, Weak<Mutex<()>>>> = Mutex::const_new(BTreeMap::new());
 
 /// Acquires this node's lock for `name`.
-pub(super) async fn wait_for(name: String) -> OwnedMutexGuard<()> {
-    let mut names = NAMES.lock().await;
+pub(super) async fn acquire(name: String) -> OwnedMutexGuard<()> {
+    let mut names = LOCKS.lock().await;
     names.retain(|_, lock| lock.strong_count() > 0);
     let lock = names.get(&name).and_then(Weak::upgrade).unwrap_or_default();
     names.insert(name, Arc::downgrade(&lock));

@@ -1,11 +1,11 @@
-//! A message as a line of InfluxDB's protocol.
+//! Encodes messages in InfluxDB's line protocol.
 
 use std::fmt::Write as _;
 
 use roost_model::routing::{RoutedMessage, replace_lone_surrogates};
 use serde_json::{Value as Json, json};
 
-/// A body with long names around many values would grow without bound, since each field repeats its path.
+/// Limits the line size. Each field repeats its full path, so a line can be far larger than the message body.
 const MAX_LINE_BYTES: usize = 1 << 20;
 const NANOS_PER_MILLI: u64 = 1_000_000;
 /// The limit up to which an `f64` represents every integer exactly.
@@ -17,7 +17,7 @@ const TOPIC_TAG: &str = "topic";
 
 /// The reason a message cannot be converted to a point.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NoPoint {
+pub(crate) enum PointError {
     #[error("its body is not JSON")]
     NotJson,
     #[error("its body has no number, text or truth value")]
@@ -35,16 +35,16 @@ struct Fields<'m> {
 
 /// Encodes a message as a point, tagged with its sender, topic and enrichments. The nanoseconds of its time come from
 /// the sequence number, so that a duplicate replaces the point and no two events share one.
-pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, NoPoint> {
-    let text = message.text_lossy().ok_or(NoPoint::NotJson)?;
+pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, PointError> {
+    let text = message.text_lossy().ok_or(PointError::NotJson)?;
     let text = replace_lone_surrogates(&text);
     let body = match serde_json::from_str::<Json>(&text) {
         Ok(body) => body,
-        // A state such as `ON`. It cannot go into `value`, since a field has one type.
+        // The body is plain text, such as `ON`. It cannot go into `value`, since a field has one type.
         Err(_) if message.is_plain() && !text.is_empty() => {
-            json!({"value_text": message.text().ok_or(NoPoint::NotJson)?})
+            json!({"value_text": message.text().ok_or(PointError::NotJson)?})
         }
-        Err(_) => return Err(NoPoint::NotJson),
+        Err(_) => return Err(PointError::NotJson),
     };
     let topic = message.topic().filter(|_| message.is_plain());
     let mut line = escape(measurement, ", ");
@@ -87,7 +87,10 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, N
     };
     let quoted = quote_long_integers(&text).and_then(|text| serde_json::from_str(&text).ok());
     fields.write(&body, quoted.as_ref().unwrap_or(&Json::Null))?;
-    let fields = fields.written.strip_prefix(',').ok_or(NoPoint::NoValue)?;
+    let fields = fields
+        .written
+        .strip_prefix(',')
+        .ok_or(PointError::NoValue)?;
     let nanos = message
         .enqueued_at
         .as_millis()
@@ -100,12 +103,12 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, N
 impl Fields<'_> {
     /// Flattens `value` into fields. All numbers are floats: a field has one type, and devices write 20 for 20.0.
     /// `quoted` is the same value with its long integers as strings, which are written beside their floats.
-    fn write(&mut self, value: &Json, quoted: &Json) -> Result<(), NoPoint> {
+    fn write(&mut self, value: &Json, quoted: &Json) -> Result<(), PointError> {
         match value {
-            Json::Object(members) => (members.iter())
-                .try_for_each(|(name, value)| self.write_below(name, value, &quoted[name])),
+            Json::Object(entries) => (entries.iter())
+                .try_for_each(|(name, value)| self.write_nested(name, value, &quoted[name])),
             Json::Array(items) => (items.iter().enumerate()).try_for_each(|(index, value)| {
-                self.write_below(&index.to_string(), value, &quoted[index])
+                self.write_nested(&index.to_string(), value, &quoted[index])
             }),
             Json::Null => Ok(()),
             Json::String(text) => {
@@ -113,12 +116,12 @@ impl Fields<'_> {
                     .replace('\\', r"\\")
                     .replace('"', "\\\"")
                     .replace('\n', r"\n");
-                self.write_one("", &format!("\"{text}\""))
+                self.write_field("", &format!("\"{text}\""))
             }
             Json::Bool(_) | Json::Number(_) => {
-                self.write_one("", &value.to_string())?;
+                self.write_field("", &value.to_string())?;
                 if quoted.is_string() {
-                    self.write_one("_text", &quoted.to_string())
+                    self.write_field("_text", &quoted.to_string())
                 } else {
                     Ok(())
                 }
@@ -126,7 +129,7 @@ impl Fields<'_> {
         }
     }
 
-    fn write_below(&mut self, name: &str, value: &Json, quoted: &Json) -> Result<(), NoPoint> {
+    fn write_nested(&mut self, name: &str, value: &Json, quoted: &Json) -> Result<(), PointError> {
         let length = self.path.len();
         if length > 0 {
             self.path.push('.');
@@ -138,7 +141,7 @@ impl Fields<'_> {
     }
 
     /// Writes one field. Renames it if it has a tag's name, because it would hide the tag from queries.
-    fn write_one(&mut self, suffix: &str, value: &str) -> Result<(), NoPoint> {
+    fn write_field(&mut self, suffix: &str, value: &str) -> Result<(), PointError> {
         let path = if self.path.is_empty() {
             "value"
         } else {
@@ -150,7 +153,7 @@ impl Fields<'_> {
         }
         let _ = write!(self.written, ",{}={value}", escape(&key, ",= "));
         if self.written.len() > MAX_LINE_BYTES {
-            Err(NoPoint::TooLong)
+            Err(PointError::TooLong)
         } else {
             Ok(())
         }
@@ -161,21 +164,21 @@ impl Fields<'_> {
 fn quote_long_integers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let mut quoted = String::new();
-    let mut at = 0;
+    let mut index = 0;
     let mut copied = 0;
     let mut is_in_string = false;
-    while let Some(byte) = bytes.get(at) {
-        let start = at;
-        at += 1;
+    while let Some(byte) = bytes.get(index) {
+        let start = index;
+        index += 1;
         match byte {
             b'"' => is_in_string = !is_in_string,
-            b'\\' => at += 1,
+            b'\\' => index += 1,
             b'-' | b'0'..=b'9' if !is_in_string => {
-                at += bytes[at..]
+                index += bytes[index..]
                     .iter()
                     .take_while(|byte| b"0123456789.eE+-".contains(byte))
                     .count();
-                let number = &json[start..at];
+                let number = &json[start..index];
                 if number.len() > 15
                     && !number.contains(['.', 'e', 'E'])
                     && number
@@ -183,7 +186,7 @@ fn quote_long_integers(json: &str) -> Option<String> {
                         .is_ok_and(|number: f64| number.abs() >= MAX_EXACT)
                 {
                     let _ = write!(quoted, "{}\"{number}\"", &json[copied..start]);
-                    copied = at;
+                    copied = index;
                 }
             }
             _ => {}

@@ -27,15 +27,15 @@ use crate::dial::{Dialer, Server};
 use crate::failure::transient;
 use crate::tls::{self, Tls};
 
-/// For the handshakes with the client and with the broker together.
+/// The combined timeout for the SOCKS and TLS handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The client has one connection to each broker.
 const MAX_CONNECTIONS: usize = 256;
 const SOCKS: u8 = 5;
-const BY_PASSWORD: u8 = 2;
+const PASSWORD_AUTH: u8 = 2;
 const CONNECT: u8 = 1;
 
-/// Dropping it closes the listener and all connections.
+/// A running relay. Dropping it closes the listener and all connections.
 pub(super) struct Relay {
     pub(super) proxy: ProxyConfig,
     failure: watch::Receiver<Option<Failure>>,
@@ -110,18 +110,18 @@ impl Shared {
     /// Authenticates the SOCKS client and returns the broker that it requests.
     async fn read_request(&self, client: &mut TcpStream) -> io::Result<Server> {
         require(client.read_u8().await? == SOCKS)?;
-        require(read_counted(client).await?.contains(&BY_PASSWORD))?;
-        client.write_all(&[SOCKS, BY_PASSWORD]).await?;
+        require(read_length_prefixed(client).await?.contains(&PASSWORD_AUTH))?;
+        client.write_all(&[SOCKS, PASSWORD_AUTH]).await?;
         let version = client.read_u8().await?;
-        let _name = read_counted(client).await?;
+        let _name = read_length_prefixed(client).await?;
         // Compare digests, so that timing does not leak the password.
-        let given = digest(&SHA256, &read_counted(client).await?);
-        require(given.as_ref() == digest(&SHA256, self.password.as_bytes()).as_ref())?;
+        let received = digest(&SHA256, &read_length_prefixed(client).await?);
+        require(received.as_ref() == digest(&SHA256, self.password.as_bytes()).as_ref())?;
         client.write_all(&[version, 0]).await?;
         let host = match client.read_u32().await?.to_be_bytes() {
             [SOCKS, CONNECT, _, 1] => Ipv4Addr::from(client.read_u32().await?).to_string(),
             [SOCKS, CONNECT, _, 3] => {
-                String::from_utf8_lossy(&read_counted(client).await?).into_owned()
+                String::from_utf8_lossy(&read_length_prefixed(client).await?).into_owned()
             }
             [SOCKS, CONNECT, _, 4] => Ipv6Addr::from(client.read_u128().await?).to_string(),
             _ => return Err(ErrorKind::InvalidData.into()),
@@ -132,7 +132,7 @@ impl Shared {
 }
 
 /// Reads a byte string with a one-byte length prefix.
-async fn read_counted(client: &mut TcpStream) -> io::Result<Vec<u8>> {
+async fn read_length_prefixed(client: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; client.read_u8().await?.into()];
     client.read_exact(&mut bytes).await?;
     Ok(bytes)
@@ -157,8 +157,8 @@ mod tests {
             .write_all(b"\x05\x01\x02\x01\x05roost\x05wrong")
             .await
             .unwrap();
-        let mut answer = Vec::new();
-        client.read_to_end(&mut answer).await.unwrap();
-        assert_eq!(answer, [SOCKS, BY_PASSWORD]);
+        let mut response = Vec::new();
+        client.read_to_end(&mut response).await.unwrap();
+        assert_eq!(response, [SOCKS, PASSWORD_AUTH]);
     }
 }

@@ -19,7 +19,7 @@ pub(super) struct Reason(pub(super) u8);
 
 impl Reason {
     pub(super) const SUCCESS: Self = Self(0);
-    pub(super) const OLD_UNKNOWN_VERSION: Self = Self(1);
+    pub(super) const V3_UNKNOWN_VERSION: Self = Self(1);
     pub(super) const NO_SUBSCRIBERS: Self = Self(0x10);
     pub(super) const UNKNOWN_VERSION: Self = Self(0x84);
     pub(super) const NOT_AUTHORIZED: Self = Self(0x87);

@@ -1,5 +1,5 @@
-//! A connection that publishes and reads the replies. The client of async-nats is not used for it, because that dials
-//! by itself and reads without a limit.
+//! A connection that publishes and reads the replies. async-nats is not used, because it opens its own connections and
+//! does not limit response sizes.
 //!
 //! Source: NATS documentation, "Client Protocol".
 
@@ -58,11 +58,11 @@ impl Connection {
         name: &str,
     ) -> Result<Self, Failure> {
         let opening = Box::pin(async {
-            let (stream, info) = greet(dialer, server, tls).await?;
+            let (stream, info) = connect_and_read_info(dialer, server, tls).await?;
             let meter = Meter::default();
             let mut random = [0; 15];
-            let drawn = SystemRandom::new().fill(&mut random);
-            drawn.map_err(|_| {
+            let filled = SystemRandom::new().fill(&mut random);
+            filled.map_err(|_| {
                 Failure::new(FailureKind::InternalError, "the node has no random numbers")
             })?;
             let mut connection = Self {
@@ -90,13 +90,13 @@ impl Connection {
             while !matches!(connection.next().await?, Incoming::Pong) {}
             Ok(connection)
         });
-        let silent = |_| {
+        let timed_out = |_| {
             Failure::new(
                 FailureKind::Timeout,
                 format!("{server} did not answer within {CONNECT_TIMEOUT:?}"),
             )
         };
-        timeout(CONNECT_TIMEOUT, opening).await.map_err(silent)?
+        timeout(CONNECT_TIMEOUT, opening).await.map_err(timed_out)?
     }
 
     /// Starts a new batch. Replies to earlier ones are ignored from now on.
@@ -144,7 +144,7 @@ impl Connection {
                 ["PING"] => self.out.extend_from_slice(b"PONG\r\n"),
                 ["PONG"] => return Ok(Incoming::Pong),
                 ["+OK" | "INFO", ..] => {}
-                ["-ERR", ..] => return Err(refusal(&line)),
+                ["-ERR", ..] => return Err(server_error(&line)),
                 ["MSG", subject, .., total] => return self.read_message(subject, "0", total).await,
                 ["HMSG", subject, .., headers, total] => {
                     return self.read_message(subject, headers, total).await;
@@ -179,8 +179,8 @@ impl Connection {
     }
 }
 
-/// Reads the server's `INFO`, which comes before TLS.
-async fn greet(
+/// Connects, reads the server's plaintext `INFO`, and upgrades to TLS if either side requires it.
+async fn connect_and_read_info(
     dialer: &Dialer,
     server: &Server,
     (tls, is_required): (&Tls, bool),
@@ -194,7 +194,7 @@ async fn greet(
     if is_required && !info.tls_required && !info.tls_available {
         return Err(Failure::new(
             FailureKind::Transient,
-            format!("{server} has no TLS; nats:// does without"),
+            format!("{server} has no TLS; use nats:// to connect without it"),
         ));
     }
     if is_required || info.tls_required {
@@ -222,7 +222,7 @@ async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, F
 }
 
 /// Converts a `-ERR 'reason'` line to a failure.
-fn refusal(line: &str) -> Failure {
+fn server_error(line: &str) -> Failure {
     let reason = line
         .trim()
         .trim_start_matches("-ERR")
@@ -230,9 +230,9 @@ fn refusal(line: &str) -> Failure {
         .trim_matches('\'');
     let lower = reason.to_ascii_lowercase();
     if lower.starts_with("permissions violation") {
-        let rights =
+        let hint =
             "the user must be allowed to publish to the subject and to subscribe to _INBOX.>";
-        return Failure::new(FailureKind::Unauthorized, format!("{reason}; {rights}"));
+        return Failure::new(FailureKind::Unauthorized, format!("{reason}; {hint}"));
     }
     if lower.contains("authorization") || lower.contains("authentication") {
         Failure::new(FailureKind::Unauthorized, lower)
@@ -244,13 +244,13 @@ fn refusal(line: &str) -> Failure {
 fn too_long() -> Failure {
     Failure::new(
         FailureKind::InternalError,
-        format!("the server's answer exceeds {MAX_INCOMING_BYTES} bytes"),
+        format!("the server's response exceeds {MAX_INCOMING_BYTES} bytes"),
     )
 }
 
 fn not_nats() -> Failure {
     Failure::new(
         FailureKind::InternalError,
-        "the server does not speak the protocol of NATS",
+        "the server does not speak the NATS protocol",
     )
 }

@@ -17,7 +17,7 @@ const LOGS_PATH: &str = "/v1/logs";
 #[serde(deny_unknown_fields, default)]
 pub struct OtlpConfig {
     /// The URL of a collector's OTLP/HTTP receiver, such as `http://localhost:4318`. A URL without a path gets
-    /// `/v1/logs`. Without it nothing is sent.
+    /// `/v1/logs`. If unset, nothing is exported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The lowest level that is sent: `information`, `warning` or `error`.
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_without_a_path_gets_that_of_logs() {
+    fn the_endpoint_path_defaults_to_v1_logs() {
         assert_eq!(
             url("http://localhost:4318").unwrap(),
             "http://localhost:4318/v1/logs"

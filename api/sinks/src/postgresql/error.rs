@@ -11,9 +11,9 @@ use crate::failure::describe;
 /// The columns in which the hub writes null for some messages.
 const OPTIONAL_COLUMNS: [&str; 3] = ["module_id", "body", "body_bytes"];
 
-/// Returns `true` for data exceptions and exceeded limits, except for an exhausted sequence and the stop before a
-/// wraparound.
-pub(super) fn is_about_a_value(error: &Error) -> bool {
+/// Returns `true` for data exceptions and exceeded limits, except for an exhausted sequence and transaction id
+/// wraparound protection.
+pub(super) fn is_value_error(error: &Error) -> bool {
     error.as_db_error().is_some_and(|error| {
         let code = error.code();
         (code.code().starts_with("22") || code.code().starts_with("54"))
@@ -24,8 +24,8 @@ pub(super) fn is_about_a_value(error: &Error) -> bool {
 
 /// Returns `true` for value errors and constraint violations, except two that the table's operator must fix: a missing
 /// partition (a check violation without a constraint) and an extra column without a default.
-pub(super) fn is_about_a_row(error: &Error) -> bool {
-    is_about_a_value(error)
+pub(super) fn is_row_error(error: &Error) -> bool {
+    is_value_error(error)
         || error
             .as_db_error()
             .is_some_and(|error| match error.code().code() {
@@ -43,7 +43,7 @@ pub(super) fn reason(error: &Error) -> String {
         Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),
         None => describe(error).replace(
             "server does not support TLS",
-            "the server has no TLS; ?sslmode=disable does without",
+            "the server has no TLS; add ?sslmode=disable to connect without it",
         ),
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct Settings {
     pub(super) server: Server,
     pub(super) tls: Tls,
     pub(super) config: Config,
-    /// Quoted for SQL.
+    /// The table name, quoted for SQL.
     pub(super) table: String,
 }
 
@@ -73,7 +73,7 @@ fn apply(config: &mut Config, name: &str, value: &str) -> Result<(), InvalidSett
     Ok(())
 }
 
-/// `schema.table` or `table`; folded to lower case as SQL does, unless a part is in double quotes.
+/// Quotes `schema.table` or `table`. As in SQL, each part is folded to lower case unless it is in double quotes.
 fn quoted_table(table: &str) -> Result<String, InvalidSetting> {
     let quote = |part: &str| {
         let exact = part

@@ -36,7 +36,7 @@ const STORED: &str = "\
 
 pub(super) struct Table {
     client: Client,
-    /// Quoted for SQL.
+    /// The table name, quoted for SQL.
     name: String,
     hub: String,
     partition: i32,
@@ -44,7 +44,7 @@ pub(super) struct Table {
 
 /// The column in which bodies are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Bodies {
+pub(super) enum BodyFormat {
     /// Into `body` if `jsonb` can hold them, else into `body_bytes`.
     AsJson,
     AsBytes,
@@ -64,39 +64,42 @@ impl Table {
     pub(super) async fn insert(
         &self,
         batch: &[RoutedMessage],
-        bodies: Bodies,
+        body_format: BodyFormat,
     ) -> Result<u64, Error> {
-        let json: Vec<Option<Cow<'_, str>>> = column(batch, |one| {
-            json_text(one).filter(|text| {
-                bodies == Bodies::AsJson && !has_zero(text) && !has_lone_surrogate(text)
+        let json: Vec<Option<Cow<'_, str>>> = column(batch, |message| {
+            json_text(message).filter(|text| {
+                body_format == BodyFormat::AsJson && !has_nul(text) && !has_lone_surrogate(text)
             })
         });
         let bytes = batch
             .iter()
             .zip(&json)
-            .map(|(one, json)| json.is_none().then_some(&one.event.body[..]));
+            .map(|(message, json)| json.is_none().then_some(&message.event.body[..]));
         let parameters: [(&(dyn ToSql + Sync), Type); 11] = [
             (&self.hub, Type::TEXT),
             (&self.partition, Type::INT4),
             (&column(batch, sequence), Type::INT8_ARRAY),
             (&column(batch, millis), Type::INT8_ARRAY),
-            (&column(batch, |one| one.kind().name()), Type::TEXT_ARRAY),
             (
-                &column(batch, |one| one.sender.device.as_str()),
+                &column(batch, |message| message.kind().name()),
                 Type::TEXT_ARRAY,
             ),
             (
-                &column(batch, |one| {
-                    one.sender.module.as_ref().map(|module| module.as_str())
+                &column(batch, |message| message.sender.device.as_str()),
+                Type::TEXT_ARRAY,
+            ),
+            (
+                &column(batch, |message| {
+                    message.sender.module.as_ref().map(|module| module.as_str())
                 }),
                 Type::TEXT_ARRAY,
             ),
             (
-                &column(batch, |one| object(&Properties(one))),
+                &column(batch, |message| object(&Properties(message))),
                 Type::TEXT_ARRAY,
             ),
             (
-                &column(batch, |one| object(&SystemProperties(one))),
+                &column(batch, |message| object(&SystemProperties(message))),
                 Type::TEXT_ARRAY,
             ),
             (&json, Type::TEXT_ARRAY),
@@ -115,7 +118,7 @@ impl Table {
         row.try_get(0)
     }
 
-    /// Returns the events of a batch that the table has.
+    /// Returns the sequence numbers in `batch` that exist in the table.
     pub(super) async fn stored(
         &self,
         batch: &[RoutedMessage],
@@ -148,21 +151,21 @@ fn millis(message: &RoutedMessage) -> i64 {
 }
 
 /// Returns `true` if `json` contains an escaped NUL, which `jsonb` cannot store.
-fn has_zero(json: &str) -> bool {
+fn has_nul(json: &str) -> bool {
     escaped_units(json).any(|(_, unit)| unit == 0)
 }
 
 /// Serializes properties as JSON, replacing NUL with U+FFFD.
 fn object(properties: &impl Serialize) -> Option<String> {
     let json = serde_json::to_string(properties).ok()?;
-    if !has_zero(&json) {
+    if !has_nul(&json) {
         return Some(json);
     }
     let all: BTreeMap<String, String> = serde_json::from_str(&json).ok()?;
-    let mend = |text: &str| text.replace('\0', "\u{fffd}");
-    let mended: BTreeMap<_, _> = all
+    let replace_nul = |text: &str| text.replace('\0', "\u{fffd}");
+    let sanitized: BTreeMap<_, _> = all
         .iter()
-        .map(|(name, value)| (mend(name), mend(value)))
+        .map(|(name, value)| (replace_nul(name), replace_nul(value)))
         .collect();
-    serde_json::to_string(&mended).ok()
+    serde_json::to_string(&sanitized).ok()
 }

@@ -1,4 +1,4 @@
-//! Servers whose responses are too long or too deep, come from an older protocol, or fail half of the way.
+//! Servers whose responses are too long or too deep, come from an older protocol, or fail midway.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ async fn server(greeting: Vec<u8>, filler: &'static [u8]) -> String {
         while let Ok((stream, _)) = listener.accept().await {
             let ((mut from, mut to), greeting) = (stream.into_split(), greeting.clone());
             tokio::spawn(async move {
-                // Only NATS speaks first.
+                // Only a NATS server sends before the client does.
                 if !greeting.starts_with(b"INFO") {
                     from.read_u8().await?;
                 }
@@ -33,7 +33,7 @@ async fn server(greeting: Vec<u8>, filler: &'static [u8]) -> String {
     address
 }
 
-/// A frame of SASL whose value is lists inside each other.
+/// Returns a SASL frame with `depth` nested lists.
 fn nested_frame(depth: usize) -> Vec<u8> {
     let mut frame = (9 * depth as u32 + 9).to_be_bytes().to_vec();
     frame.extend([2, 1, 0, 0]);
@@ -46,7 +46,7 @@ fn nested_frame(depth: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn an_answer_without_an_end_fails_the_endpoint_with_a_reason() {
+async fn an_unbounded_response_fails_the_endpoint_with_a_reason() {
     use EndpointKind::*;
     let endless = |status| {
         format!("HTTP/1.1 {status} X\r\ncontent-length: 999999999999\r\n\r\n").into_bytes()
@@ -107,7 +107,7 @@ async fn an_answer_without_an_end_fails_the_endpoint_with_a_reason() {
             "http://@/api/v2",
             endless(200),
             b"x",
-            "not the answer to a write",
+            "not the expected response to a write",
         ),
         (
             Objects,
@@ -120,11 +120,11 @@ async fn an_answer_without_an_end_fails_the_endpoint_with_a_reason() {
     let sinks = Sinks::new(RoutingConfig::default());
     for (kind, url, greeting, filler, cause) in cases {
         let address = server(greeting, filler).await;
-        let mut members = json!({"url": url.replace('@', &address), "serviceUrl": format!("http://{address}"), "username": "u", "password": "p"});
-        for member in ["address", "topic", "subject", "table"] {
-            members[member] = json!("a");
+        let mut fields = json!({"url": url.replace('@', &address), "serviceUrl": format!("http://{address}"), "username": "u", "password": "p"});
+        for field in ["address", "topic", "subject", "table"] {
+            fields[field] = json!("a");
         }
-        let failure = failure_of(&sinks, &destination(kind, members), None).await;
+        let failure = failure_of(&sinks, &destination(kind, fields), None).await;
         assert!(
             failure.reason.contains(cause) && failure.reason.len() < 20_000,
             "{kind:?}: {:.300}",
@@ -134,7 +134,7 @@ async fn an_answer_without_an_end_fails_the_endpoint_with_a_reason() {
 }
 
 #[tokio::test]
-async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
+async fn the_sink_falls_back_to_mqtt_3_1_1() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!(
         "mqtt://{}?client_id=hub-{{partition}}",
@@ -142,15 +142,15 @@ async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
     );
     let broker = async {
         let mut packets = Vec::new();
-        for answers in [
+        for responses in [
             &[b"\x20\x02\0\x01"][..],
             &[b"\x20\x02\0\0", b"\x40\x02\0\x01"],
         ] {
             let (mut stream, _) = listener.accept().await.unwrap();
-            for answer in answers {
+            for response in responses {
                 let mut packet = vec![0; usize::from(stream.read_u16().await.unwrap() & 0x7F)];
                 stream.read_exact(&mut packet).await.unwrap();
-                stream.write_all(*answer).await.unwrap();
+                stream.write_all(*response).await.unwrap();
                 packets.push(packet);
             }
         }
@@ -177,14 +177,14 @@ async fn a_broker_without_mqtt_5_is_spoken_to_in_3_1_1() {
 }
 
 #[tokio::test]
-async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
+async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let service = format!("http://{}", listener.local_addr().unwrap());
-    let begun =
+    let initiate_response =
         "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";
     let store = async {
         for (method, status, body) in [
-            ("POST", 200, begun),
+            ("POST", 200, initiate_response),
             ("PUT", 503, ""),
             ("PUT", 200, ""),
             ("DELETE", 204, ""),
@@ -203,18 +203,18 @@ async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
                 ])
                 .await
                 .unwrap();
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 {status} X\r\netag: e\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
                 body.len()
             );
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
         }
     };
     let hub = async {
-        let members =
+        let fields =
             json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
         let sinks = Sinks::new(RoutingConfig::default());
-        let to = destination(EndpointKind::Objects, members);
+        let to = destination(EndpointKind::Objects, fields);
         let mut sink = sinks.connect(&to).await.unwrap();
         let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
         sink.send(&page, Timestamp(0)).await.unwrap();
@@ -224,7 +224,7 @@ async fn a_part_is_tried_again_and_an_upload_that_is_given_up_is_aborted() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_is_named_as_such() {
+async fn the_error_explains_that_the_server_has_no_tls() {
     let address = server(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), b"").await;
     let sinks = Sinks::new(RoutingConfig::default());
     for (kind, scheme) in [(EndpointKind::Http, "https"), (EndpointKind::Mqtt, "mqtts")] {

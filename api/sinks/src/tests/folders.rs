@@ -1,4 +1,4 @@
-//! Files in a folder: none is replaced, and none is written into another hub's.
+//! Folder endpoints never replace a file or write into another hub's folder.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn sinks(root: &Path) -> Sinks {
     })
 }
 
-/// Writes each page as the route worker does, and returns the name that the file has got.
+/// Writes each page as the route worker does, and returns the final file name.
 async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
     let mut to = destination(
         EndpointKind::Objects,
@@ -34,7 +34,7 @@ async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
 }
 
 #[tokio::test]
-async fn a_file_is_never_replaced_and_a_repeat_makes_no_second_one() {
+async fn a_file_is_never_replaced_and_a_retry_creates_no_duplicate() {
     for encoding in ["JSON", "Avro", "AvroDeflate"] {
         let root = tempfile::tempdir().unwrap();
         let read =
@@ -58,7 +58,7 @@ async fn a_file_is_never_replaced_and_a_repeat_makes_no_second_one() {
 }
 
 #[tokio::test]
-async fn a_json_line_keeps_digits_and_is_one_line_that_every_reader_takes() {
+async fn a_json_record_preserves_digits_and_is_one_valid_line() {
     let root = tempfile::tempdir().unwrap();
     let bodies = [
         "{\r\n\"n\": 12345678901234567890123}",
@@ -107,7 +107,7 @@ async fn a_confined_hub_writes_only_into_its_own_folder() {
     assert!(may_write(1, true).await && may_write(1, true).await);
     assert!(!may_write(2, true).await && may_write(2, false).await && may_write(1, true).await);
 
-    println!("a folder without a mark is somebody else's, unless an older endpoint has written it");
+    println!("a non-empty folder without an owner file can be claimed only without enforcement");
     fs::remove_file(root.path().join("hub.example/.roost-hub")).unwrap();
     assert!(!may_write(2, true).await && may_write(2, false).await && may_write(2, true).await);
 }

@@ -53,7 +53,7 @@ fn each_topic_is_a_series_except_in_the_legacy_format() {
 fn a_topic_is_kept_as_far_as_the_protocol_allows() {
     let mqtt = Template::parse("topic", Some("{topic}"), "/+#").unwrap();
     let nats = Template::parse("subject", Some("iot.{topic}"), ".*> ").unwrap();
-    for (topic, at_mqtt, at_nats) in [
+    for (topic, mqtt_topic, nats_subject) in [
         (
             "ü/$state/{source}",
             "ü/$state/{source}",
@@ -62,8 +62,8 @@ fn a_topic_is_kept_as_far_as_the_protocol_allows() {
         ("/v1.0/a b", "/v1.0/a b", "iot.-.v1%2E0.a%20b"),
         ("$SYS/\r\n", "%24SYS/%0D%0A", "iot.%24SYS.%0D%0A"),
     ] {
-        assert_eq!(mqtt.fill(&published(topic, "")), at_mqtt);
-        assert_eq!(nats.fill(&published(topic, "")), at_nats);
+        assert_eq!(mqtt.fill(&published(topic, "")), mqtt_topic);
+        assert_eq!(nats.fill(&published(topic, "")), nats_subject);
     }
     let forged = message("d", &[("mqtt-topic", "other")], "");
     assert_eq!(mqtt.fill(&forged), "devices/d/messages/events");

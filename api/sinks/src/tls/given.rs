@@ -15,7 +15,7 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 #[non_exhaustive]
 pub struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,
-    as_roots: Arc<WebPkiServerVerifier>,
+    chain_verifier: Arc<WebPkiServerVerifier>,
 }
 
 impl TrustedCertificates {
@@ -27,11 +27,11 @@ impl TrustedCertificates {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let as_roots =
+        let chain_verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
         Ok(Self {
             certificates,
-            as_roots,
+            chain_verifier,
         })
     }
 }
@@ -39,20 +39,24 @@ impl TrustedCertificates {
 impl ServerCertVerifier for TrustedCertificates {
     fn verify_server_cert(
         &self,
-        shown: &CertificateDer<'_>,
+        end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.certificates.iter().any(|given| given == shown) {
-            return self
-                .as_roots
-                .verify_server_cert(shown, intermediates, name, ocsp, now);
+        if !self.certificates.iter().any(|given| given == end_entity) {
+            return self.chain_verifier.verify_server_cert(
+                end_entity,
+                intermediates,
+                name,
+                ocsp,
+                now,
+            );
         }
         // `openssl req -x509` marks its certificate as a CA, which path validation rejects as a leaf.
-        check_time(shown, now)?;
-        verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;
+        check_validity_period(end_entity, now)?;
+        verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -62,7 +66,7 @@ impl ServerCertVerifier for TrustedCertificates {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.as_roots
+        self.chain_verifier
             .verify_tls12_signature(message, certificate, signature)
     }
 
@@ -72,29 +76,29 @@ impl ServerCertVerifier for TrustedCertificates {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.as_roots
+        self.chain_verifier
             .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.as_roots.supported_verify_schemes()
+        self.chain_verifier.supported_verify_schemes()
     }
 }
 
-fn check_time(certificate: &[u8], now: UnixTime) -> Result<(), CertificateError> {
+fn check_validity_period(certificate: &[u8], now: UnixTime) -> Result<(), CertificateError> {
     let facts = CertificateFacts::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    let at = |time: Timestamp| {
+    let to_unix_time = |time: Timestamp| {
         UnixTime::since_unix_epoch(std::time::Duration::from_secs(time.as_secs()))
     };
     if now.as_secs() < facts.not_before.as_secs() {
-        let not_before = at(facts.not_before);
+        let not_before = to_unix_time(facts.not_before);
         return Err(CertificateError::NotValidYetContext {
             time: now,
             not_before,
         });
     }
     if now.as_secs() > facts.not_after.as_secs() {
-        let not_after = at(facts.not_after);
+        let not_after = to_unix_time(facts.not_after);
         return Err(CertificateError::ExpiredContext {
             time: now,
             not_after,

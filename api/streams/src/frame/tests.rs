@@ -17,7 +17,7 @@ fn unmasked(first: u8, payload: &[u8]) -> Vec<u8> {
     [&frame[..], payload].concat()
 }
 
-/// The relayed frames with their payload bytes, and the other items, when `input` arrives in pieces of `step` bytes.
+/// Decodes `input` in chunks of `step` bytes. Returns the data frames, their payload size, and the control frames.
 fn decode_all(input: &[u8], step: usize) -> Result<(Vec<u8>, u32, Vec<Decoded>), Violation> {
     let mut decoder = Decoder::default();
     let mut found = (Vec::new(), 0, Vec::new());
@@ -78,7 +78,7 @@ fn a_long_frame_is_relayed_in_fragments() {
 }
 
 #[test]
-fn a_violation_is_named() {
+fn a_protocol_violation_reports_its_cause() {
     let interleaved = [masked(TEXT, b"a"), masked(FIN | TEXT, b"b")].concat();
     for (input, violation) in [
         (b"GET / HTTP/1.1".to_vec(), "reserved bit"),

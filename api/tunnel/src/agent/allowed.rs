@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_alone_is_local_and_its_own_name() {
+    fn the_host_defaults_to_loopback_and_the_name_to_the_entry() {
         for (text, full) in [
             ("22", "22=127.0.0.1:22"),
             ("web=80", "web=127.0.0.1:80"),
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn other_entries_are_refused() {
+    fn invalid_entries_are_rejected() {
         for text in [
             "",
             "ssh",

@@ -35,7 +35,7 @@ impl StreamRequest {
         })
     }
 
-    pub(super) fn answer_topic(&self, is_accepted: bool, multiplex: Option<u8>) -> String {
+    pub(super) fn response_topic(&self, is_accepted: bool, multiplex: Option<u8>) -> String {
         let status = if is_accepted { 200 } else { 400 };
         let topic = format!("$iothub/streams/res/{status}/?$rid={}", self.id);
         match multiplex {

@@ -1,4 +1,4 @@
-//! Joins the connections of one stream to their targets.
+//! Forwards the connections of one stream to their targets.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::websocket::WebSocket;
 use crate::{local, plain};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long targets may take to read what arrived before the tunnel ended.
+/// How long targets may take to read the data received before the tunnel ended.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The status and message with which a connection is refused.
@@ -26,7 +26,7 @@ type Refusal = (Status, String);
 /// Serves the stream of `roost tunnel`.
 pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str) {
     tracing::info!(stream = id, "tunnel opened");
-    let ending = socket.ending();
+    let close_state = socket.close_state();
     let allowed = Arc::<[Allowed]>::from(allowed);
     let mut multiplexer = mux::multiplexer(socket, Mode::Server);
     let slots = Arc::new(Semaphore::new(MAX_AGENT_CONNECTIONS));
@@ -42,8 +42,8 @@ pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str
         ));
     }
     drop(multiplexer);
-    ending.set_lost();
-    if let Some(ended) = ending.error() {
+    close_state.set_lost();
+    if let Some(ended) = close_state.error() {
         tracing::info!(stream = id, "{ended}");
     }
     let _ = timeout(DRAIN_TIMEOUT, connections.join_all()).await;
@@ -109,8 +109,8 @@ async fn connection(
 
 async fn connect(target: &Allowed, id: &str) -> Result<TcpStream, Refusal> {
     let address = &target.address;
-    let cannot =
-        |why: &dyn std::fmt::Display| format!("the device cannot connect to {address}: {why}");
+    let connect_error =
+        |cause: &dyn std::fmt::Display| format!("the device cannot connect to {address}: {cause}");
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(socket)) => {
             tracing::info!(
@@ -123,7 +123,7 @@ async fn connect(target: &Allowed, id: &str) -> Result<TcpStream, Refusal> {
             local::reset_on_close(&socket);
             Ok(socket)
         }
-        Ok(Err(error)) => Err((Status::Unreachable, cannot(&error))),
-        Err(_) => Err((Status::TimedOut, cannot(&"timed out"))),
+        Ok(Err(error)) => Err((Status::Unreachable, connect_error(&error))),
+        Err(_) => Err((Status::TimedOut, connect_error(&"timed out"))),
     }
 }

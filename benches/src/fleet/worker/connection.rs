@@ -1,4 +1,4 @@
-//! One connection of a slot, whatever its protocol: where it goes, its credential, and how it is counted.
+//! The protocol-independent state of a connection: its node, credential and statistics.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::fleet::protocol::Temporary;
 /// Longer than any run.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 /// One in this many connections never uses the temporary credential.
-const BYSTANDER_SHARE: usize = 10;
+const BYSTANDER_INTERVAL: usize = 10;
 
 #[derive(Debug)]
 pub(super) struct Connection<'a> {
@@ -31,17 +31,17 @@ pub(super) struct Policy {
 }
 
 impl<'a> Connection<'a> {
-    /// The first attempts of all slots are spread over the nodes, and so are the later ones of each node's slots.
+    /// Selects a node, so that both initial connections and reconnects from a failed node are spread evenly.
     pub(super) fn new(
         shared: &'a Shared,
         slot: usize,
         attempt: usize,
         ramp: Option<SemaphorePermit<'a>>,
     ) -> Self {
-        let orders = shared.orders();
+        let settings = shared.settings();
         let number = shared.number(slot);
         let count = shared.nodes.len();
-        let nodes = Vec::from_iter((0..count).filter(|node| orders.avoided != Some(*node)));
+        let nodes = Vec::from_iter((0..count).filter(|node| settings.avoided != Some(*node)));
         let turn = if ramp.is_some() || attempt == 0 {
             shared.assignment.first_turn.unwrap_or(number)
         } else {
@@ -50,9 +50,9 @@ impl<'a> Connection<'a> {
         shared.states[slot].set(SlotState {
             node: nodes[turn % nodes.len()],
             has_temporary: shared.assignment.temporary.is_some()
-                && orders.disturbance == 0
-                && !number.is_multiple_of(BYSTANDER_SHARE),
-            disturbance: orders.disturbance,
+                && settings.disturbance == 0
+                && !number.is_multiple_of(BYSTANDER_INTERVAL),
+            disturbance: settings.disturbance,
             ..SlotState::default()
         });
         Self { shared, slot, ramp }
@@ -78,7 +78,7 @@ impl<'a> Connection<'a> {
             .filter(|_| self.state().has_temporary)
     }
 
-    /// The policy that will be deleted, if this connection is to use it, else `device`.
+    /// Returns the temporary policy if this connection uses it, and the `device` policy otherwise.
     pub(super) fn policy(&self) -> anyhow::Result<Policy> {
         let text: ConnectionString = match self.temporary() {
             Some(Temporary::Policy(text)) => text.parse()?,
@@ -119,15 +119,15 @@ impl<'a> Connection<'a> {
     }
 
     /// Counts a response. Records its latency only for bystanders.
-    pub(super) fn answered(&self, offer: &Offer, is_accepted: bool) {
+    pub(super) fn record_response(&self, offer: &Offer, is_accepted: bool) {
         let state = self.state();
-        let disturbance = self.shared.orders().disturbance;
-        let is_older = disturbance == 0 || state.disturbance < disturbance;
+        let disturbance = self.shared.settings().disturbance;
+        let predates_disturbance = disturbance == 0 || state.disturbance < disturbance;
         let mut counts = self.shared.counts();
         counts.acknowledged += u64::from(is_accepted);
         counts.refused += u64::from(!is_accepted);
-        if is_older && !self.shared.is_affected(state) {
-            counts.record_wait(offer.since.elapsed());
+        if predates_disturbance && !self.shared.is_affected(state) {
+            counts.record_latency(offer.since.elapsed());
         }
     }
 

@@ -22,13 +22,13 @@ use crate::fleet::protocol::Temporary;
 use frame::Frame;
 use links::Links;
 
-/// For TLS and SASL together.
+/// The combined timeout for the TLS and SASL handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
-/// Offers that leave in one write.
+/// The maximum number of messages per write.
 const BATCH: usize = 256;
 
-/// Connects, attaches the devices, and sends what is offered until the connection ends.
+/// Connects, attaches the devices, and sends a message for each [`Offer`] until the connection ends.
 pub(super) async fn serve(
     connection: &mut Connection<'_>,
     offers: &mut mpsc::Receiver<Offer>,
@@ -57,7 +57,7 @@ pub(super) async fn serve(
                         links.on_frame(&body)?;
                     }
                 }
-                // Readiness does not yield, so a busy socket would keep the thread.
+                // Readiness does not yield, so a busy socket would starve other tasks.
                 tokio::task::yield_now().await;
             }
             _ = offers.recv_many(&mut batch, BATCH) => batch.drain(..).for_each(|offer| links.send(offer)),
@@ -72,7 +72,7 @@ pub(super) async fn serve(
     }
 }
 
-/// SASL PLAIN with a policy's key, or with its token where that is to expire.
+/// Authenticates with SASL PLAIN, using a policy's key, or a token if the scenario tests expiry.
 async fn authenticate(
     connection: &Connection<'_>,
     socket: &mut TlsSocket,

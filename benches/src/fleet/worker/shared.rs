@@ -1,4 +1,4 @@
-//! What the tasks of a worker share. A *slot* is one gateway or one device with a socket of its own.
+//! The state shared by a worker's tasks. A *slot* is one gateway or one device with a socket of its own.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::ops::Range;
@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::cluster::KEY;
 use crate::fleet::protocol::{
-    Affected, Assignment, Counts, GATEWAY_SIZE, Gauges, Orders, Report, Role,
+    Affected, Assignment, Counts, GATEWAY_SIZE, Gauges, Report, Role, Settings,
 };
 use crate::publish::payload;
 use crate::targets::Targets;
@@ -35,20 +35,20 @@ pub(super) struct Shared {
     pub(super) payload: Vec<u8>,
     pub(super) ramp: Semaphore,
     pub(super) states: Vec<Cell<SlotState>>,
-    orders: Cell<Orders>,
+    settings: Cell<Settings>,
     avoided: watch::Sender<Option<usize>>,
     counts: RefCell<Counts>,
-    /// Each offer holds a clone.
+    /// Each [`Offer`] holds a clone, so the reference count tracks the number in flight.
     offers: Rc<()>,
 }
 
-/// A slot's present connection.
+/// The state of a slot's current connection.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct SlotState {
     pub(super) node: usize,
     pub(super) attached: usize,
     pub(super) has_temporary: bool,
-    /// The last disturbance before it was made.
+    /// The disturbance counter when the connection was opened.
     pub(super) disturbance: u32,
     /// Whether a visitor is connecting.
     pub(super) is_busy: bool,
@@ -67,7 +67,7 @@ impl Shared {
         let addresses = file.nodes.iter().map(DevNode::mqtt_address).collect();
         Targets::new(addresses).map_err(|error| anyhow!(error))?;
         let mut tls = Arc::unwrap_or_clone(Trust::from_pem(&file.trust()?)?.config());
-        // Devices do not share their tickets.
+        // Real devices do not share TLS session tickets.
         tls.resumption = Resumption::disabled();
         let (slots, ramp) = match assignment.role {
             Role::Gateways => (
@@ -83,7 +83,7 @@ impl Shared {
             payload: payload(assignment.message_size),
             ramp: Semaphore::new(ramp),
             states: vec![Cell::default(); slots],
-            orders: Cell::default(),
+            settings: Cell::default(),
             avoided: watch::Sender::new(None),
             counts: RefCell::default(),
             offers: Rc::new(()),
@@ -114,13 +114,13 @@ impl Shared {
         first..self.assignment.devices.end.min(first + self.slot_size())
     }
 
-    pub(super) fn orders(&self) -> Orders {
-        self.orders.get()
+    pub(super) fn settings(&self) -> Settings {
+        self.settings.get()
     }
 
-    pub(super) fn obey(&self, orders: Orders) {
-        if self.orders.replace(orders).avoided != orders.avoided {
-            self.avoided.send_replace(orders.avoided);
+    pub(super) fn apply_settings(&self, settings: Settings) {
+        if self.settings.replace(settings).avoided != settings.avoided {
+            self.avoided.send_replace(settings.avoided);
         }
     }
 
@@ -133,9 +133,9 @@ impl Shared {
             .await;
     }
 
-    /// Whether the present disturbance may end a connection.
+    /// Returns whether the current disturbance may end a connection.
     pub(super) fn is_affected(&self, state: SlotState) -> bool {
-        match self.orders().affected {
+        match self.settings().affected {
             Affected::Nobody => false,
             Affected::Node(node) => state.node == node,
             Affected::Temporary => state.has_temporary,
@@ -167,15 +167,15 @@ impl Shared {
     }
 
     pub(super) fn report(&self) -> Report {
-        let orders = self.orders();
+        let settings = self.settings();
         let mut gauges = Gauges {
-            sequence: orders.sequence,
+            sequence: settings.sequence,
             in_flight: self.in_flight(),
             ..Gauges::default()
         };
         for state in self.states.iter().map(Cell::get) {
             gauges.attached += state.attached;
-            if state.disturbance < orders.disturbance && self.is_affected(state) {
+            if state.disturbance < settings.disturbance && self.is_affected(state) {
                 gauges.affected += state.attached;
             }
         }

@@ -18,56 +18,56 @@ use super::shared::{Offer, Shared, SlotState};
 use crate::cluster::device_name;
 use crate::fleet::protocol::Temporary;
 
-/// Unacknowledged messages of a device.
+/// The maximum number of unacknowledged messages per device.
 const WINDOW: usize = 16;
 /// Matches the C SDK.
 const KEEP_ALIVE_SECONDS: u16 = 240;
 /// How long a device waits for CONNACK, and for its twin.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a visitor waits for CONNACK.
 const VISIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Connects, and sends what is offered until the connection ends.
+/// Connects, and sends a message for each [`Offer`] until the connection ends.
 pub(super) async fn serve(
     connection: &mut Connection<'_>,
     offers: &mut mpsc::Receiver<Offer>,
 ) -> anyhow::Result<Infallible> {
     let shared = connection.shared;
-    let (client, identity) = Box::pin(connect(connection, ANSWER_TIMEOUT)).await?;
+    let (client, identity) = Box::pin(connect(connection, RESPONSE_TIMEOUT)).await?;
     if shared.assignment.reads_twins {
-        timeout(ANSWER_TIMEOUT, read_twin(&client))
+        timeout(RESPONSE_TIMEOUT, read_twin(&client))
             .await
-            .context("no twin in time")??;
+            .context("the twin read timed out")??;
     }
     connection.device_attached();
     let topic = azure::telemetry_topic(&identity, &[]);
-    let mut unanswered = FuturesUnordered::new();
+    let mut pending = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some(offer) = offers.recv(), if unanswered.len() < WINDOW => {
+            Some(offer) = offers.recv(), if pending.len() < WINDOW => {
                 let ack = client.publish(&topic, &shared.payload, QoS::AtLeastOnce).await?;
-                unanswered.push(async move { ack.await.map(|()| offer) });
+                pending.push(async move { ack.await.map(|()| offer) });
             }
-            Some(offer) = unanswered.next() => connection.answered(&offer?, true),
+            Some(offer) = pending.next() => connection.record_response(&offer?, true),
             ended = client.closed() => bail!("the connection has ended: {ended}"),
         }
     }
 }
 
-/// Connects and leaves whenever it is asked to.
+/// Connects and disconnects once for each [`Offer`].
 pub(super) async fn visit(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Receiver<Offer>) {
     while let Some(offer) = offers.recv().await {
         let connection = Connection::new(&shared, slot, 0, None);
-        let mark = |is_busy| shared.states[slot].update(|state| SlotState { is_busy, ..state });
-        mark(true);
+        let set_busy = |is_busy| shared.states[slot].update(|state| SlotState { is_busy, ..state });
+        set_busy(true);
         let connected = Box::pin(connect(&connection, VISIT_TIMEOUT)).await;
-        connection.answered(&offer, connected.is_ok());
+        connection.record_response(&offer, connected.is_ok());
         drop(offer);
         match connected {
             Ok((client, _)) => client.disconnect().await,
             Err(error) => shared.counts().record_reason(&error.to_string()),
         }
-        mark(false);
+        set_busy(false);
     }
 }
 
@@ -113,12 +113,12 @@ async fn read_twin(client: &Client) -> anyhow::Result<()> {
         .publish("$iothub/twin/GET/?$rid=1", &[], QoS::AtMostOnce)
         .await?
         .await?;
-    let answer = client
+    let response = client
         .next_message()
         .await
         .context("the connection has ended before the twin came")?;
     ensure!(
-        answer.topic.starts_with("$iothub/twin/res/200/"),
+        response.topic.starts_with("$iothub/twin/res/200/"),
         "the twin read is refused"
     );
     Ok(())

@@ -10,8 +10,8 @@ use rustls::{ClientConfig, ClientConnection};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// Reads of the socket before other tasks have their turn.
-const READS_AT_ONCE: usize = 16;
+/// Limits consecutive reads, so that other tasks can run.
+const MAX_READS_PER_CALL: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct TlsSocket {
@@ -36,7 +36,7 @@ impl TlsSocket {
         })
     }
 
-    /// Waits until there may be something to receive, or room for what could not be sent.
+    /// Waits until the socket is readable, or writable if output is pending.
     pub(super) async fn ready(&self) -> io::Result<()> {
         let interest = if self.tls.wants_write() {
             Interest::READABLE | Interest::WRITABLE
@@ -46,7 +46,7 @@ impl TlsSocket {
         self.socket.0.ready(interest).await.map(drop)
     }
 
-    /// Takes from `output` what the socket has room for.
+    /// Writes as much of `output` as possible without blocking.
     pub(super) fn send(&mut self, output: &mut BytesMut) -> io::Result<()> {
         loop {
             output.advance(self.tls.writer().write(&output[..])?);
@@ -63,7 +63,7 @@ impl TlsSocket {
     /// Appends received data to `input`. Reports EOF only when no data precedes it.
     pub(super) fn receive(&mut self, input: &mut BytesMut) -> anyhow::Result<()> {
         let before = input.len();
-        for _ in 0..READS_AT_ONCE {
+        for _ in 0..MAX_READS_PER_CALL {
             match self.tls.read_tls(&mut self.socket) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Ok(0) if input.len() > before => break,

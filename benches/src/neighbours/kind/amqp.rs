@@ -14,7 +14,7 @@ use tokio::task::block_in_place;
 
 use self::batches::{attach_senders, detach_links, put_tokens, receive_unsettled, send_copies};
 use crate::neighbours::fleet::name;
-use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
 const DEVICES: usize = 1_000;
@@ -24,9 +24,9 @@ const DETACHES: usize = 10_000;
 /// Messages that each device leaves unsettled.
 const UNSETTLED: u32 = 20;
 /// A peer's link from `$cbs`.
-const CBS_ANSWERS: u32 = 1;
+const CBS_RESPONSES: u32 = 1;
 /// The first free handle; those before it belong to `$cbs`.
-const FIRST: u32 = 10;
+const FIRST_HANDLE: u32 = 10;
 const COMMANDS: &str = "/messages/devicebound";
 
 /// A request that blocks its thread.
@@ -39,7 +39,7 @@ impl<F> fmt::Debug for Blocking<F> {
 }
 
 impl<F: FnMut() -> anyhow::Result<()> + Send> Request for Blocking<F> {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async { block_in_place(&mut self.0) })
     }
 }
@@ -48,10 +48,10 @@ impl<F: FnMut() -> anyhow::Result<()> + Send> Request for Blocking<F> {
 pub(super) fn gateway(node: &Node, size: Size) -> impl Request + use<> {
     let node = node.clone();
     let addresses = device_addresses(size, "events");
-    Blocking(move || attach_senders(&mut node.peer()?, FIRST, &addresses))
+    Blocking(move || attach_senders(&mut node.peer()?, FIRST_HANDLE, &addresses))
 }
 
-/// A new connection with many tokens, and as many links that only the oldest token is for.
+/// A new connection with many tokens, and as many links that only the oldest token authorizes.
 pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
     let request = |number| token_request(node, &[&format!("%{number:0100}")]);
     let requests: Vec<Bytes> = (0..size.of(TOKENS)).map(request).collect();
@@ -60,29 +60,35 @@ pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
     Blocking(move || {
         let mut peer = node.peer()?;
         put_tokens(&mut peer, &requests)?;
-        attach_senders(&mut peer, FIRST, &addresses)
+        attach_senders(&mut peer, FIRST_HANDLE, &addresses)
     })
 }
 
-/// The token with which all devices of a connection have attached, put again and again; blocks.
+/// Prepares repeated renewals of the token that all devices of a connection use. Blocks the thread.
 pub(super) fn renewal(node: &Node, size: Size) -> anyhow::Result<impl Request + use<>> {
     let mut peer = node.peer()?;
-    attach_senders(&mut peer, FIRST, &device_addresses(size, "events"))?;
+    attach_senders(&mut peer, FIRST_HANDLE, &device_addresses(size, "events"))?;
     // A long run needs more than the initial credit for responses.
-    peer.say(&frames::credit(CBS_ANSWERS, 0, u32::MAX))?;
+    peer.say(&frames::credit(CBS_RESPONSES, 0, u32::MAX))?;
     let requests = vec![token_request(node, &[]); size.of(RENEWALS)];
     Ok(Blocking(move || put_tokens(&mut peer, &requests)))
 }
 
-/// Links that attach and detach in a session whose devices settle nothing; blocks.
+/// Prepares attaching and detaching links in a session with many unsettled deliveries. Blocks the thread.
 pub(super) fn detach(node: &Node, size: Size) -> anyhow::Result<impl Request + use<>> {
     let queues = device_addresses(size, "devicebound");
     let commands: Vec<Bytes> = queues.iter().map(|queue| command(queue)).collect();
-    send_copies(&mut node.peer()?, FIRST, COMMANDS, &commands, UNSETTLED)?;
+    send_copies(
+        &mut node.peer()?,
+        FIRST_HANDLE,
+        COMMANDS,
+        &commands,
+        UNSETTLED,
+    )?;
     let mut peer = node.peer()?;
-    receive_unsettled(&mut peer, FIRST, &queues, UNSETTLED)?;
+    receive_unsettled(&mut peer, FIRST_HANDLE, &queues, UNSETTLED)?;
     let addresses = vec![COMMANDS.to_owned(); size.of(DETACHES)];
-    let first = FIRST + u32::try_from(queues.len())?;
+    let first = FIRST_HANDLE + u32::try_from(queues.len())?;
     let handles: Vec<u32> = (first..).take(addresses.len()).collect();
     Ok(Blocking(move || {
         attach_senders(&mut peer, first, &addresses)?;
@@ -96,7 +102,7 @@ fn device_addresses(size: Size, messages: &str) -> Vec<String> {
 }
 
 fn token_request(node: &Node, resource: &[&str]) -> Bytes {
-    frames::put_token(0, &node.owner.token(resource, from_now(PATIENCE * 12)))
+    frames::put_token(0, &node.owner.token(resource, from_now(TIMEOUT * 12)))
 }
 
 fn command(queue: &str) -> Bytes {

@@ -21,14 +21,14 @@ const DEVICE: &str = "longest-chain";
 /// Names per certificate, making it about 6 KB. Ten such certificates approach the TLS size limit.
 const NAMES: usize = 95;
 
-/// A new connection over MQTT each time.
+/// A request that opens and closes an MQTT connection.
 #[derive(Debug)]
 pub(super) struct Connect(ConnectOptions);
 
 pub(super) async fn connect(node: &Node, size: Size) -> anyhow::Result<Connect> {
-    let (own, key) = certificate()?;
-    let [thumbprint, _] = thumbprints(&own);
-    let mut chain = vec![own];
+    let (leaf, key) = certificate()?;
+    let [thumbprint, _] = thumbprints(&leaf);
+    let mut chain = vec![leaf];
     while chain.len() < size.of(MAX_CHAIN_CERTIFICATES) {
         chain.push(certificate()?.0);
     }
@@ -43,11 +43,11 @@ pub(super) async fn connect(node: &Node, size: Size) -> anyhow::Result<Connect> 
         .crypto_provider()
         .key_provider
         .load_private_key(key)?;
-    let shown = SingleCertAndKey::from(CertifiedKey::new(chain, key));
-    config.client_auth_cert_resolver = Arc::new(shown);
+    let resolver = SingleCertAndKey::from(CertifiedKey::new(chain, key));
+    config.client_auth_cert_resolver = Arc::new(resolver);
     // A resumed session presents no certificates.
     config.resumption = Resumption::disabled();
-    Ok(Connect(node.certified(DEVICE, config)?))
+    Ok(Connect(node.certificate_options(DEVICE, config)?))
 }
 
 /// Returns a self-signed certificate and its key.
@@ -61,7 +61,7 @@ fn certificate() -> anyhow::Result<(CertificateDer<'static>, PrivateKeyDer<'stat
 }
 
 impl Request for Connect {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let client = Client::connect(self.0.clone()).await?;
             client.disconnect().await;

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use super::registry::section;
 use crate::neighbours::https::{Https, Sequence};
-use crate::neighbours::node::{BACKGROUND_WORK, Node};
+use crate::neighbours::node::{BACKGROUND_TIMEOUT, Node};
 use crate::neighbours::request::Size;
 
-/// Operations of a JSON Patch that fill a body, and the properties that they set.
+/// The number of JSON Patch operations in a maximum-size body, and of the properties that they set.
 const OPERATIONS: usize = 24_000;
 const PROPERTIES: usize = 3_000;
-/// Configurations of 1 MB that fill a hub's documents.
+/// The number of 1 MB configurations that fit in a hub's document storage.
 const CONFIGURATIONS: usize = 30;
 const ENROLLMENTS: usize = 1_000;
 const FILE_BYTES: usize = 128 << 20;
@@ -46,7 +46,7 @@ pub(super) fn configuration(node: &Node, size: Size) -> Sequence {
 }
 
 pub(super) async fn configuration_list(node: &Node, size: Size) -> anyhow::Result<Sequence> {
-    let body = large_configuration(Size::Whole).to_string();
+    let body = large_configuration(Size::Full).to_string();
     let mut cleanup = Vec::new();
     for number in 0..size.of(CONFIGURATIONS) {
         let path = format!("/configurations/listed-{number}");
@@ -68,8 +68,8 @@ pub(super) async fn explain(node: &Node, size: Size) -> anyhow::Result<Sequence>
     let request = |method| Https::new(node, method, "/configurations/explained");
     request(Method::PUT).json(&configuration).send().await?;
     let explain = Https::new(node, Method::GET, format!("/twins/{device}/configurations"));
-    let explain = explain.ending("\"isCurrent\":true");
-    until("the configuration", BACKGROUND_WORK, || explain.send()).await?;
+    let explain = explain.expect_in_tail("\"isCurrent\":true");
+    until("the configuration", BACKGROUND_TIMEOUT, || explain.send()).await?;
     Ok(Sequence {
         steps: vec![explain],
         cleanup: vec![request(Method::DELETE)],
@@ -85,7 +85,7 @@ pub(super) fn enrollments(node: &Node, size: Size) -> Sequence {
         let request = Https::new(node, Method::POST, "/enrollments");
         request
             .json(&json!({"mode": mode, "enrollments": all}))
-            .ending("\"isSuccessful\":true")
+            .expect_in_tail("\"isSuccessful\":true")
     };
     let list =
         Https::new(node, Method::POST, "/enrollments/query").header("x-ms-max-item-count", "1000");

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::documents::large_configuration;
 use super::registry::section;
 use crate::neighbours::https::Https;
-use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
 /// Lines of 1 MB that fill `configurations.txt`.
@@ -43,7 +43,7 @@ pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Job> {
 
 /// An import that writes one configuration repeatedly, and then deletes it.
 pub(super) async fn import(node: &Node, size: Size) -> anyhow::Result<Job> {
-    let mut line = large_configuration(Size::Whole);
+    let mut line = large_configuration(Size::Full);
     line["id"] = "imported".into();
     let lines =
         format!("{line}\n").repeat(size.of(LINES)) + r#"{"id":"imported","importMode":"delete"}"#;
@@ -83,10 +83,10 @@ impl Job {
 }
 
 impl Request for Job {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let path = self.create().await?;
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             loop {
                 let job: Value = self.client.call(Method::GET, &path, None).await?;
                 let status = job["status"].as_str().unwrap_or_default();

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::task::block_in_place;
 
 use crate::neighbours::https::Https;
-use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
 const NAME: &str = "neighbours";
@@ -89,7 +89,7 @@ pub(super) async fn sas_reads(node: &Node, size: Size) -> anyhow::Result<Reads> 
     node.device(NAME).await?;
     Ok(Reads {
         client: node.owner.clone(),
-        authorization: node.owner.token(&[], from_now(PATIENCE * 12)),
+        authorization: node.owner.token(&[], from_now(TIMEOUT * 12)),
         count: size.of(READS),
         cleanup: Vec::new(),
     })
@@ -139,7 +139,7 @@ async fn serve(
     loop {
         let socket = listener.accept().await?.0.into_std()?;
         socket.set_nonblocking(false)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(&tls))?, socket);
         block_in_place(|| -> std::io::Result<()> {
             for line in BufReader::new(&mut stream).lines() {
@@ -169,7 +169,7 @@ impl Issuer {
     fn authorization(&self) -> anyhow::Result<String> {
         let groups = Vec::from_iter((0..self.groups).map(|number| format!("{number:036}")));
         let claims = json!({"iss": self.url, "aud": NAME, "sub": NAME, "groups": groups,
-            "exp": from_now(PATIENCE * 12).0 / 1000, "jti": rand::random::<u64>().to_string()});
+            "exp": from_now(TIMEOUT * 12).0 / 1000, "jti": rand::random::<u64>().to_string()});
         let parts = [json!({"alg": "ES256", "kid": NAME}), claims];
         let signed = parts
             .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
@@ -184,7 +184,7 @@ impl Issuer {
 }
 
 impl Request for Issuer {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async { read_twin(&self.client, &self.authorization()?).await })
     }
 
@@ -194,7 +194,7 @@ impl Request for Issuer {
 }
 
 impl Request for Reads {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             for _ in 0..self.count {
                 read_twin(&self.client, &self.authorization).await?;

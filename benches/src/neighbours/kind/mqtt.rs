@@ -1,4 +1,4 @@
-//! What devices ask for over MQTT besides telemetry.
+//! Maximum-size MQTT subscriptions and twin updates.
 
 use anyhow::{Context, ensure};
 use futures::future::BoxFuture;
@@ -9,10 +9,10 @@ use super::registry::section;
 use crate::neighbours::node::Node;
 use crate::neighbours::request::{Request, Size};
 
-/// Filters that a packet may have.
+/// The maximum number of filters per packet.
 const FILTERS: usize = 100;
-/// Bytes of a filter: all of them together fill a packet.
-const FILTER: usize = 1_300;
+/// The filter length at which [`FILTERS`] filters fill a packet.
+const FILTER_BYTES: usize = 1_300;
 
 const REPORT: &str = "$iothub/twin/PATCH/properties/reported/?$rid=1";
 
@@ -32,7 +32,7 @@ pub(super) struct Report {
 
 pub(super) async fn subscribe(node: &Node, size: Size) -> anyhow::Result<Subscribe> {
     let device = node.device("longest-subscribe").await?;
-    let filter = |number| format!("{}{number}/#", "x".repeat(FILTER));
+    let filter = |number| format!("{}{number}/#", "x".repeat(FILTER_BYTES));
     Ok(Subscribe {
         client: node.client(&device).await?,
         filters: (0..size.of(FILTERS)).map(filter).collect(),
@@ -42,40 +42,44 @@ pub(super) async fn subscribe(node: &Node, size: Size) -> anyhow::Result<Subscri
 pub(super) async fn report(node: &Node, size: Size) -> anyhow::Result<Report> {
     let device = node.device("longest-report").await?;
     let client = node.client(&device).await?;
-    let answers = ("$iothub/twin/res/#", QoS::AtMostOnce);
-    let granted = client.subscribe(&[answers]).await?;
+    let responses = ("$iothub/twin/res/#", QoS::AtMostOnce);
+    let granted = client.subscribe(&[responses]).await?;
     ensure!(
         granted.iter().all(Option::is_some),
-        "no answers are granted"
+        "the subscription to twin responses was refused"
     );
-    let most = Limits::default().max_reported_bytes;
-    let patch = section(size.of(most)).to_string();
+    let max = Limits::default().max_reported_bytes;
+    let patch = section(size.of(max)).to_string();
     Ok(Report { client, patch })
 }
 
 impl Request for Subscribe {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let filters = self.filters.iter();
             let filters: Vec<_> = filters
-                .map(|one| (one.as_str(), QoS::AtLeastOnce))
+                .map(|filter| (filter.as_str(), QoS::AtLeastOnce))
                 .collect();
             let granted = self.client.subscribe(&filters).await?;
-            ensure!(granted.len() == filters.len(), "{} answers", granted.len());
+            ensure!(
+                granted.len() == filters.len(),
+                "{} return codes",
+                granted.len()
+            );
             Ok(())
         })
     }
 }
 
 impl Request for Report {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let patch = self.patch.as_bytes();
             drop(self.client.publish(REPORT, patch, QoS::AtMostOnce).await?);
-            let answer = self.client.next_message().await;
-            let answer = answer.context("the connection has ended")?;
-            let is_taken = answer.topic.starts_with("$iothub/twin/res/204/");
-            ensure!(is_taken, "{}", answer.topic);
+            let response = self.client.next_message().await;
+            let response = response.context("the connection has ended")?;
+            let is_accepted = response.topic.starts_with("$iothub/twin/res/204/");
+            ensure!(is_accepted, "{}", response.topic);
             Ok(())
         })
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::task::block_in_place;
 
 use crate::neighbours::https::{Https, Sequence};
-use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
 const DEVICE: &str = "plain";
@@ -63,7 +63,10 @@ pub(super) async fn retained(node: &Node, size: Size) -> anyhow::Result<Https> {
     let options = login(node).await?;
     let count = size.of(RETAINED);
     block_in_place(|| publish_retained(options, count))?;
-    Ok(Https::new(node, Method::GET, format!("/messages/retained?max={count}")).ending("aaaa"))
+    Ok(
+        Https::new(node, Method::GET, format!("/messages/retained?max={count}"))
+            .expect_in_tail("aaaa"),
+    )
 }
 
 async fn login(node: &Node) -> anyhow::Result<ConnectOptions> {
@@ -89,7 +92,7 @@ fn publish_retained(options: ConnectOptions, count: usize) -> anyhow::Result<()>
     const CONNECT_HEADER: &[u8] = b"\x00\x04MQTT\x04\xc2\x00\x00";
     let tls = options.tls.context("the node has no TLS")?;
     let socket = TcpStream::connect(&options.address)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
     let mut stream = StreamOwned::new(ClientConnection::new(tls.config, tls.server_name)?, socket);
     let names = [DEVICE, DEVICE, PASSWORD].map(string).concat();
     stream.write_all(&packet(
@@ -132,7 +135,7 @@ fn packet(first_byte: u8, body: &[u8]) -> Vec<u8> {
 }
 
 impl Request for Subscriptions {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let names = Vec::from_iter(self.filters.iter().map(String::as_str));
             let filters = Vec::from_iter(names.iter().map(|name| (*name, QoS::AtLeastOnce)));

@@ -7,17 +7,17 @@ use roost_model::limits::MAX_QUERY_CHARS;
 use serde_json::json;
 
 use super::registry::{self, FULL_TWIN};
-use crate::neighbours::fleet::{Fleet, NOWHERE};
+use crate::neighbours::fleet::{Fleet, UNUSED_NUMBER};
 use crate::neighbours::https::Https;
 use crate::neighbours::node::Node;
 use crate::neighbours::request::Size;
 
-/// Patterns of a query.
+/// The number of `LIKE` patterns per query.
 const PATTERNS: usize = 4;
 /// Characters that a value or comparison may take.
-const ROOM: usize = 40;
+const MAX_TERM_CHARS: usize = 40;
 
-fn ask(node: &Node, query: &str) -> Https {
+fn query_request(node: &Node, query: &str) -> Https {
     Https::new(node, Method::POST, "/devices/query")
         .header("x-ms-max-item-count", "1000")
         .json(&json!({ "query": query }))
@@ -25,20 +25,20 @@ fn ask(node: &Node, query: &str) -> Https {
 
 /// Builds patterns of repeated `piece` that almost match at every position: the strings contain no `b`.
 pub(super) fn like(node: &Node, size: Size, piece: &str) -> Https {
-    let texts = match size {
+    let property = match size {
         Size::Tenth => "short",
-        Size::Whole => "long",
+        Size::Full => "long",
     };
     let pattern = |length: usize| {
         let middle = piece.repeat(length / piece.len());
-        format!("properties.reported.{texts} LIKE '%{middle}b%'")
+        format!("properties.reported.{property} LIKE '%{middle}b%'")
     };
     let query = |length| {
         let patterns = vec![pattern(length); PATTERNS].join(" OR ");
         format!("SELECT deviceId FROM devices WHERE tags.texts = 1 AND ({patterns})")
     };
-    let room = size.of(MAX_QUERY_CHARS) - query(0).len();
-    ask(node, &query(room / PATTERNS))
+    let available = size.of(MAX_QUERY_CHARS) - query(0).len();
+    query_request(node, &query(available / PATTERNS))
 }
 
 /// Concatenates the output of `next` for successive numbers, up to the length limit.
@@ -48,57 +48,59 @@ fn fill(
     next: impl Fn(&mut String, u32) -> std::fmt::Result,
 ) -> String {
     let mut number = 0;
-    while query.len() + ROOM < size.of(MAX_QUERY_CHARS) && next(&mut query, number).is_ok() {
+    while query.len() + MAX_TERM_CHARS < size.of(MAX_QUERY_CHARS)
+        && next(&mut query, number).is_ok()
+    {
         number += 1;
     }
     query
 }
 
 pub(super) fn list(node: &Node, size: Size) -> Https {
-    let begin = "SELECT deviceId FROM devices WHERE tags.n IN [0".to_owned();
-    let query = fill(size, begin, |query, number| {
+    let prefix = "SELECT deviceId FROM devices WHERE tags.n IN [0".to_owned();
+    let query = fill(size, prefix, |query, number| {
         write!(query, ",{}", number + 1_000)
     });
-    ask(node, &format!("{query}]"))
+    query_request(node, &format!("{query}]"))
 }
 
-/// No index helps with it, and none of the comparisons is true.
+/// Builds a query that cannot use an index and whose comparisons are all false.
 pub(super) fn condition(node: &Node, size: Size) -> Https {
-    let begin = format!("SELECT deviceId FROM devices WHERE tags.n > {NOWHERE}");
-    let query = fill(size, begin, |query, number| {
-        write!(query, " OR tags.n > {}", NOWHERE + number)
+    let prefix = format!("SELECT deviceId FROM devices WHERE tags.n > {UNUSED_NUMBER}");
+    let query = fill(size, prefix, |query, number| {
+        write!(query, " OR tags.n > {}", UNUSED_NUMBER + number)
     });
-    ask(node, &query)
+    query_request(node, &query)
 }
 
 /// Excludes untagged devices, which would exceed the group limit by one.
 pub(super) fn groups(node: &Node, size: Size) -> Https {
     let path = match size {
         Size::Tenth => "tags.few",
-        Size::Whole => "tags.many",
+        Size::Full => "tags.many",
     };
     let columns = format!("{path}, COUNT() AS devices, AVG(tags.n) AS average");
-    ask(
+    query_request(
         node,
         &format!("SELECT {columns} FROM devices WHERE IS_DEFINED({path}) GROUP BY {path}"),
     )
 }
 
 pub(super) fn order(node: &Node, fleet: &Fleet, size: Size) -> Https {
-    let most = fleet.of(size);
+    let max = fleet.of(size);
     let query =
-        format!("SELECT * FROM devices WHERE tags.n < {most} ORDER BY tags.few, tags.n DESC");
-    ask(node, &query)
+        format!("SELECT * FROM devices WHERE tags.n < {max} ORDER BY tags.few, tags.n DESC");
+    query_request(node, &query)
 }
 
-/// One row that holds the same properties again and again.
+/// Builds a query for one row that repeats the same properties in each column.
 pub(super) async fn columns(node: &Node, size: Size) -> anyhow::Result<Https> {
-    registry::twin(node, Size::Whole).await?.send().await?;
-    // About as many as fit the longest row.
+    registry::twin(node, Size::Full).await?.send().await?;
+    // Ten columns approach the row size limit.
     let columns = (0..size.of(10)).map(|number| format!("properties AS c{number}"));
     let columns = columns.collect::<Vec<_>>().join(",");
     let query = format!("SELECT {columns} FROM devices WHERE deviceId = '{FULL_TWIN}'");
-    Ok(ask(node, &query))
+    Ok(query_request(node, &query))
 }
 
 #[cfg(test)]
@@ -108,8 +110,8 @@ mod tests {
     #[test]
     fn a_list_is_as_long_as_a_query_may_be() {
         let write_one = |query: &mut String, number: u32| write!(query, ",{number}");
-        let whole = fill(Size::Whole, String::new(), write_one);
-        assert!((MAX_QUERY_CHARS - ROOM..MAX_QUERY_CHARS).contains(&whole.len()));
+        let whole = fill(Size::Full, String::new(), write_one);
+        assert!((MAX_QUERY_CHARS - MAX_TERM_CHARS..MAX_QUERY_CHARS).contains(&whole.len()));
         let tenth = fill(Size::Tenth, String::new(), write_one);
         assert!(tenth.len() <= MAX_QUERY_CHARS / 10);
     }

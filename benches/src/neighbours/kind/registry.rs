@@ -9,12 +9,12 @@ use crate::neighbours::https::Https;
 use crate::neighbours::node::Node;
 use crate::neighbours::request::Size;
 
-/// What a property of [`section`] counts for: five characters and a boolean.
-const PROPERTY: usize = 5 + 4;
-/// Properties of an operation of a bulk call, of which 100 make 1 MiB.
+/// The size of one property of [`section`] under the twin limits: five characters and a boolean.
+const PROPERTY_BYTES: usize = 5 + 4;
+/// The number of properties per bulk operation, so that 100 operations total 1 MiB.
 const BULK_PROPERTIES: usize = 780;
 
-/// Twins that [`touch`] changes: a whole group of an import for each of four partitions.
+/// The number of twins that [`touch`] changes: one full import batch for each of four partitions.
 const FULL_TWINS: usize = 1000;
 
 /// The device whose twin [`twin`] fills.
@@ -22,7 +22,7 @@ pub(super) const FULL_TWIN: &str = "longest-twin";
 
 /// A section of a twin with as many properties as this many bytes allow.
 pub(super) fn section(bytes: usize) -> Value {
-    properties(bytes / PROPERTY)
+    properties(bytes / PROPERTY_BYTES)
 }
 
 fn properties(count: usize) -> Value {
@@ -41,7 +41,7 @@ pub(super) fn import(node: &Node, fleet: &Fleet, size: Size) -> Https {
 pub(super) fn faulty(node: &Node, fleet: &Fleet, size: Size) -> Https {
     let lines = "{}\n".repeat(fleet.of(size) * 10);
     let import = Https::new(node, Method::POST, "/admin/import").body(lines);
-    import.ending("\"complete\":true")
+    import.expect_in_tail("\"complete\":true")
 }
 
 pub(super) fn bulk(node: &Node, size: Size) -> Https {
@@ -50,8 +50,8 @@ pub(super) fn bulk(node: &Node, size: Size) -> Https {
         json!({ "id": format!("bulk-{number}"), "importMode": "createOrUpdate",
             "properties": { "desired": desired } })
     };
-    let most = Limits::default().max_bulk_operations as usize;
-    let operations: Vec<Value> = (0..size.of(most)).map(operation).collect();
+    let max = Limits::default().max_bulk_operations as usize;
+    let operations: Vec<Value> = (0..size.of(max)).map(operation).collect();
     Https::new(node, Method::POST, "/devices").json(&Value::Array(operations))
 }
 
@@ -65,14 +65,14 @@ pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Https> {
     Ok(Https::new(node, Method::PATCH, format!("/twins/{device}")).json(&patch))
 }
 
-/// Short lines whose cost lies in the twins that they change.
+/// Builds an import of small changes to maximum-size twins.
 pub(super) async fn touch(node: &Node, size: Size) -> anyhow::Result<Https> {
-    let import = |members: Value| {
-        let members = members.to_string();
-        let line = |number| format!("{{\"id\":\"full-{number}\",{}\n", &members[1..]);
+    let import = |fields: Value| {
+        let fields = fields.to_string();
+        let line = |number| format!("{{\"id\":\"full-{number}\",{}\n", &fields[1..]);
         let lines = (0..size.of(FULL_TWINS)).map(line).collect();
         let import = Https::new(node, Method::POST, "/admin/import").body(lines);
-        import.ending("\"complete\":true")
+        import.expect_in_tail("\"complete\":true")
     };
     let limits = Limits::default();
     let full = json!({

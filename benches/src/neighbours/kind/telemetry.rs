@@ -20,10 +20,10 @@ use crate::neighbours::node::{Node, TELEMETRY};
 use crate::neighbours::request::{Request, Size};
 
 /// Bytes of a property's name and value: `p0001` and `x`.
-const PROPERTY: usize = 6;
+const PROPERTY_BYTES: usize = 6;
 /// Bytes of a property in a topic, including separators.
-const PROPERTY_IN_TOPIC: usize = PROPERTY + 2;
-/// Properties of an AMQP message; names and values are about 8,000 values.
+const PROPERTY_IN_TOPIC: usize = PROPERTY_BYTES + 2;
+/// The number of properties per AMQP message. With their names, they encode as about 8,000 AMQP values.
 const AMQP_PROPERTIES: usize = 4_000;
 
 #[derive(Debug)]
@@ -34,15 +34,15 @@ pub(super) struct Publish {
 }
 
 #[derive(Debug)]
-pub(super) struct Sent {
+pub(super) struct AmqpMessage {
     peer: Peer,
     message: Bytes,
 }
 
 /// Returns a payload that fills the space left by the properties.
 fn payload(size: Size, properties: usize) -> Vec<u8> {
-    let most = size.of(Limits::default().max_message_bytes);
-    vec![b'x'; most - properties * PROPERTY]
+    let max = size.of(Limits::default().max_message_bytes);
+    vec![b'x'; max - properties * PROPERTY_BYTES]
 }
 
 pub(super) async fn batch(node: &Node, size: Size) -> anyhow::Result<Https> {
@@ -59,8 +59,8 @@ pub(super) async fn batch(node: &Node, size: Size) -> anyhow::Result<Https> {
 pub(super) async fn publish(node: &Node, size: Size) -> anyhow::Result<Publish> {
     let device = node.device("longest-publish").await?;
     let mut topic = device.topic(&[]);
-    let room = size.of(usize::from(u16::MAX)) - topic.len();
-    let properties = room / PROPERTY_IN_TOPIC;
+    let available = size.of(usize::from(u16::MAX)) - topic.len();
+    let properties = available / PROPERTY_IN_TOPIC;
     for number in 0..properties {
         write!(topic, "p{number:04}=x&")?;
     }
@@ -71,7 +71,7 @@ pub(super) async fn publish(node: &Node, size: Size) -> anyhow::Result<Publish> 
     })
 }
 
-pub(super) async fn message(node: &Node, size: Size) -> anyhow::Result<Sent> {
+pub(super) async fn message(node: &Node, size: Size) -> anyhow::Result<AmqpMessage> {
     let device = node.device("longest-message").await?;
     let count = size.of(AMQP_PROPERTIES);
     let properties = (0..count).fold(Map::new(), |map, number| {
@@ -81,14 +81,14 @@ pub(super) async fn message(node: &Node, size: Size) -> anyhow::Result<Sent> {
         application_properties: Some(properties),
         ..Message::data(payload(size, count))
     };
-    Ok(Sent {
+    Ok(AmqpMessage {
         peer: block_in_place(|| node.sender(&device))?,
         message: message.to_bytes(),
     })
 }
 
 impl Request for Publish {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let sent = self
                 .client
@@ -98,8 +98,8 @@ impl Request for Publish {
     }
 }
 
-impl Request for Sent {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+impl Request for AmqpMessage {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         Box::pin(async {
             let state = block_in_place(|| self.peer.send(TELEMETRY, 0, &self.message))?;
             ensure!(state == DeliveryState::Accepted, "{state:?}");

@@ -7,7 +7,7 @@ use roost_mqtt::client::{Client, QoS};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::neighbours::node::{Node, PATIENCE};
+use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
 const FRAMES: usize = 2048;
@@ -96,7 +96,7 @@ async fn connect(node: &Node, url: &str, token: &str) -> anyhow::Result<Upgraded
 }
 
 impl Request for Tunnel {
-    fn make(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
+    fn execute(&mut self) -> BoxFuture<'_, anyhow::Result<()>> {
         let frames = self.frames;
         let Self {
             service, device, ..
@@ -117,7 +117,7 @@ impl Request for Tunnel {
             Ok::<_, std::io::Error>(())
         };
         Box::pin(async move {
-            timeout(PATIENCE, futures::future::try_join(send, receive)).await??;
+            timeout(TIMEOUT, futures::future::try_join(send, receive)).await??;
             Ok(())
         })
     }

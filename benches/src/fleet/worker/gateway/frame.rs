@@ -15,7 +15,7 @@ pub(super) enum Frame {
     Sasl(Bytes),
 }
 
-/// Appends a frame whose body `write` makes.
+/// Appends a frame whose body is produced by `write`.
 pub(super) fn put(output: &mut BytesMut, kind: u8, write: impl FnOnce(&mut BytesMut)) {
     let start = output.len();
     output.put_slice(&[0, 0, 0, 0, 2, kind, 0, 0]);
@@ -36,7 +36,7 @@ pub(super) fn take(input: &mut BytesMut) -> anyhow::Result<Option<Frame>> {
         let offset = usize::from(offset) * 4;
         ensure!(
             (HEADER..=size).contains(&offset),
-            "the node has sent no frame"
+            "the node sent an invalid frame header"
         );
         if input.len() < size {
             break;

@@ -1,6 +1,6 @@
 //! The session of a gateway, without I/O: frames come in, and bytes collect in `output`.
 //!
-//! Device `n` has the handles `3n` for telemetry, and `3n + 1` and `3n + 2` for its twin if it reads that.
+//! Device `n` has the handles `3n` for telemetry, and `3n + 1` and `3n + 2` for its twin if twin reads are enabled.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -21,14 +21,14 @@ use crate::fleet::worker::shared::Offer;
 
 const LINKS_PER_DEVICE: u32 = 3;
 const TELEMETRY: u32 = 0;
-const TWIN_ANSWERS: u32 = 1;
+const TWIN_RESPONSES: u32 = 1;
 const TWIN_REQUESTS: u32 = 2;
 
 /// The wait before a refused link or twin read is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// No message is added while this many bytes wait for the socket.
 const MAX_OUTPUT: usize = 256 * 1024;
-/// Credit for the answers to twin reads.
+/// Credit for twin responses.
 const TWIN_CREDIT: u32 = 1_000;
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(super) struct Links<'c, 'a> {
     pub(super) output: BytesMut,
     connection: &'c mut Connection<'a>,
     devices: Vec<Device>,
-    /// Our handles by the hub's.
+    /// Maps remote link handles to local ones.
     handles: HashMap<u32, u32>,
     /// Messages by their delivery id, with the index of their device.
     unsettled: HashMap<u32, (usize, Offer)>,
@@ -117,7 +117,7 @@ impl<'c, 'a> Links<'c, 'a> {
         let name = device_name(self.connection.shared.devices(self.connection.slot).start + device);
         let (role, node, snd_settle_mode) = match kind {
             TELEMETRY => (Role::Sender, "messages/events", SenderSettleMode::Unsettled),
-            TWIN_ANSWERS => (Role::Receiver, "twin", SenderSettleMode::Settled),
+            TWIN_RESPONSES => (Role::Receiver, "twin", SenderSettleMode::Settled),
             _ => (Role::Sender, "twin", SenderSettleMode::Unsettled),
         };
         let attach = frames::attach(handle, role, &format!("/devices/{name}/{node}"));
@@ -143,7 +143,7 @@ impl<'c, 'a> Links<'c, 'a> {
         }
     }
 
-    /// The id of the delivery; none without credit or room in the session's window.
+    /// Queues a transfer and returns its delivery id, or `None` if there is no credit or the session window is full.
     fn transfer(&mut self, device: usize, kind: u32, message: &[u8]) -> Option<u32> {
         let link = &mut self.devices[device].links[kind as usize];
         let delivery = self.next_delivery;
@@ -163,7 +163,7 @@ impl<'c, 'a> Links<'c, 'a> {
         self.retries.front().map(|(at, _)| *at)
     }
 
-    /// Makes the retries that are due.
+    /// Runs the retries that are due.
     pub(super) fn retry(&mut self) {
         let now = Instant::now();
         while let Some(&(at, retry)) = self.retries.front()
@@ -216,7 +216,7 @@ impl<'c, 'a> Links<'c, 'a> {
         self.handles.insert(attach.handle, handle);
         let (device, kind) = split(handle);
         // A refusal has no source, and a detach follows.
-        if kind == TWIN_ANSWERS && attach.source.is_some() {
+        if kind == TWIN_RESPONSES && attach.source.is_some() {
             let next_outgoing_id = SequenceNo(self.next_delivery);
             self.put(&Flow {
                 next_outgoing_id,
@@ -241,7 +241,7 @@ impl<'c, 'a> Links<'c, 'a> {
         }
     }
 
-    /// Takes a device's next step towards being attached.
+    /// Requests the device's twin if needed, or marks the device as attached once it is ready.
     fn advance(&mut self, index: usize) {
         let device = &mut self.devices[index];
         let needs_twin = self.connection.shared.assignment.reads_twins && device.twin != Twin::Read;
@@ -258,11 +258,11 @@ impl<'c, 'a> Links<'c, 'a> {
         }
     }
 
-    fn on_twin(&mut self, handle: u32, answer: &Message) {
+    fn on_twin(&mut self, handle: u32, response: &Message) {
         let Some((device, _)) = self.handles.get(&handle).copied().map(split) else {
             return;
         };
-        let status = answer
+        let status = response
             .message_annotations
             .as_ref()
             .and_then(|all| all.get("status")?.as_integer());
@@ -283,7 +283,7 @@ impl<'c, 'a> Links<'c, 'a> {
         let is_accepted = matches!(disposition.state, Some(DeliveryState::Accepted));
         for delivery in disposition.first.0..=disposition.last.unwrap_or(disposition.first).0 {
             if let Some((_, offer)) = self.unsettled.remove(&delivery) {
-                self.connection.answered(&offer, is_accepted);
+                self.connection.record_response(&offer, is_accepted);
             }
         }
         if let Some(DeliveryState::Rejected(rejected)) = &disposition.state {
@@ -348,7 +348,7 @@ fn twin_request() -> Bytes {
 
 fn describe(error: Option<&AmqpError>) -> String {
     error.map_or_else(
-        || "no error is named".to_owned(),
+        || "no error given".to_owned(),
         |error| {
             format!(
                 "{} {}",

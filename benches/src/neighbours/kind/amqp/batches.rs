@@ -1,4 +1,4 @@
-//! Many frames of a kind, sent in batches that stay within the hub's credit. All of it blocks.
+//! Blocking helpers that send frames in batches, within the hub's credit.
 
 use anyhow::ensure;
 use bytes::Bytes;
@@ -27,7 +27,7 @@ pub(super) fn attach_senders(
         }
         peer.wire.flush()?;
         for _ in batch {
-            peer.await_said("credit", |said| match &said.performative {
+            peer.await_said("credit", |frame| match &frame.performative {
                 Performative::Flow(flow) => flow.handle.is_some_and(|handle| handle >= first),
                 _ => false,
             })?;
@@ -84,8 +84,8 @@ pub(super) fn put_tokens(peer: &mut Peer, requests: &[Bytes]) -> anyhow::Result<
         }
         peer.wire.flush()?;
         for _ in batch {
-            let answer = Message::decode(&peer.await_said("an answer", is_transfer)?.payload)?;
-            let properties = answer.application_properties.unwrap_or_default();
+            let response = Message::decode(&peer.await_said("a response", is_transfer)?.payload)?;
+            let properties = response.application_properties.unwrap_or_default();
             let is_accepted = properties.get("status-code") == Some(&Value::Int(200));
             ensure!(is_accepted, "a token is refused: {properties:?}");
         }
@@ -93,7 +93,8 @@ pub(super) fn put_tokens(peer: &mut Peer, requests: &[Bytes]) -> anyhow::Result<
     Ok(())
 }
 
-/// Sends each message `copies` times to an address. Any outcome will do: a queue may be full from an earlier run.
+/// Sends each message `copies` times to an address. Outcomes are ignored, because a queue may be full from an earlier
+/// run.
 pub(super) fn send_copies(
     peer: &mut Peer,
     handle: u32,
@@ -108,8 +109,8 @@ pub(super) fn send_copies(
         }
         peer.wire.flush()?;
         let mut settled = 0;
-        peer.await_said("outcomes", |said| {
-            if let Performative::Disposition(range) = &said.performative {
+        peer.await_said("outcomes", |frame| {
+            if let Performative::Disposition(range) = &frame.performative {
                 settled += 1 + range.last.map_or(0, |last| last.ahead_of(range.first));
             }
             settled as usize == batch.len()
@@ -118,6 +119,6 @@ pub(super) fn send_copies(
     Ok(())
 }
 
-fn is_transfer(said: &Said) -> bool {
-    matches!(said.performative, Performative::Transfer(_))
+fn is_transfer(frame: &Said) -> bool {
+    matches!(frame.performative, Performative::Transfer(_))
 }
