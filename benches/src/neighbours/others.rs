@@ -165,7 +165,7 @@ impl Neighbour {
     }
 }
 
-// === impl Noticed ===
+// === impl NeighbourLatencies ===
 
 impl NeighbourLatencies {
     fn new(sums: [Measurement; 3]) -> Self {
