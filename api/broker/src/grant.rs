@@ -7,6 +7,10 @@ use roost_model::{DeviceId, Timestamp};
 
 use crate::entry::{StoredEntry, is_upgraded};
 
+/// The key suffix of a device's timestamp, which is stored among its sessions. No module id contains NUL, so this is
+/// never the key of a session.
+pub(crate) const GRANTED_SUFFIX: &[u8] = b"\0granted";
+
 /// Records that a device is about to get another profile.
 pub(crate) async fn record_for_device(
     client: &HubClient,
@@ -39,8 +43,7 @@ async fn record(client: &HubClient, entry: StoredEntry) -> Result<(), Refusal> {
 }
 
 fn device_entry(client: &HubClient, device: &DeviceId) -> StoredEntry {
-    // No module id contains NUL, so this is not the key of a session.
-    let key = Key::of_device(Keyspace::KeptSession, device, b"\0granted");
+    let key = Key::of_device(Keyspace::KeptSession, device, GRANTED_SUFFIX);
     StoredEntry::named(client, device.as_str(), key)
 }
 

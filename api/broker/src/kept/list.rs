@@ -9,6 +9,7 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Identity};
 
 use super::stored::StoredSession;
+use crate::grant::GRANTED_SUFFIX;
 
 /// Maximum number of sessions to list, counted separately for live and stored sessions.
 const MAX_SESSIONS: usize = 100;
@@ -83,11 +84,14 @@ async fn kept_sessions(edge: &Edge, device: &DeviceId) -> Result<Vec<SessionSumm
             .await?;
         let Some(last) = page.last() else { break };
         after = Some(last.key.bytes.clone());
-        remaining = remaining.saturating_sub(page.len());
         for entry in page {
+            let module = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
+            if module == GRANTED_SUFFIX {
+                continue;
+            }
+            remaining = remaining.saturating_sub(1);
             let stored = StoredSession::from_bytes(&entry.value)?;
             if stored.is_persistent() && stored.expires_at > edge.now() {
-                let module = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
                 let filters = stored
                     .subscriptions
                     .iter()

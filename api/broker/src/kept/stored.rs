@@ -184,6 +184,14 @@ impl StoredSession {
 mod tests {
     use super::*;
 
+    /// The sweep relies on this to keep the timestamps that are stored among the sessions.
+    #[test]
+    fn a_timestamp_does_not_decode_as_a_session() {
+        for millis in [0, 1_800_000_000_000, u64::MAX] {
+            assert!(StoredSession::from_bytes(&entry::encode(&Timestamp(millis))).is_err());
+        }
+    }
+
     #[test]
     fn the_first_layout_is_read_and_rewinds_to_unacknowledged_events() {
         let mut stored = StoredSession::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();

@@ -100,9 +100,12 @@ async fn labels_and_metrics_can_be_removed(hub: &TestCluster) {
 async fn a_backend_shows_its_connection_and_subscriptions(hub: &TestCluster) {
     let app = hub.device("app").await;
     let password = "a-long-enough-password";
-    let login = json!({"profile": "backend", "primaryPassword": password});
-    hub.call(Method::PUT, "/devices/app/mqtt", Some(&login))
-        .await;
+    // A change of profile stores a timestamp among the device's sessions, which the listing must skip.
+    for profile in ["tasmota", "backend"] {
+        let login = json!({"profile": profile, "primaryPassword": password});
+        hub.call(Method::PUT, "/devices/app/mqtt", Some(&login))
+            .await;
+    }
     let connect = Connect {
         client_id: "flow 1".into(),
         username: Some("app".into()),
