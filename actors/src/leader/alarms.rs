@@ -31,7 +31,7 @@ struct AlarmDuty {
     gauges: BTreeMap<String, OpenAlarmsGauge>,
 }
 
-/// Duty: monitors devices while the hub has alarm rules, or the partition has open alarms.
+/// Leader task: monitors devices while the hub has alarm rules, or the partition has open alarms.
 pub(super) async fn monitor_devices(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     let mut duty = AlarmDuty {

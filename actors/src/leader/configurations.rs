@@ -69,7 +69,7 @@ struct Update {
 /// Changed twins, and whether each has only changed its reported properties.
 type Changes = BTreeMap<Identity, bool>;
 
-/// Duty: reconciles twins while the hub has configurations, or twins still record one.
+/// Leader task: reconciles twins while the hub has configurations, or twins still record one.
 pub(super) async fn reconcile_configurations(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     loop {

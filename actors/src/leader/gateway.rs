@@ -177,7 +177,7 @@ pub(super) async fn revoke_descendants(
         .map_err(|_| Refused::Unknown)
 }
 
-/// Duty: revalidates all sessions that gateways have opened.
+/// Leader task: revalidates all sessions that gateways have opened.
 pub(super) async fn revalidate_children(leadership: Leadership) {
     loop {
         tokio::time::sleep(REVALIDATION_INTERVAL).await;

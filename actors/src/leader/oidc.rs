@@ -44,7 +44,7 @@ impl ServeAtLeader for FindSigningKey {
     }
 }
 
-/// Duty: refreshes every issuer's key set hourly.
+/// Leader task: refreshes every issuer's key set hourly.
 pub(super) async fn refresh_key_sets(leadership: Leadership) {
     if leadership.partition() != KEY_SET_PARTITION {
         return;

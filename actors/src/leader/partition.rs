@@ -199,7 +199,7 @@ impl State {
     }
 }
 
-/// Duty: lets the actor expire unconfirmed sessions and passivate idle devices.
+/// Leader task: lets the actor expire unconfirmed sessions and passivate idle devices.
 pub(super) async fn tick_actor(leadership: Leadership) {
     loop {
         tokio::time::sleep(TICK_INTERVAL).await;
@@ -207,7 +207,7 @@ pub(super) async fn tick_actor(leadership: Leadership) {
     }
 }
 
-/// Duty: marks the sessions of an edge as unconfirmed when the link to it breaks.
+/// Leader task: marks the sessions of an edge as unconfirmed when the link to it breaks.
 pub(super) fn watch_edges(leadership: Leadership) -> impl Future<Output = ()> {
     let mut events = leadership.context.cluster.network().link_events();
     async move {

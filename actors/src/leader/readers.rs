@@ -91,7 +91,7 @@ fn readers_per_group(context: &Context) -> usize {
     context.limits().max_readers_per_group as usize
 }
 
-/// Duty: collects the leases of earlier terms from all nodes. It drops the leases of a node whose
+/// Leader task: collects the leases of earlier terms from all nodes. It drops the leases of a node whose
 /// link breaks, and asks for them again when the link is back.
 pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()> {
     let mut events = leadership.context.cluster.network().link_events();

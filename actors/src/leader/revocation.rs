@@ -39,7 +39,7 @@ impl ServeAtLeader for RevalidateSessions {
     }
 }
 
-/// Duty: revalidates the sessions when the term begins and whenever the hub's settings change.
+/// Leader task: revalidates the sessions when the term begins and whenever the hub's settings change.
 pub(super) async fn revalidate_on_change(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     let id = leadership.context.hub.id();

@@ -42,7 +42,7 @@ pub(super) use table::RouteWorkerTable;
 /// The interval between saves of the route workers' cursors, and between attempts to start the workers.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Duty: runs the route workers, and restarts them when the routing changes.
+/// Leader task: runs the route workers, and restarts them when the routing changes.
 pub(super) async fn run_route_workers(leadership: Leadership) {
     let context = &leadership.context;
     let current = || context.routing().zip(context.hub.name());
@@ -73,7 +73,7 @@ async fn start_route_workers(
     hub: &HubName,
     lanes: &mut JoinSet<()>,
 ) -> Result<(), Refused> {
-    // After the barrier, the tables contain every seal of earlier terms.
+    // After the barrier, the tables contain the event range of every file that earlier leaders committed.
     leadership.barrier().await?;
     let stored = leadership.reader().lanes().map_err(damaged)?;
     if stored.iter().any(|lane| lane.routing > routing.etag) {
@@ -124,7 +124,7 @@ async fn stored_or_initial_record(
     })
 }
 
-/// Duty: saves the route workers' changed records, together and at most once a second.
+/// Leader task: saves the route workers' changed records, together and at most once a second.
 pub(super) async fn save_route_workers(leadership: Leadership) {
     let table = &leadership.state.lanes;
     loop {

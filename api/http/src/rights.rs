@@ -17,8 +17,8 @@ pub(crate) fn check_twin(operation: &BulkOperation, can_write_twins: bool) -> Re
     if can_write_twins || !changes_twin(operation) {
         return Ok(());
     }
-    let text = "tags and properties need a policy with ServiceConnect as well, leave them out or \
-        use one that has it or the role twin-contributor; to import an export without its twins, \
+    let text = "tags and properties need a policy with ServiceConnect as well, or the role \
+        twin-contributor: use such a credential, or omit them; to import an export without its twins, \
         filter it with jq -c 'del(.tags, .properties, .twinETag)'";
     Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text))
 }

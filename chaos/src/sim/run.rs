@@ -179,7 +179,7 @@ pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<
 /// Reads the healed cluster's state and checks it against the history.
 pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     let mut violations: Vec<String> = hubs.violations.iter().cloned().collect();
-    if !world.run_until(RECOVERY_TIMEOUT, |world| world.has_arrived())? {
+    if !world.run_until(RECOVERY_TIMEOUT, |world| world.is_move_complete())? {
         violations
             .push("a move does not end, or the address is not at its holder alone".to_owned());
     }

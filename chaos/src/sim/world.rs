@@ -27,7 +27,7 @@ use super::upgrade::Upgrade;
 
 /// Interval between checks for exited processes, in milliseconds.
 const SUPERVISE_EVERY: u64 = 20;
-/// How long it takes until such a process is started again, in milliseconds.
+/// Delay before an exited process is restarted, in milliseconds.
 const RESTART_AFTER: u64 = 500;
 /// How long writes hang before a mid-write crash, in milliseconds.
 const MID_WRITE_DELAY: u64 = 30;
@@ -52,9 +52,9 @@ pub(super) struct World {
     ended: BTreeMap<NodeId, u64>,
     /// Processes that end in the middle of a write, and when.
     scheduled_crashes: Vec<(u64, NodeId, Loss)>,
-    /// Nodes that joined later, or are to.
+    /// Nodes that have joined, or will join, after the cluster was formed.
     newcomers: BTreeSet<NodeId>,
-    /// Nodes that are removed permanently, or are to be.
+    /// Nodes that have been or will be removed permanently.
     leaving: BTreeSet<NodeId>,
     /// The operator commands already started in each process.
     orders: BTreeSet<Order>,
@@ -68,7 +68,7 @@ pub(super) struct World {
 // === impl World ===
 
 impl World {
-    /// Nodes that have not been started, with their disks in `folder`; a cluster is formed by the founders.
+    /// Creates a world of stopped nodes, with their disks in `folder`. The `founders` form the initial cluster.
     ///
     /// # Errors
     /// When the folder cannot be made.
@@ -133,13 +133,13 @@ impl World {
     /// Starts every node that does not run.
     ///
     /// # Errors
-    /// When one does not open its databases.
+    /// A node fails to open its databases.
     pub(super) fn start_all(&mut self) -> anyhow::Result<()> {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         nodes.into_iter().try_for_each(|node| self.start(node))
     }
 
-    /// Starts a node, if it does not run. A disk that is full is tried again and again; a node that does not
+    /// Starts a node unless it is running. If its disk is full, the start is retried later. A node that fails to
     /// open damaged data is replaced.
     ///
     /// # Errors
@@ -273,7 +273,7 @@ impl World {
     }
 
     /// Whether no move is in progress, and the address, if there is one, is at its holder and nowhere else.
-    pub(super) fn has_arrived(&self) -> bool {
+    pub(super) fn is_move_complete(&self) -> bool {
         let nodes = self.nodes.values().filter(|node| self.stays(node.id()));
         nodes.filter_map(SimNode::services).all(|services| {
             let meta = services.system.cluster().meta();
@@ -302,8 +302,8 @@ impl World {
     /// The node's files cannot be copied.
     pub(super) fn crash(&mut self, node: NodeId, loss: Loss) -> anyhow::Result<()> {
         match self.nodes.get_mut(&node) {
-            Some(there) if loss.is_amid_write() && there.is_running() => {
-                there.disk().hang();
+            Some(target) if loss.is_amid_write() && target.is_running() => {
+                target.disk().hang();
                 self.scheduled_crashes
                     .push((self.time.now() + MID_WRITE_DELAY, node, loss));
                 Ok(())

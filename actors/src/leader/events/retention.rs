@@ -10,7 +10,7 @@ use crate::leader::Leadership;
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Duty: trims the partition's events at the configured interval.
+/// Leader task: trims the partition's events at the configured interval.
 pub(crate) async fn enforce_retention(leadership: Leadership) {
     let interval = leadership.context.timings.retention_interval;
     let until = leadership.context.stored::<RestoreGrace>().until;

@@ -24,7 +24,7 @@ const PAGE_FILES: usize = 16;
 /// Each copy buffers one part of 8 MiB.
 const CONCURRENT_COPIES: usize = 4;
 
-/// Duty: repeatedly scans for uncopied files and copies them.
+/// Leader task: repeatedly scans for uncopied files and copies them.
 pub(crate) async fn copy_files(leadership: Leadership) {
     let mut cursor = ETag(0);
     let mut backoff = POLL_INTERVAL;

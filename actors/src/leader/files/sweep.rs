@@ -31,7 +31,7 @@ struct Cursors {
 /// The gauges set in this term. They are zeroed on drop, because the next leader reports the same files.
 struct PublishedGauges(Option<FileMetrics>);
 
-/// Duty: sweeps once a second.
+/// Leader task: sweeps once a second.
 pub(crate) async fn sweep_files(leadership: Leadership) {
     let mut cursors = Cursors::default();
     let mut published = PublishedGauges(None);

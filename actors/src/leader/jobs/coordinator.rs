@@ -34,7 +34,7 @@ struct Coordinator {
     published: Option<String>,
 }
 
-/// Duty: coordinates the hub's jobs. Runs only in partition 0.
+/// Leader task: coordinates the hub's jobs. Runs only in partition 0.
 pub(crate) async fn coordinate_jobs(leadership: Leadership) {
     if leadership.partition() != CATALOG {
         return;

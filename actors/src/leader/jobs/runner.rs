@@ -77,7 +77,7 @@ struct Scan {
     ended: Option<Instant>,
 }
 
-/// Duty: keeps one runner for each share with work left.
+/// Leader task: keeps one runner for each share with work left.
 pub(crate) async fn run_shares(leadership: Leadership) {
     let mut directives = leadership.state.jobs.directives.subscribe();
     let mut tasks = JoinSet::new();

@@ -15,7 +15,7 @@ const LOOK_BACK: Duration = Duration::from_secs(10);
 /// One in this many polls reads the whole index, for wills that were applied more than [`LOOK_BACK`] after their time.
 const POLLS_PER_FULL_SCAN: usize = 120;
 
-/// Duty: publishes the pending wills that are due.
+/// Leader task: publishes the pending wills that are due.
 pub(crate) async fn publish_wills(leadership: Leadership) {
     loop {
         let mut since = Timestamp::NEVER;

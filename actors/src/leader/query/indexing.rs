@@ -96,7 +96,7 @@ impl Usage {
     }
 }
 
-/// Duty: builds the indexes that queries have missed, one at a time.
+/// Leader task: builds the indexes that queries have missed, one at a time.
 pub(crate) async fn build_indexes(leadership: Leadership) {
     let indexing = &leadership.state.indexing;
     loop {

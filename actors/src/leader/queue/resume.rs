@@ -4,7 +4,7 @@ use roost_partition::Reader;
 
 use crate::leader::Leadership;
 
-/// Duty: wakes the actors of subscribed devices that have queued messages.
+/// Leader task: wakes the actors of subscribed devices that have queued messages.
 pub(crate) async fn wake_receivers(leadership: Leadership) {
     if leadership.reader().queue_statistics().queued == 0 {
         return;

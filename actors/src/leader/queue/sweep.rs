@@ -15,7 +15,7 @@ const BATCH_MESSAGES: u32 = 256;
 const CLOCK_OVERLAP: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Duty: removes expired messages and feedback.
+/// Leader task: removes expired messages and feedback.
 pub(crate) async fn sweep_expired(leadership: Leadership) {
     let mut swept_until = Timestamp(0);
     let mut reported = leadership.reader().expired_messages();

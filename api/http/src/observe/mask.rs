@@ -8,7 +8,8 @@ const PREFIXES: [&str; 2] = ["d/", "sig="];
 /// Tokens have at least 46 characters. One that a client has cut short may still be guessed.
 const MIN_TOKEN_CHARS: usize = 40;
 const MAX_DECODINGS: usize = 4;
-/// In milliseconds, past the year 10000. An id that merely has the length of a token decodes to a later time.
+/// The upper bound on a real token's expiry, in milliseconds (after the year 10000). An id that merely has the length
+/// of a token decodes to a later time.
 const MAX_EXPIRY: u64 = 1 << 48;
 
 /// Replaces every token with `***`. Text with a token is returned percent-decoded, and any other unchanged.

@@ -26,7 +26,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         // Both the event's timestamp and the retention check may be off by the tolerance.
         if u128::from(age + 2 * TOLERANCE) < audit.retention.as_millis() {
             violations.push(format!(
-                "event {} went at {gone_at}, {age} ms after it was sent; events are kept for {:?}",
+                "event {} was deleted at {gone_at}, {age} ms after it was sent; events are kept for {:?}",
                 event.number, audit.retention
             ));
         }
@@ -47,15 +47,15 @@ mod tests {
         fixture.send("d", 1);
         let mut audit = fixture.stored(1);
         audit.retention = Duration::from_secs(60);
-        let mut go = |at| {
+        let mut violations_if_deleted_at = |at| {
             audit
                 .events
                 .values_mut()
                 .for_each(|event| event.gone_at = at);
             check(&fixture.operations(), &audit).len()
         };
-        assert_eq!(go(None), 0);
-        assert_eq!(go(Some(59_000)), 0);
-        assert_eq!(go(Some(50_000)), 1);
+        assert_eq!(violations_if_deleted_at(None), 0);
+        assert_eq!(violations_if_deleted_at(Some(59_000)), 0);
+        assert_eq!(violations_if_deleted_at(Some(50_000)), 1);
     }
 }

@@ -47,7 +47,9 @@ fn assert_arrives(world: &mut World, home: [u64; 3]) {
             .collect()
     };
     let has_arrived = |world: &mut World| {
-        world.time.now().is_multiple_of(100) && world.has_arrived() && holders(world) == home.into()
+        world.time.now().is_multiple_of(100)
+            && world.is_move_complete()
+            && holders(world) == home.into()
     };
     assert!(
         world.run_until(LIMIT, has_arrived).unwrap(),

@@ -18,7 +18,7 @@ pub enum Body {
     Value(Bytes),
 }
 
-const MIXED: DecodeError = DecodeError::InvalidValue("body of one kind");
+const MIXED: DecodeError = DecodeError::InvalidValue("sequence of body sections");
 
 impl Body {
     /// A body of one value.

@@ -42,7 +42,7 @@ pub(crate) fn describe(
     let reads_latin_1 = agent.is_some_and(|agent| agent.as_bytes().starts_with(NODE_SDK));
     let mut header_names = Vec::new();
     let mut set = |name: &str, value: &str| {
-        if let Some(pair) = pair(name, value, reads_latin_1) {
+        if let Some(pair) = encode_header(name, value, reads_latin_1) {
             // Two properties may differ in letter case alone.
             response.append_header(pair);
             header_names.push(name.to_owned());
@@ -58,7 +58,7 @@ pub(crate) fn describe(
         set("iothub-ack", message.acknowledge.name());
     }
     for (property, value) in &message.content.system {
-        if let Some(name) = name(*property) {
+        if let Some(name) = header_name(*property) {
             set(name, value);
         }
     }
@@ -82,7 +82,7 @@ fn recipient(identity: &Identity) -> String {
 }
 
 /// Returns the header of a system property that its sender has set.
-fn name(property: SystemProperty) -> Option<&'static str> {
+fn header_name(property: SystemProperty) -> Option<&'static str> {
     Some(match property {
         SystemProperty::MessageId => "iothub-messageid",
         SystemProperty::CorrelationId => "iothub-correlationid",
@@ -97,7 +97,7 @@ fn name(property: SystemProperty) -> Option<&'static str> {
     })
 }
 
-fn pair(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderName, HeaderValue)> {
+fn encode_header(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderName, HeaderValue)> {
     let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
     let exact = if in_latin_1 {
         value.chars().map(|c| u8::try_from(c).ok()).collect()

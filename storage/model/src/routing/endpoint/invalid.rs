@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 pub(in crate::routing) enum InvalidEndpoint {
     #[error("this hub has no managed identity: authenticationType must be keyBased")]
     ManagedIdentity,
-    #[error("{field} is not for this kind of endpoint, which has {}", Vec::from_iter(kind.fields()).join(", "))]
+    #[error("{field} is not for this kind of endpoint, whose fields are {}", Vec::from_iter(kind.fields()).join(", "))]
     UnsupportedField {
         field: &'static str,
         kind: EndpointKind,
@@ -27,9 +27,9 @@ pub(in crate::routing) enum InvalidEndpoint {
          and in a path write @ as %40"
     )]
     UnescapedPassword,
-    #[error("url must begin with {}:// and a name", .0.join(":// or "))]
+    #[error("url must begin with {}:// and a host or name", .0.join(":// or "))]
     Scheme(&'static [&'static str]),
-    #[error("url must begin with {}:// and a name (invalid url: {})", .0.join(":// or "), .1)]
+    #[error("url must begin with {}:// and a host or name (invalid url: {})", .0.join(":// or "), .1)]
     Url(&'static [&'static str], url::ParseError),
     #[error("invalid startAt {0:.64}: expected earliest, or a time such as 2026-05-01T10:00:00Z")]
     StartAt(String),
@@ -43,7 +43,9 @@ pub(in crate::routing) enum InvalidEndpoint {
     },
     #[error("fileNameFormat lacks {}; it needs all of {}", .0, .1.join(" "))]
     MissingToken(&'static str, &'static [&'static str]),
-    #[error("fileNameFormat must be a relative path of its tokens and of A-Z, a-z, 0-9 and -._=")]
+    #[error(
+        "fileNameFormat must be a relative path that contains only placeholders, A-Z, a-z, 0-9 and -._="
+    )]
     FileName,
     #[error("{0:.64} is {MASK}, but the endpoint's server has changed: give the secret again")]
     MaskForOtherServer(String),
