@@ -204,7 +204,7 @@ class Rabbit(Target):
 
     def faults(self):
         return [
-            fault({"password": WRONG}, "Unauthorized", "refuses name and password"),
+            fault({"password": WRONG}, "Unauthorized", "rejected the user name"),
             fault({"address": "/queues/absent"}, "NotFound", "/queues/absent"),
         ]
 

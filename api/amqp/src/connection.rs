@@ -317,7 +317,7 @@ impl Connection {
             }
             Event::SessionBegun(_) => self.session_begun(),
             Event::Ended { .. } => {}
-            Event::Attaching(attaching) => self.attaching(*attaching),
+            Event::Attaching(attaching) => self.on_attaching(*attaching),
             Event::Delivery(delivery) => self.delivered(&delivery),
             Event::Disposition {
                 link,

@@ -40,9 +40,7 @@ pub(crate) fn no_address(text: &str) -> Refusal {
 
 /// Returns the error for an attempt to send directly to the event stream.
 pub(crate) fn read_only(stream: &str) -> Refusal {
-    let text = format!(
-        "{stream} is the event stream of a hub, to which devices send and back ends do not"
-    );
+    let text = format!("{stream} is the event stream of a hub, which is read-only for back ends");
     Refusal::new(ErrorCode::OperationNotAvailableInCurrentTier, text)
 }
 

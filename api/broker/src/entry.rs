@@ -85,7 +85,7 @@ impl StoredEntry {
                 Err(error) => return Err(error.into()),
             }
         }
-        let reason = "too many clients change the same subscription at once";
+        let reason = "too many concurrent changes to the same subscription";
         Err(Refusal::new(ErrorCode::ServiceUnavailable, reason))
     }
 

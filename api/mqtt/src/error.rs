@@ -134,7 +134,7 @@ fn packet_name(kind: u8) -> String {
 pub(crate) enum Ending {
     #[error("the client disconnected")]
     Disconnected,
-    #[error("the client went away")]
+    #[error("the client closed the connection")]
     PeerGone(#[source] Option<std::io::Error>),
     #[error("the client sent nothing for one and a half times its keep-alive")]
     KeepAlive,

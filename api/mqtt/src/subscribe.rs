@@ -76,7 +76,7 @@ fn log_refused_filters(connection: &Connection, refused: &[String]) {
     let hub = connection.session.hub_label();
     tracing::warn!(
         hub, %peer, %id, ?filter, filters = refused.len(),
-        "subscription refused: the hub sends nothing to this identity that the filter matches"
+        "subscription refused: the filter matches no topic available to this identity"
     );
 }
 

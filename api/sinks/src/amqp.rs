@@ -159,7 +159,7 @@ impl Settings {
         match (error, &self.virtual_host) {
             (OpenError::SaslError { code, .. }, _) => Failure::new(
                 FailureKind::Unauthorized,
-                format!("the server refuses name and password (SASL {code:?})"),
+                format!("the server rejected the user name or password (SASL {code:?})"),
             ),
             // RabbitMQ closes the connection without a reason.
             (error, Some(name)) => Failure::new(

@@ -39,7 +39,7 @@ impl Settings {
         if url.path() == "/" {
             return Err(invalid(
                 "url",
-                "expected the whole address for writing, such as https://host:8086/write?db=iot or \
+                "expected the full write URL, such as https://host:8086/write?db=iot or \
                  https://host:8086/api/v2/write?org=acme&bucket=iot",
             ));
         }

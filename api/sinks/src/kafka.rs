@@ -176,10 +176,10 @@ fn with_hint(mut failure: Failure, has_tls: bool, has_sasl: bool) -> Failure {
     let reason = failure.reason.to_ascii_lowercase();
     let has_closed = ["closed", "reset"].iter().any(|word| reason.contains(word));
     if !has_tls && (has_closed || reason.contains("length") || reason.contains("size")) {
-        failure.reason += "; if the broker wants TLS, use kafkas://";
+        failure.reason += "; if the broker requires TLS, use kafkas://";
     }
     if !has_sasl && has_closed {
-        failure.reason += "; if the broker wants SASL, give a username and a password";
+        failure.reason += "; if the broker requires SASL, give a username and a password";
     }
     failure
 }

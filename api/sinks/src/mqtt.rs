@@ -60,7 +60,7 @@ impl Settings {
         {
             return Err(invalid(
                 "encoding",
-                "expected JSON for records with properties, or none for bodies as they are",
+                "expected JSON for records with properties, or none for unmodified bodies",
             ));
         }
         let url = first_url(endpoint)?;
@@ -229,7 +229,7 @@ impl Broker {
                     out.truncate(start);
                     let limit = self.limits.max_packet_bytes;
                     verdicts.push(Verdict::Unfit(format!(
-                        "its packet has {size} bytes, and the broker takes {limit}"
+                        "its packet has {size} bytes, but the broker's limit is {limit}"
                     )));
                     continue;
                 }

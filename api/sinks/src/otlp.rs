@@ -155,7 +155,7 @@ impl OtlpExporter {
             {
                 self.warn(
                     &failure.reason,
-                    "the OpenTelemetry collector does not accept the feed, trying again",
+                    "the OpenTelemetry collector did not accept the feed; retrying",
                 );
                 return Err(failure);
             }
@@ -167,7 +167,7 @@ impl OtlpExporter {
         // The protocol forbids sending a refused request again.
         self.warn(
             &reason,
-            "the OpenTelemetry collector refuses the feed, its records are dropped",
+            "the OpenTelemetry collector rejected the feed; dropping the records",
         );
         count_exported(0, count);
         Ok(())

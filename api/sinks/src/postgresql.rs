@@ -109,9 +109,7 @@ impl Postgres {
             })?;
             for (verdict, message) in verdicts.iter_mut().zip(batch) {
                 if !stored.contains(&message.sequence) {
-                    *verdict = Verdict::Unfit(format!(
-                        "another row has its key in the unique index {index}"
-                    ));
+                    *verdict = Verdict::Unfit(format!("duplicate key in the unique index {index}"));
                 }
             }
         }

@@ -265,7 +265,7 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
         (
             Influxdb,
             json!({"url": "http://a:8086"}),
-            "the whole address",
+            "the full write URL",
         ),
         (
             Objects,

@@ -43,7 +43,7 @@ pub(crate) fn check(endpoint: &Endpoint) -> Result<(), InvalidSetting> {
     match url.split_once("://") {
         Some((scheme, _)) if plaintext_schemes.contains(&scheme) => Err(invalid(
             "url",
-            format!("certificates have no use with {scheme}://, which has no TLS"),
+            format!("certificates cannot be used with {scheme}://, which has no TLS"),
         )),
         _ => Tls::parse(endpoint).map(drop),
     }

@@ -172,7 +172,7 @@ impl Header {
             return Err("it is not masked");
         }
         match opcode {
-            CONTINUATION if !in_message => return Err("it continues no message"),
+            CONTINUATION if !in_message => return Err("unexpected continuation frame"),
             TEXT | BINARY if in_message => return Err("the previous message is incomplete"),
             CLOSE | PING | PONG if !is_final || usize::from(short_length) > MAX_CONTROL_BYTES => {
                 return Err("a control frame must be one fragment of at most 125 bytes");

@@ -55,7 +55,10 @@ pub(crate) async fn run(
         forwarded: AtomicU64::new(0),
     };
     let relay = async {
-        let (pipe, early_message) = match splice.pair(&mut first.receiver, second_connected).await {
+        let (pipe, early_message) = match splice
+            .wait_for_second_side(&mut first.receiver, second_connected)
+            .await
+        {
             Ok(paired) => paired,
             Err(end) => return end,
         };
@@ -89,7 +92,7 @@ pub(crate) async fn run(
 
 impl Splice {
     /// Waits for the second end. Also returns the first end's first message, if it has sent one meanwhile.
-    async fn pair(
+    async fn wait_for_second_side(
         &self,
         first: &mut PipeReceiver,
         second_connected: impl Future<Output = StreamPipe>,

@@ -183,7 +183,7 @@ impl CloseState {
     /// Returns the close reason, if the WebSocket has closed.
     pub(crate) fn error(&self) -> Option<TunnelError> {
         let reason = self.0.get()?.as_deref();
-        let reason = reason.unwrap_or("the other end has closed it");
+        let reason = reason.unwrap_or("closed by the peer");
         Some(TunnelError::Ended(reason.to_owned()))
     }
 }

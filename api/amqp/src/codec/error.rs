@@ -8,7 +8,7 @@ use super::Descriptor;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// A length points past the end, of the input or of the value around it.
-    #[error("the value ends too early")]
+    #[error("unexpected end of input")]
     Truncated,
     /// See [`MAX_DEPTH`](crate::limits::MAX_DEPTH).
     #[error("values are nested too deeply")]
@@ -40,11 +40,11 @@ pub enum DecodeError {
     #[error("the mandatory field {0} is missing")]
     MissingField(&'static str),
     /// The size of a compound value and its count contradict one another.
-    #[error("the size of a list, map or array does not fit its count")]
+    #[error("the size of a list, map or array does not match its element count")]
     SizeMismatch,
     /// An array has zero-width or described elements. The former would let a few bytes declare any count, and the
     /// latter would copy the descriptor for each element. No client sends either.
-    #[error("an array of values without bytes or of described values is not supported")]
+    #[error("an array of zero-width values or of described values is not supported")]
     UnsupportedArray,
     /// Bytes remain after the last value.
     #[error("there are bytes after the last value")]

@@ -141,14 +141,14 @@ impl<'a> Reader<'a> {
         let outer = self.end;
         let inner = self.position + size;
         self.end = inner;
-        let value = self.deeper(read)?;
+        let value = self.read_nested(read)?;
         self.end = outer;
         self.position = inner;
         Ok(value)
     }
 
     /// Runs `read` one nesting level deeper with the same end, as for a described value.
-    pub(crate) fn deeper<T>(
+    pub(crate) fn read_nested<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {

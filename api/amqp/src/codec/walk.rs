@@ -9,7 +9,7 @@ use super::reader::Reader;
 pub(crate) fn walk(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     let code = reader.byte()?;
     if code == code::DESCRIBED {
-        return reader.deeper(|reader| {
+        return reader.read_nested(|reader| {
             walk(reader)?;
             walk(reader)
         });
@@ -19,7 +19,7 @@ pub(crate) fn walk(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
 
 fn walk_value(code: u8, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     match Layout::of(code).ok_or(DecodeError::UnknownConstructor(code))? {
-        Layout::Fixed(_) if code == code::LIST_0 => reader.deeper(|_| Ok(())),
+        Layout::Fixed(_) if code == code::LIST_0 => reader.read_nested(|_| Ok(())),
         Layout::Fixed(width) => reader.slice(width).map(drop),
         Layout::Variable { wide } => {
             let length = reader.length(wide)?;

@@ -16,7 +16,7 @@ use crate::link::{Kind, Link, Service};
 use crate::{address, entity, error, limits, metrics};
 
 impl Connection {
-    pub(super) fn attaching(&mut self, attaching: Attaching) {
+    pub(super) fn on_attaching(&mut self, attaching: Attaching) {
         if let Err(refusal) = self.try_attach(attaching.clone()) {
             self.refuse(&attaching, &refusal);
         }
@@ -142,7 +142,10 @@ impl Connection {
             .symbol("network-host", host)
             .symbol("port", 5671_i32)
             .symbol("address", address);
-        let error = AmqpError::new(condition::LINK_REDIRECT, "the events are read elsewhere");
+        let error = AmqpError::new(
+            condition::LINK_REDIRECT,
+            "the event stream is served at another address",
+        );
         // The Go client recognizes a redirect only if the attach has no source and target.
         let _ = self.engine.refuse(attaching.link, error.with_info(info));
         Ok(())

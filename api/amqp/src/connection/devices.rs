@@ -38,7 +38,7 @@ impl Connection {
         if let Some(device) = self.devices.get_mut(&identity) {
             if device.waiting.len() >= MAX_WAITING_LINKS {
                 let reason =
-                    format!("{MAX_WAITING_LINKS} links of this device are attaching already");
+                    format!("{MAX_WAITING_LINKS} links of this device are already being attached");
                 return Err(Refusal::new(ErrorCode::IotHubQuotaExceeded, reason));
             }
             if device.session.is_some() {
@@ -275,7 +275,10 @@ impl Connection {
             .get_mut(identity)
             .and_then(|device| device.links.remove(&(node, role)));
         if let Some(previous) = previous {
-            let stolen = Refusal::new(ErrorCode::LinkCreationConflict, "another link took over");
+            let stolen = Refusal::new(
+                ErrorCode::LinkCreationConflict,
+                "the link was replaced by a newer one",
+            );
             let _ = self.engine.detach(previous, Some(error::error(&stolen)));
             self.links.remove(&previous);
         }

@@ -141,7 +141,7 @@ impl Connection {
         }
         if self.edge.client().partition_count() == 0 {
             // Clients would treat the not-found error below as permanent.
-            let reason = "this node does not know its hub yet";
+            let reason = "this node has not loaded the hub yet";
             return Err(Refusal::new(ErrorCode::ServiceUnavailable, reason));
         }
         let hub = self.edge.hub();

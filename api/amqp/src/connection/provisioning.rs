@@ -60,7 +60,7 @@ impl Connection {
                 // A no-op if the SASL exchange is over.
                 self.engine.authenticate(SaslCode::Ok);
                 for attaching in waiting {
-                    self.attaching(attaching);
+                    self.on_attaching(attaching);
                 }
             }
             Err(refused) => {

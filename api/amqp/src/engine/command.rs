@@ -13,5 +13,5 @@ use thiserror::Error;
 
 /// The link or session no longer exists. An [`Event`](super::Event) has reported this, or will on the next poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("the link or session is gone")]
+#[error("the link or session is closed")]
 pub struct Gone;

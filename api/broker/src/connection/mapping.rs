@@ -307,7 +307,7 @@ async fn start_report(
     })?;
     // An earlier release stored profiles with paths of any length.
     if path.len() > roost_model::limits::MAX_CONFIGURABLE_TWIN_DEPTH + 1 {
-        let reason = "the path in the profile's \"reported\" is deeper than a twin can be";
+        let reason = "the path in the profile's \"reported\" exceeds the maximum twin depth";
         return Err(Refusal::new(ErrorCode::ArgumentInvalid, reason));
     }
     let mut json = String::new();

@@ -206,7 +206,7 @@ fn secret(request: &mut ConnectRequest) -> Result<Secret, Refusal> {
         (None, Some(chain)) => Ok(Secret::Certificate(chain)),
         (None, None) => Err(Refusal::new(
             ErrorCode::IotHubUnauthorized,
-            "there is neither a password nor a certificate",
+            "a password or a certificate is required",
         )),
     }
 }

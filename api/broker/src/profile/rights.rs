@@ -76,7 +76,7 @@ impl Rights {
     /// 401002 with the topic.
     pub fn check_publish(&self, topic: &str) -> Result<(), Refusal> {
         let problem = if is_reserved(topic) {
-            "only the hub publishes there"
+            "the topic is reserved for the hub"
         } else if self.deny_publish.iter().any(|rule| rule.matches(topic)) {
             "a template in the profile's \"denyPublish\" matches it"
         } else if self.publish.iter().any(|right| right.matches(topic)) {

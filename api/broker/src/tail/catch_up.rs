@@ -28,9 +28,7 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
         {
             Some(permit) => Some(permit),
             None => {
-                return feed.fail(too_slow(
-                    "the node serves too many slow subscribers already",
-                ));
+                return feed.fail(too_slow("too many slow subscribers on this node"));
             }
         }
     };

@@ -60,7 +60,7 @@ fn explain_missing_tls(opening: Opening) -> String {
             )
         }
         Opening::OldSsl => {
-            "the client begins with SSL 2; TLS 1.2 is the oldest that is served".to_owned()
+            "the client begins with SSL 2; TLS 1.2 is the minimum supported version".to_owned()
         }
         Opening::Tls(_) | Opening::Other => {
             "the client does not speak TLS, which this port requires".to_owned()
@@ -91,7 +91,8 @@ fn explain_incompatibility(reason: &PeerIncompatible, supported: Certificates) -
                 .to_owned()
         }
         Reason::Tls12NotOffered | Reason::Tls12NotOfferedOrEnabled => {
-            "the client speaks TLS 1.0 or 1.1 only; TLS 1.2 is the oldest that is served".to_owned()
+            "the client speaks TLS 1.0 or 1.1 only; TLS 1.2 is the minimum supported version"
+                .to_owned()
         }
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
             "the client supports none of this hub's key exchanges: X25519, P-256 and P-384"

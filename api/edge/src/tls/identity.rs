@@ -66,9 +66,7 @@ impl Identity {
         let key = signing_key(&key).map_err(key_error)?;
         let chain = sort_chain(chain, &*key).ok_or_else(|| {
             let key = files.key.display();
-            unusable(format!(
-                "the key {key} does not belong to it, but to another certificate"
-            ))
+            unusable(format!("the key {key} does not belong to this certificate"))
         })?;
         Identity::new(chain, key).map_err(unusable)
     }

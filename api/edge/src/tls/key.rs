@@ -13,7 +13,7 @@ use rustls::sign::SigningKey;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     #[error(
-        "it has a passphrase, which a node cannot ask for: `openssl pkey -in KEY -out NEW` removes it"
+        "it has a passphrase, which is not supported: `openssl pkey -in KEY -out NEW` removes it"
     )]
     Passphrase,
     #[error("it holds a certificate and no key; the key is in another file")]

@@ -190,7 +190,7 @@ impl Presented {
             if let Some(warning) = identity.warning(now) {
                 tracing::warn!(
                     subject = facts.subject,
-                    "the certificate has a fault: {warning}"
+                    "the certificate may be rejected by clients: {warning}"
                 );
             }
         }

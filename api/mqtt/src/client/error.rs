@@ -51,7 +51,7 @@ pub enum ClientError {
 pub enum Ended {
     #[error("disconnected")]
     Disconnected,
-    #[error("dropped by this side")]
+    #[error("closed locally")]
     Dropped,
     #[error("closed by the broker")]
     ClosedByBroker,

@@ -11,7 +11,7 @@ use thiserror::Error;
 pub(super) enum Ending {
     #[error("the client disconnected")]
     Disconnected { publishes_will: bool },
-    #[error("the client went away")]
+    #[error("the client closed the connection")]
     PeerGone,
     #[error("the client sent nothing for one and a half times its keep-alive")]
     KeepAlive,

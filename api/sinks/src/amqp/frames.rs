@@ -26,7 +26,7 @@ enum FrameError {
     Offset,
     #[error("the server sent a frame that cannot be decoded: {0}")]
     Body(DecodeError),
-    #[error("the server sent a frame with more than a performative")]
+    #[error("the server sent a frame with unexpected data after the performative")]
     Payload,
 }
 

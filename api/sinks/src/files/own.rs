@@ -74,7 +74,12 @@ impl HubFile {
         content: &Content,
     ) -> Result<bool, Failure> {
         let file = self.hub.file(&self.name).await.map_err(transient)?;
-        let deleted = || Failure::new(FailureKind::Transient, "the file was deleted meanwhile");
+        let deleted = || {
+            Failure::new(
+                FailureKind::Transient,
+                "the file was deleted during the upload",
+            )
+        };
         let file = file.ok_or_else(deleted)?;
         if file.content.size < content.bytes {
             return Ok(false);

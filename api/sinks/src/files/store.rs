@@ -262,7 +262,7 @@ fn service_url(configured: Option<&str>, default_url: String) -> Result<Url, Inv
     url.filter(is_base_url).ok_or_else(|| {
         invalid(
             "address of the service",
-            "expected one such as https://host:9000",
+            "expected a URL such as https://host:9000",
         )
     })
 }

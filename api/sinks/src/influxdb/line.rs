@@ -20,7 +20,7 @@ const TOPIC_TAG: &str = "topic";
 pub(crate) enum PointError {
     #[error("its body is not JSON")]
     NotJson,
-    #[error("its body has no number, text or truth value")]
+    #[error("its body has no number, string or boolean")]
     NoValue,
     #[error("its fields take more than 1 MiB")]
     TooLong,

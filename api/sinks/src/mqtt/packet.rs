@@ -27,10 +27,10 @@ impl Reason {
     pub(super) const INVALID_PAYLOAD: Self = Self(0x99);
 
     pub(super) fn kind(self) -> FailureKind {
-        self.meaning().0
+        self.kind_and_text().0
     }
 
-    fn meaning(self) -> (FailureKind, &'static str) {
+    fn kind_and_text(self) -> (FailureKind, &'static str) {
         use FailureKind::{InternalError, Throttled, Transient, Unauthorized};
         match self.0 {
             1 | 0x84 => (InternalError, "unsupported protocol version"),
@@ -51,7 +51,7 @@ impl Reason {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (code {:#04x})", self.meaning().1, self.0)
+        write!(f, "{} (code {:#04x})", self.kind_and_text().1, self.0)
     }
 }
 

@@ -63,7 +63,7 @@ impl Connection {
             let mut random = [0; 15];
             let filled = SystemRandom::new().fill(&mut random);
             filled.map_err(|_| {
-                Failure::new(FailureKind::InternalError, "the node has no random numbers")
+                Failure::new(FailureKind::InternalError, "cannot generate random bytes")
             })?;
             let mut connection = Self {
                 stream: BufReader::new(meter.attach(stream)),

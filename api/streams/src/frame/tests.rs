@@ -83,7 +83,7 @@ fn a_protocol_violation_reports_its_cause() {
     for (input, violation) in [
         (b"GET / HTTP/1.1".to_vec(), "reserved bit"),
         (unmasked(FIN | BINARY, b"a"), "not masked"),
-        (masked(FIN | CONTINUATION, b"a"), "continues no"),
+        (masked(FIN | CONTINUATION, b"a"), "unexpected continuation"),
         (interleaved, "incomplete"),
         (masked(PING, b""), "control frame"),
         (masked(FIN | PING, &[0; 126]), "control frame"),

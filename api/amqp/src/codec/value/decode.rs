@@ -16,7 +16,7 @@ impl Decode for Value {
             return decode_value(code, reader);
         }
         reader.charge()?;
-        reader.deeper(|reader| {
+        reader.read_nested(|reader| {
             let descriptor = Value::decode(reader)?;
             let value = Value::decode(reader)?;
             Ok(Value::from(Described { descriptor, value }))
@@ -43,7 +43,7 @@ fn fixed(code: u8, reader: &mut Reader<'_>) -> Result<Value, DecodeError> {
         code::UINT_0 => Value::Uint(0),
         code::ULONG_0 => Value::Ulong(0),
         // An empty list counts as a nesting level in every encoding.
-        code::LIST_0 => reader.deeper(|_| Ok(Value::List(Vec::new())))?,
+        code::LIST_0 => reader.read_nested(|_| Ok(Value::List(Vec::new())))?,
         code::UBYTE => Value::Ubyte(reader.byte()?),
         code::BYTE => Value::Byte(i8::from_be_bytes(reader.take()?)),
         code::SMALL_UINT => Value::Uint(u32::from(reader.byte()?)),

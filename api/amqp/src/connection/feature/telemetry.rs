@@ -30,7 +30,7 @@ impl Connection {
             Some((device, session))
         }) else {
             let code = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
-            let session_ended = Refusal::new(code, "the session is over");
+            let session_ended = Refusal::new(code, "the session has ended");
             return self.outcome(link, id, Err(session_ended));
         };
         let (queued, next) = oneshot::channel();

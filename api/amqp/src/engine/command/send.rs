@@ -9,7 +9,7 @@ use crate::engine::{Engine, LinkId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum SendError {
     /// The link is gone, or not one on which the client receives.
-    #[error("the link is gone")]
+    #[error("the link is detached")]
     Gone,
     /// The client has given no credit, has too many unsettled deliveries, or reads too slowly;
     /// [`Event::Credit`](super::super::Event::Credit) reports when that changes.

@@ -33,7 +33,7 @@ impl Engine {
         }
         let id = link.id;
         let LinkEnd::Receiving(receiving) = &mut link.end else {
-            let description = "a transfer comes from the receiver of the link";
+            let description = "unexpected transfer from the receiver of the link";
             return Err(Fault::link(handle, condition::NOT_ALLOWED, description));
         };
         let before = receiving

@@ -78,7 +78,7 @@ fn the_key_of_another_certificate_is_refused_by_name() {
     );
     let refused = refused.unwrap_err().to_string();
     assert!(
-        refused.contains("server-key.pem does not belong to it"),
+        refused.contains("server-key.pem does not belong to this certificate"),
         "{refused}"
     );
     // Both files swapped.
