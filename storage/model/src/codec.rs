@@ -21,7 +21,7 @@ const BINCODE_LIMIT: usize = usize::MAX / 2;
 pub enum CodecError {
     #[error("no bytes to decode")]
     Empty,
-    #[error("encoding version {found} is not known, the newest known is {newest}")]
+    #[error("encoding version {found} is unsupported; the newest supported version is {newest}")]
     UnknownVersion { found: u8, newest: u8 },
     #[error("malformed encoding: {0}")]
     Malformed(String),

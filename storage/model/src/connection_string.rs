@@ -21,7 +21,7 @@ pub enum InvalidConnectionString {
     #[error("connection string names both a policy and a device")]
     Ambiguous,
     #[error(
-        "the connection string ends after its HostName: put quotes around it, else the shell ends it at the first ;"
+        "the connection string ends after its HostName: put quotes around it, or the shell truncates it at the first ;"
     )]
     CutOff,
     #[error(

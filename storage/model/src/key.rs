@@ -21,7 +21,7 @@ pub enum InvalidKey {
     NotBase64,
     /// Truncated base64. Holds its length in characters.
     #[error(
-        "base64 comes in groups of four characters and this key has {0}: a part is missing, such as a = at its end"
+        "the key has {0} characters, but base64 requires a multiple of four: check for a missing = at the end"
     )]
     CutOff(usize),
     #[error("a key has {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes, this one has {0}")]
@@ -218,7 +218,7 @@ mod tests {
             truncated
                 .unwrap_err()
                 .to_string()
-                .contains("a part is missing")
+                .contains("a multiple of four")
         );
     }
 

@@ -52,7 +52,7 @@ pub enum SnapshotError {
     #[error("a chunk is truncated")]
     Truncated,
     /// The chunk's format version is unsupported.
-    #[error("chunk version {0} is not known")]
+    #[error("chunk version {0} is unsupported")]
     UnknownVersion(u8),
     /// A chunk whose checksum differs.
     #[error("a chunk is damaged")]

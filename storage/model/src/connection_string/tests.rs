@@ -133,7 +133,7 @@ fn errors_explain_common_paste_mistakes() {
         ("HostName=hub.example".to_owned(), "put quotes around it"),
         (
             format!("HostName=h;SharedAccessKeyName=p;SharedAccessKey={key}="),
-            "such as a = at its end",
+            "a missing = at the end",
         ),
         (
             format!("Endpoint=sb://h/;SharedAccessKeyName=p;SharedAccessKey={KEY};EntityPath=h"),

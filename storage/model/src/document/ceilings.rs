@@ -95,7 +95,7 @@ impl Ceilings {
             if let Some(other) = shared_ceiling(name) {
                 return Err(invalid(
                     setting,
-                    format!("shares the ceiling of {other}: set that"),
+                    format!("shares the ceiling of {other}: set that ceiling instead"),
                 ));
             }
             if !known.contains_key(setting)

@@ -58,7 +58,7 @@ impl Document for FormerPartitions {
         for count in self.ends.iter().map(Vec::len) {
             if count <= previous || count >= usize::from(MAX_PARTITIONS) {
                 return Err(InvalidDocument::Content(format!(
-                    "the numbers of partitions must rise, and be below {MAX_PARTITIONS}"
+                    "partition counts must be increasing and less than {MAX_PARTITIONS}"
                 )));
             }
             previous = count;

@@ -18,13 +18,13 @@ use crate::time::Timestamp;
 /// The error returned when bytes are not a stored batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BatchError {
-    #[error("batch header is cut off")]
+    #[error("batch header is truncated")]
     Truncated,
-    #[error("batch header version {0} is not known")]
+    #[error("batch header version {0} is unsupported")]
     UnknownVersion(u8),
-    #[error("batch reaches past the last sequence number")]
+    #[error("batch exceeds the maximum sequence number")]
     SequenceOverflow,
-    #[error("batch holds fewer or more records than its header says")]
+    #[error("batch record count does not match its header")]
     CountMismatch,
     #[error(transparent)]
     Record(#[from] RecordError),

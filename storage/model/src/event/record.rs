@@ -46,9 +46,9 @@ const KEY_SEPARATOR: u8 = 0;
 /// The error returned when bytes are not a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum RecordError {
-    #[error("record is cut off")]
+    #[error("record is truncated")]
     Truncated,
-    #[error("record version {0} is not known")]
+    #[error("record version {0} is unsupported")]
     UnknownVersion(u8),
     #[error("record header holds an unknown code")]
     UnknownCode,
@@ -60,7 +60,7 @@ pub enum RecordError {
     InvalidText,
     #[error("record holds an invalid length")]
     InvalidLength,
-    #[error("bytes follow the record")]
+    #[error("record has trailing bytes")]
     TrailingBytes,
 }
 

@@ -30,7 +30,7 @@ pub enum InvalidFileName {
     #[error("the file name is empty")]
     Empty,
     #[error(
-        "the file name has {0} characters, with the device's id: it must have at most {MAX_FILE_NAME_CHARS}"
+        "the file name has {0} characters, including the device id: it must have at most {MAX_FILE_NAME_CHARS}"
     )]
     TooLong(usize),
     #[error("the file name must not contain control characters")]

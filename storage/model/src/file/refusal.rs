@@ -42,7 +42,7 @@ pub enum FileRefusal {
     HeadersTooLarge,
     #[error("the disks of the hub's nodes are too full for further files")]
     NoSpace,
-    #[error("no file notification is locked under this token, or no longer")]
+    #[error("the file notification's lock token is unknown or has expired")]
     LockLost,
     #[error("a back end has stored a file of this name, and no device may replace it")]
     OfBackEnd,

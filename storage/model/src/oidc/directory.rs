@@ -70,7 +70,7 @@ impl UserDirectory {
         }
         Err(InvalidIssuer(
             "this could lock you out, because access.service_policies allows no owner's policy: \
-             allow one first, or have an owner whom it does not affect make the change"
+             allow one first, or ask an unaffected owner to make the change"
                 .to_owned(),
         ))
     }

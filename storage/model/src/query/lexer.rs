@@ -98,7 +98,7 @@ fn token(text: &str) -> Result<(Kind<'_>, usize), LexError> {
         return Ok((Kind::End, 0));
     };
     if let Some(rest) = text.strip_prefix("[[") {
-        return raw(rest);
+        return bracketed_name(rest);
     }
     match first {
         '\'' | '"' => literal::text(text, first),
@@ -118,7 +118,7 @@ fn token(text: &str) -> Result<(Kind<'_>, usize), LexError> {
 }
 
 /// Reads the name between `[[` and `]]`; the name may end in a bracket of its own.
-fn raw(rest: &str) -> Result<(Kind<'_>, usize), LexError> {
+fn bracketed_name(rest: &str) -> Result<(Kind<'_>, usize), LexError> {
     let Some(mut end) = rest.find("]]") else {
         return Err(LexError::at(0, "this [[ is never closed by ]]"));
     };

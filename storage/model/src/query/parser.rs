@@ -115,7 +115,7 @@ impl std::str::FromStr for Query {
 }
 
 /// Looks ahead to the `FROM` clause, because earlier paths may be prefixed with the collection's name.
-fn source_ahead(tokens: &[Token<'_>]) -> Option<Source> {
+fn peek_source(tokens: &[Token<'_>]) -> Option<Source> {
     let is = |index: usize, kind: Kind<'_>| {
         tokens
             .get(index)
@@ -143,7 +143,7 @@ impl<'t> Parser<'t> {
             return Err(QueryError::at(text, byte, message));
         }
         let tokens = lexer::tokens(text);
-        let source = source_ahead(&tokens).unwrap_or(Source::Devices);
+        let source = peek_source(&tokens).unwrap_or(Source::Devices);
         Ok(Self {
             text,
             tokens,

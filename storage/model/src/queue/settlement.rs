@@ -27,5 +27,5 @@ pub enum Fate {
 
 /// The lock has expired, or the message is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("the message is not, or no longer, locked under this token")]
+#[error("the message's lock token is unknown or has expired")]
 pub struct LockLost;

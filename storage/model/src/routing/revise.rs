@@ -119,7 +119,7 @@ impl HubRouting {
         match revised.stored_bytes() {
             ..=MAX_ROUTING_BYTES => Ok(revised),
             bytes => Err(InvalidRouting(format!(
-                "the routing of a hub takes at most {MAX_ROUTING_BYTES} bytes, not {bytes}"
+                "a hub's routing configuration must be at most {MAX_ROUTING_BYTES} bytes, not {bytes}"
             ))),
         }
     }

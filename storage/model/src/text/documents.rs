@@ -57,7 +57,7 @@ pub enum Unreadable {
         table::COLUMNS
     )]
     Column { name: String },
-    #[error("the table's column {name:?} means the same as one before it; delete one of them")]
+    #[error("the table's column {name:?} duplicates an earlier column; delete one of them")]
     RepeatedColumn { name: String },
     #[error("the document that begins on line {line} does not end within {} MiB", MAX_DOCUMENT_BYTES >> 20)]
     Endless { line: u64 },
@@ -188,7 +188,7 @@ impl Documents {
     fn next_json(&mut self) -> Result<Option<Found>, Unreadable> {
         if let Mode::Recovering { indent, list } = self.mode {
             if !self.cursor.skip_to_next_document(indent, self.ended) {
-                return Ok(self.unclosed(list));
+                return Ok(self.unclosed_list_error(list));
             }
             self.mode = list.map_or(Mode::TopLevel, |line| Mode::List { line });
         }
@@ -212,7 +212,7 @@ impl Documents {
             self.cursor.skip(is_separator);
             let list = self.list();
             let Some(first) = self.cursor.rest().chars().next() else {
-                return Ok(self.unclosed(list));
+                return Ok(self.unclosed_list_error(list));
             };
             match (first, list) {
                 ('[', None) => {
@@ -261,7 +261,7 @@ impl Documents {
     }
 
     /// Reports a list that is still open at the end of the text.
-    fn unclosed(&mut self, list: Option<u64>) -> Option<Found> {
+    fn unclosed_list_error(&mut self, list: Option<u64>) -> Option<Found> {
         let line = list.filter(|_| self.ended)?;
         self.mode = Mode::TopLevel;
         let column = 1;

@@ -17,7 +17,7 @@ pub(super) const VERSION: u8 = 1;
 /// A twin decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidTwin {
-    #[error("twin encoding version {0} is not known")]
+    #[error("twin encoding version {0} is unsupported")]
     UnknownVersion(u8),
     #[error("malformed twin")]
     Malformed,

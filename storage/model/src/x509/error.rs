@@ -10,7 +10,7 @@ pub enum CertificateError {
     #[error("the certificate expired at {0}")]
     Expired(Timestamp),
     /// For a `selfSigned` identity.
-    #[error("the certificate's thumbprint {0} is not one of the identity's")]
+    #[error("the certificate's thumbprint {0} is not registered for the identity")]
     OtherThumbprint(String),
     /// For a `certificateAuthority` identity. `found` is truncated to 128 characters.
     #[error("the certificate's common name is {found:?}; it must be {expected:?}")]
@@ -19,7 +19,7 @@ pub enum CertificateError {
     UnknownAuthority(String),
     #[error("the authority {0} is the certificate's CA, but possession of its key is not proven")]
     UnverifiedAuthority(String),
-    #[error("a certificate of the authority {0} is not valid now")]
+    #[error("a certificate of the authority {0} is expired or not yet valid")]
     AuthorityOutOfDate(String),
     /// The serial number in hexadecimal.
     #[error("the certificate {0} was revoked")]

@@ -9,17 +9,17 @@ pub(super) fn path_error(error: Error) -> CertificateError {
     let cause = match error {
         Error::CaUsedAsEndEntity => "it is the certificate of an authority, not of a device",
         Error::EndEntityUsedAsCa => {
-            "a certificate between it and the authority may not sign others (it lacks CA:TRUE)"
+            "an intermediate certificate may not sign certificates (it lacks CA:TRUE)"
         }
         Error::UnsupportedCertVersion => {
-            "a certificate between it and the authority is of X.509 version 1 or 2, and may not sign others"
+            "an intermediate certificate uses X.509 version 1 or 2, and may not sign certificates"
         }
-        Error::PathLenConstraintViolated => "an authority allows fewer certificates in between",
-        Error::NameConstraintViolation => "an authority is constrained to other names",
+        Error::PathLenConstraintViolated => "an authority's path length constraint is exceeded",
+        Error::NameConstraintViolation => "an authority's name constraints are violated",
         Error::RequiredEkuNotFoundContext(_) | Error::EmptyEkuExtension => {
             "its extended key usage lacks clientAuth"
         }
-        Error::UnsupportedCriticalExtension => "it has a critical extension that is not known here",
+        Error::UnsupportedCriticalExtension => "it has an unsupported critical extension",
         Error::InvalidSignatureForPublicKey => {
             "its signature is not the authority's, or the authority has an RSA key below 2048 bits"
         }
@@ -28,7 +28,7 @@ pub(super) fn path_error(error: Error) -> CertificateError {
             "it is signed neither with RSA nor with ECDSA over SHA-256, SHA-384 or SHA-512"
         }
         Error::CertExpired { .. } | Error::CertNotValidYet { .. } => {
-            "a certificate between it and the authority is not valid now"
+            "an intermediate certificate is expired or not yet valid"
         }
         other => return CertificateError::Path(other.to_string()),
     };

@@ -20,16 +20,16 @@ pub enum InvalidPem {
         "there are {0} certificates in it, and only one is allowed: give each in a file of its own"
     )]
     Several(usize),
-    #[error("there are {0} revocation lists in it, and an authority has one: give only the newest")]
+    #[error("there are {0} revocation lists in it, but only one is allowed: give only the newest")]
     SeveralLists(usize),
-    #[error("its PEM text is cut off or damaged")]
+    #[error("its PEM text is truncated or corrupt")]
     Damaged,
     #[error("it holds a private key and no certificate, which is in another file")]
     PrivateKey,
-    #[error("it is a PKCS #7 bundle: `openssl pkcs7 -print_certs` takes the certificates out")]
+    #[error("it is a PKCS #7 bundle: `openssl pkcs7 -print_certs` extracts the certificates")]
     Bundle,
     #[error(
-        "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nokeys` takes the certificates out"
+        "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nokeys` extracts the certificates"
     )]
     KeyStore,
 }

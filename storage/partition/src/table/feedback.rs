@@ -9,11 +9,11 @@ const RECORD: u8 = 0;
 const BATCH: u8 = 1;
 
 pub(crate) fn record_tail(number: u64) -> [u8; 9] {
-    numbered(RECORD, number)
+    numbered_key(RECORD, number)
 }
 
 pub(crate) fn batch_tail(number: u64) -> [u8; 9] {
-    numbered(BATCH, number)
+    numbered_key(BATCH, number)
 }
 
 /// Returns the tails of all batches.
@@ -25,7 +25,7 @@ pub(crate) fn batches() -> ([u8; 1], [u8; 1]) {
 pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
     tail.last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))
-        .ok_or_else(|| PartitionError::row("feedback", "a key without a number"))
+        .ok_or_else(|| PartitionError::row("feedback", "a key is missing its number"))
 }
 
 pub(crate) fn encode_record(record: &FeedbackRecord) -> Vec<u8> {
@@ -48,7 +48,7 @@ pub(crate) fn decode_batch(bytes: &[u8]) -> Result<FeedbackBatch, PartitionError
         .map_err(|error| PartitionError::row("feedback", error))
 }
 
-fn numbered(tag: u8, number: u64) -> [u8; 9] {
+fn numbered_key(tag: u8, number: u64) -> [u8; 9] {
     let mut tail = [tag; 9];
     tail[1..].copy_from_slice(&number.to_be_bytes());
     tail

@@ -141,13 +141,13 @@ pub(crate) fn end_of_ids(tail: &[u8]) -> Vec<u8> {
 /// Returns the upload's id at the end of a tail.
 pub(crate) fn id_of(tail: &[u8]) -> Result<UploadId, PartitionError> {
     let id = tail.last_chunk().copied().map(UploadId::from_bytes);
-    id.ok_or_else(|| PartitionError::row("partition", "a key without an upload"))
+    id.ok_or_else(|| PartitionError::row("partition", "a key is missing its upload id"))
 }
 
 /// Returns the number at the end of a tail.
 pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
     let number = tail.last_chunk().copied().map(u64::from_be_bytes);
-    number.ok_or_else(|| PartitionError::row("partition", "a key without a number"))
+    number.ok_or_else(|| PartitionError::row("partition", "a key is missing its number"))
 }
 
 pub(crate) fn encode(value: &impl Encode) -> Vec<u8> {
@@ -213,5 +213,5 @@ pub(crate) fn check(tail: &[u8], value: &[u8], max_counter: u64) -> Result<(), P
     };
     is_valid
         .then_some(())
-        .ok_or_else(|| PartitionError::row("partition", "a row of files is malformed"))
+        .ok_or_else(|| PartitionError::row("partition", "a file row is malformed"))
 }

@@ -232,5 +232,5 @@ pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
     };
     is_valid
         .then_some(())
-        .ok_or_else(|| PartitionError::row("partition", "a row of jobs is malformed"))
+        .ok_or_else(|| PartitionError::row("partition", "a job row is malformed"))
 }

@@ -46,35 +46,35 @@ impl QueueHeader {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, PartitionError> {
-        decoded(codec::decode(VERSION, bytes))
+        into_row(codec::decode(VERSION, bytes))
     }
 }
 
 pub(crate) fn header_tail(identity_key: &[u8]) -> Vec<u8> {
-    tagged(identity_key, HEADER)
+    tagged_key(identity_key, HEADER)
 }
 
 pub(crate) fn message_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
-    numbered(identity_key, MESSAGE, sequence)
+    numbered_key(identity_key, MESSAGE, sequence)
 }
 
 pub(crate) fn content_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
-    numbered(identity_key, CONTENT, sequence)
+    numbered_key(identity_key, CONTENT, sequence)
 }
 
 pub(crate) fn dead_letter_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
-    numbered(identity_key, DEAD_LETTER, sequence)
+    numbered_key(identity_key, DEAD_LETTER, sequence)
 }
 
 /// Returns the tails of an identity's messages from a number on.
 pub(crate) fn messages_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
-    let to = tagged(identity_key, MESSAGE + 1);
+    let to = tagged_key(identity_key, MESSAGE + 1);
     (message_tail(identity_key, first), to)
 }
 
 /// Returns the tails of an identity's dead letters from a number on.
 pub(crate) fn dead_letters_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
-    let to = tagged(identity_key, DEAD_LETTER + 1);
+    let to = tagged_key(identity_key, DEAD_LETTER + 1);
     (dead_letter_tail(identity_key, first), to)
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn dead_letters_from(identity_key: &[u8], first: Sequence) -> (Vec<u8
 pub(crate) fn sequence_of(tail: &[u8]) -> Result<Sequence, PartitionError> {
     tail.last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))
-        .ok_or_else(|| PartitionError::row("queue", "a key without a number"))
+        .ok_or_else(|| PartitionError::row("queue", "a key is missing its number"))
 }
 
 /// Splits a tail into the identity's key, the row's kind and the rest. For checks that look at all rows.
@@ -116,7 +116,7 @@ pub(crate) fn encode_message(message: &QueuedMessage) -> Vec<u8> {
 }
 
 pub(crate) fn decode_message(bytes: &[u8]) -> Result<QueuedMessage, PartitionError> {
-    decoded(codec::decode(VERSION, bytes))
+    into_row(codec::decode(VERSION, bytes))
 }
 
 /// Encodes content for both the command and the stored row.
@@ -125,7 +125,7 @@ pub(crate) fn encode_content(content: &Event) -> Vec<u8> {
 }
 
 pub(crate) fn decode_content(bytes: &Bytes) -> Result<Event, PartitionError> {
-    decoded(codec::decode(VERSION, bytes))
+    into_row(codec::decode(VERSION, bytes))
 }
 
 pub(crate) fn encode_dead_letter(letter: &DeadLetter) -> Vec<u8> {
@@ -133,23 +133,23 @@ pub(crate) fn encode_dead_letter(letter: &DeadLetter) -> Vec<u8> {
 }
 
 pub(crate) fn decode_dead_letter(bytes: &[u8]) -> Result<DeadLetter, PartitionError> {
-    decoded(codec::decode(VERSION, bytes))
+    into_row(codec::decode(VERSION, bytes))
 }
 
-fn tagged(identity_key: &[u8], tag: u8) -> Vec<u8> {
+fn tagged_key(identity_key: &[u8], tag: u8) -> Vec<u8> {
     let mut tail = Vec::with_capacity(identity_key.len() + 9);
     tail.extend_from_slice(identity_key);
     tail.push(tag);
     tail
 }
 
-fn numbered(identity_key: &[u8], tag: u8, sequence: Sequence) -> Vec<u8> {
-    let mut tail = tagged(identity_key, tag);
+fn numbered_key(identity_key: &[u8], tag: u8, sequence: Sequence) -> Vec<u8> {
+    let mut tail = tagged_key(identity_key, tag);
     tail.extend_from_slice(&sequence.to_be_bytes());
     tail
 }
 
-fn decoded<T>(result: Result<(u8, T), CodecError>) -> Result<T, PartitionError> {
+fn into_row<T>(result: Result<(u8, T), CodecError>) -> Result<T, PartitionError> {
     result
         .map(|(_, value)| value)
         .map_err(|error| PartitionError::row("queue", error))

@@ -30,8 +30,8 @@ async fn a_connection_string_error_is_reported_once() {
     let first = own.split(';').next().unwrap();
     let cut = own.strip_suffix('=').unwrap();
     for (pasted, expected) in [
-        (first, "the shell ends it at the first ;"),
-        (cut, "such as a = at its end"),
+        (first, "the shell truncates it at the first ;"),
+        (cut, "a missing = at the end"),
         (&file().event_hub, "the Event Hubs-compatible endpoint"),
     ] {
         let output = listed(&[("ROOST_CONNECTION_STRING", pasted)]).await;

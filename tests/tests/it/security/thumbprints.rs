@@ -64,7 +64,8 @@ async fn a_mismatched_certificate_is_answered_with_connack_5_and_its_reason_in_t
     let untrusted = TestCertificate::self_signed("x509-wrong");
     assert_eq!(connack_codes(node(0), &device, &untrusted), BOTH_REFUSED);
     let [_, found] = untrusted.thumbprints();
-    let expected = format!("the certificate's thumbprint {found} is not one of the identity's");
+    let expected =
+        format!("the certificate's thumbprint {found} is not registered for the identity");
     wait_for_log(&device, &expected).await;
 
     let (_, code) = crate::fixture::mqtt_connect(node(1), &connect(&device));

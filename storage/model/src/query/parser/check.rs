@@ -48,7 +48,10 @@ impl Offsets {
         }
         for (key, at) in query.order_by.iter().zip(&self.orders) {
             if !query.group_by.contains(&key.path) && key.path.column_index(&names).is_none() {
-                let message = format!("{} is neither a column nor grouped by", key.path);
+                let message = format!(
+                    "{} must be a selected column or appear in GROUP BY",
+                    key.path
+                );
                 return fail(*at, message);
             }
         }

@@ -25,7 +25,7 @@ impl Parser<'_> {
     /// Runs `parse` one level deeper, enforcing the depth limit.
     fn descend(&mut self, parse: impl FnOnce(&mut Self) -> Parsed<Nested>) -> Parsed<Nested> {
         if self.depth >= MAX_QUERY_DEPTH {
-            return Err(self.too_deep(self.at()));
+            return Err(self.depth_error(self.at()));
         }
         self.depth += 1;
         let parsed = parse(self);
@@ -36,13 +36,13 @@ impl Parser<'_> {
     /// Pairs `expr` with its depth, one more than `inner`, enforcing the depth limit.
     pub(super) fn with_depth(&self, at: usize, inner: usize, expr: Expr<Path>) -> Parsed<Nested> {
         if inner >= MAX_QUERY_DEPTH {
-            return Err(self.too_deep(at));
+            return Err(self.depth_error(at));
         }
         let depth = inner + 1;
         Ok(Nested { expr, depth })
     }
 
-    fn too_deep(&self, at: usize) -> super::QueryError {
+    fn depth_error(&self, at: usize) -> super::QueryError {
         let message = format!("at most {MAX_QUERY_DEPTH} expressions can be nested");
         self.error(at, message)
     }

@@ -136,7 +136,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT COUNT() AS n FROM devices GROUP BY tags.a ORDER BY n, ^tags.b",
-            "tags.b is neither a column nor grouped by",
+            "tags.b must be a selected column or appear in GROUP BY",
         ),
     ] {
         let text = marked.replacen('^', "", 1);

@@ -88,7 +88,7 @@ fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), SpannedError> {
         '‘' | '’' | '“' | '”' | '„' => {
             refuse(format!("write a straight quote for {first}"))
         }
-        _ if DELIMITERS.contains(first) => refuse(format!("{first} has no meaning here")),
+        _ if DELIMITERS.contains(first) => refuse(format!("unexpected character {first}")),
         _ => Ok(word(rest)),
     }
 }

@@ -140,16 +140,17 @@ impl<'p> Parser<'p> {
         self.depth += 1;
         let (expression, expr_type) = match self.peek() {
             Some(Token::Word(word)) if word.eq_ignore_ascii_case("not") => {
-                let operand = self.prefixed(Operator::NOT, Type::Bool)?;
+                let operand = self.unary_operand(Operator::NOT, Type::Bool)?;
                 (Expression::Not(Box::new(operand)), Type::Bool)
             }
             Some(Token::Operator(Operator::Subtract)) => {
-                let operand = self.prefixed(Operator::SIGN, Type::Number)?;
+                let operand = self.unary_operand(Operator::SIGN, Type::Number)?;
                 (Expression::Negate(Box::new(operand)), Type::Number)
             }
-            Some(Token::Operator(Operator::Add)) => {
-                (self.prefixed(Operator::SIGN, Type::Number)?, Type::Number)
-            }
+            Some(Token::Operator(Operator::Add)) => (
+                self.unary_operand(Operator::SIGN, Type::Number)?,
+                Type::Number,
+            ),
             _ => self.primary()?,
         };
         self.depth -= 1;
@@ -157,7 +158,11 @@ impl<'p> Parser<'p> {
     }
 
     /// Consumes a prefix operator and parses its operand.
-    fn prefixed(&mut self, precedence: u8, required: Type) -> Result<Expression, SpannedError> {
+    fn unary_operand(
+        &mut self,
+        precedence: u8,
+        required: Type,
+    ) -> Result<Expression, SpannedError> {
         self.advance();
         let Typed(operand, found, range) = self.binary(precedence)?;
         self.check(found, required, range)?;
@@ -185,7 +190,7 @@ impl<'p> Parser<'p> {
                     let message = format!("a condition is one expression, without {word}");
                     return Err(SpannedError(message, self.next_range()));
                 }
-                _ => return self.named(word),
+                _ => return self.name_or_call(word),
             },
             _ => return Err(self.expected("a value")),
         };
@@ -207,7 +212,7 @@ impl<'p> Parser<'p> {
     }
 
     /// Parses a call, a path or a property.
-    fn named(&mut self, word: &str) -> Result<(Expression, Type), SpannedError> {
+    fn name_or_call(&mut self, word: &str) -> Result<(Expression, Type), SpannedError> {
         let range = self.next_range();
         self.advance();
         if self.accept('(') {

@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 pub(in crate::routing) enum InvalidEndpoint {
     #[error("this hub has no managed identity: authenticationType must be keyBased")]
     ManagedIdentity,
-    #[error("{field} is not for this kind of endpoint, whose fields are {}", Vec::from_iter(kind.fields()).join(", "))]
+    #[error("{field} is not valid for this kind of endpoint, whose fields are {}", Vec::from_iter(kind.fields()).join(", "))]
     UnsupportedField {
         field: &'static str,
         kind: EndpointKind,

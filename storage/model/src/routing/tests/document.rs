@@ -150,7 +150,7 @@ fn an_invalid_document_is_refused_with_its_cause() {
         ),
         (
             endpoint("http", json!({"url": "http://a", "topic": "t"})),
-            "topic is not for this kind",
+            "topic is not valid for this kind",
         ),
         (
             endpoint("http", json!({"url": "http://a", "password": "p"})),

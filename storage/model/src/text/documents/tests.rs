@@ -164,7 +164,7 @@ fn text_that_holds_no_documents_is_refused_once() {
             "line 1 is neither a JSON document",
         ),
         ("\n# devices\n{\"id\":\"a\"}\n", "line 2 is neither"),
-        ("ID,Device ID\n1,a\n", "\"Device ID\" means the same"),
+        ("ID,Device ID\n1,a\n", "\"Device ID\" duplicates"),
         ("id,colour\na,red\n", "\"colour\""),
         ("\"lamp\"\n\"tree\"\n", "line 1 is neither"),
     ] {

@@ -33,7 +33,7 @@ pub enum InvalidRevocationList {
     NotYet(Timestamp),
     #[error("the revocation list expired at {0}")]
     Stale(Timestamp),
-    #[error("the revocation list is older than the one in force, which is dated {0}")]
+    #[error("the revocation list is older than the current list, which is dated {0}")]
     Older(Timestamp),
 }
 

@@ -123,7 +123,7 @@ fn create(
         .len()
         >= max_active as usize
     {
-        return Ok(too_many(
+        return Ok(quota_exceeded(
             ErrorCode::ThrottlingMaxActiveJobCountExceeded,
             max_active,
         ));
@@ -213,7 +213,7 @@ fn put_transfer(
             let (ended, active): (Vec<_>, Vec<_>) =
                 all.into_iter().partition(TransferJob::has_ended);
             if active.len() >= max_active as usize {
-                return Ok(too_many(ErrorCode::JobQuotaExceeded, max_active));
+                return Ok(quota_exceeded(ErrorCode::JobQuotaExceeded, max_active));
             }
             let oldest = ended.iter().min_by_key(|item| item.ended_at);
             if let Some(oldest) = oldest.filter(|_| ended.len() >= MAX_ENDED_TRANSFERS) {
@@ -227,7 +227,7 @@ fn put_transfer(
     Ok(JobOutcome::Transfer(job))
 }
 
-fn too_many(code: ErrorCode, limit: u32) -> JobOutcome {
+fn quota_exceeded(code: ErrorCode, limit: u32) -> JobOutcome {
     JobOutcome::Refused(
         code,
         format!(

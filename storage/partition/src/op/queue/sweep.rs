@@ -36,8 +36,8 @@ pub struct Swept {
 
 impl SweepQueues {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Swept, Stop> {
-        let messages = self.messages(context)?;
-        let feedback = self.records(context)? + self.batches(context)?;
+        let messages = self.sweep_messages(context)?;
+        let feedback = self.sweep_records(context)? + self.sweep_batches(context)?;
         let more = messages >= self.most || feedback >= self.most;
         context.tally.feedback_dropped(feedback);
         Ok(Swept {
@@ -47,7 +47,7 @@ impl SweepQueues {
         })
     }
 
-    fn messages(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
+    fn sweep_messages(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         // The clock of another leader may have been ahead.
         let from = queue_expiry::from(self.from.min(context.at));
         let to = queue_expiry::after(context.at);
@@ -78,7 +78,7 @@ impl SweepQueues {
     }
 
     /// Deletes expired feedback records. They are in time order, so the scan stops at the first live one.
-    fn records(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
+    fn sweep_records(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         let mut count = 0;
         while count < self.most && context.row.feedback_begin < context.row.feedback_next {
             let number = context.row.feedback_begin;
@@ -96,7 +96,7 @@ impl SweepQueues {
         Ok(count)
     }
 
-    fn batches(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
+    fn sweep_batches(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
         let (from, to) = feedback::batches();
         let mut expired = Vec::new();
         for row in context.tx.rows(FEEDBACK, &from, &to).take(MAX_SKIPPED) {
