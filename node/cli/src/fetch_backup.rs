@@ -67,7 +67,7 @@ pub(crate) struct Chunks {
 
 /// A response ended before its end marker.
 #[derive(Debug, thiserror::Error)]
-#[error("the hub's response was truncated; its log may say why")]
+#[error("the hub's response was truncated; check its log for the cause")]
 struct Truncated;
 
 /// Writes a complete backup. Returns its summary and its approximate size in bytes.
@@ -119,7 +119,7 @@ pub(crate) async fn fetch(
     let backup = std::mem::take(&mut fetch.contents).finish()?;
     ensure!(
         !options.exact || backup.partitions.iter().all(PartitionBackup::is_exact),
-        "retention dropped events that a replay needs while they were read"
+        "events required for replay expired during the backup"
     );
     fetch.store(Kind::End, NO_PARTITION, Bytes::new()).await?;
     Ok((backup, fetch.bytes))

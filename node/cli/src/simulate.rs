@@ -66,7 +66,7 @@ pub(crate) enum SimulationError {
     NoAuthority,
     #[error(transparent)]
     Authority(#[from] FileError),
-    #[error("`{0}` is not a host that can be dialled")]
+    #[error("`{0}` is not a valid host")]
     Host(String),
     #[error("device {device} cannot connect to {address}: {source}")]
     Connect {
@@ -74,7 +74,7 @@ pub(crate) enum SimulationError {
         address: String,
         source: roost_mqtt::client::ConnectError,
     },
-    #[error("`{name}` cannot be the name of a device: {source}")]
+    #[error("`{name}` is not a valid device id: {source}")]
     Name {
         name: String,
         source: roost_model::InvalidId,

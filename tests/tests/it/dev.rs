@@ -162,7 +162,7 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
     assert_serves(&options).await;
 
     // Bad input must not destroy the existing cluster, even with --fresh.
-    dev.assert_refused(&format!("--key {OTHER_KEY}"), "other keys than --key")
+    dev.assert_refused(&format!("--key {OTHER_KEY}"), "keys that differ from --key")
         .await;
     dev.assert_refused("--hostname other.test", "with --hostname hub.test")
         .await;

@@ -173,7 +173,7 @@ impl AgentArgs {
         let connection_string = target.credential.key()?.clone();
         let ConnectionSubject::Identity(identity) = connection_string.subject else {
             bail!(
-                "this connection string belongs to a policy; the device's is needed (…;DeviceId=…)"
+                "this connection string belongs to a policy; a device connection string is required (…;DeviceId=…)"
             );
         };
         Ok(ConnectionSettings {

@@ -102,10 +102,10 @@ struct Fields {
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i32>,
     /// A label; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_name_value)]
     label: Vec<(String, String)>,
     /// A query whose rows are counted; may be repeated
-    #[arg(long, value_name = "NAME=QUERY", value_parser = pair)]
+    #[arg(long, value_name = "NAME=QUERY", value_parser = parse_name_value)]
     metric: Vec<(String, String)>,
     #[command(flatten)]
     named: ConfigurationRef,
@@ -446,7 +446,7 @@ fn remove_fields(object: &mut Value, names: &[String], noun: &str) -> anyhow::Re
     Ok(())
 }
 
-fn pair(text: &str) -> Result<(String, String), &'static str> {
+fn parse_name_value(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.trim().to_owned(), value.to_owned()))
 }

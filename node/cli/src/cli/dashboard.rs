@@ -93,7 +93,7 @@ impl DashboardArgs {
         let found = urls.iter().find(|url| is_listening(url));
         found.cloned().with_context(|| {
             format!(
-                "no dashboard answers at {}: set `listen` under [dashboard] in the node's configuration, or give \
+                "no dashboard is reachable at {}: set `listen` under [dashboard] in the node's configuration, or give \
                  its address with --url",
                 urls.join(", ")
             )

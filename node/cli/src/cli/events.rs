@@ -171,7 +171,9 @@ fn since(text: &str) -> Result<Timestamp, String> {
 
 fn with_upgrade_hint(error: ServiceError) -> anyhow::Error {
     if error.is_not_found() {
-        anyhow::anyhow!("this node runs a release without the feed: upgrade it, or read its log")
+        anyhow::anyhow!(
+            "this node runs a release without the event feed: upgrade it, or read its log"
+        )
     } else {
         error.into()
     }
@@ -191,7 +193,7 @@ fn print_gaps(previous: &StreamPosition, current: &StreamPosition) {
         .filter(|name| !previous.unavailable.contains(name))
     {
         eprintln!(
-            "{} does not answer: its records are missing",
+            "{} is unreachable: its records are missing",
             one_line(source)
         );
     }

@@ -107,10 +107,11 @@ impl ImportArgs {
         let keys = match imported.new_keys {
             0 => None,
             1 => Some(
-                "1 device had no key in the file and got a new one, which it does not know".into(),
+                "1 device had no key in the file and got a new one, which must be installed on it"
+                    .into(),
             ),
             devices => Some(format!(
-                "{devices} devices had no keys in the file and got new ones, which they do not know"
+                "{devices} devices had no keys in the file and got new ones, which must be installed on them"
             )),
         };
         let total = format_count(imported.total, &imported);
@@ -119,7 +120,7 @@ impl ImportArgs {
             keys.iter().for_each(|keys| eprintln!("{keys}"));
             let errors_file = files::shown(&errors, "output");
             let causes = &imported.causes;
-            bail!("{failed} of {total} failed; {errors_file} says which and why{causes}");
+            bail!("{failed} of {total} failed; {errors_file} lists the errors{causes}");
         }
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
         say!("{} {total}{keys}", Paint::stdout().good("imported"));

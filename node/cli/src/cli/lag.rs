@@ -53,7 +53,7 @@ impl LagArgs {
             (false, ..) => tell!("{}", groups(&lag.consumer_groups)),
         }
         for node in &lag.unavailable_nodes {
-            eprintln!("node {node} does not answer: the readers that it serves are missing");
+            eprintln!("node {node} is unreachable: its readers are missing");
         }
         Ok(())
     }

@@ -131,17 +131,21 @@ impl MonitorEventsArgs {
             .await?
             .json()
             .await?;
-        let known: Vec<u16> = stream.partitions.iter().map(|p| p.partition).collect();
-        if let Some(unknown) = self.partition.iter().find(|number| !known.contains(number)) {
+        let partition_ids: Vec<u16> = stream.partitions.iter().map(|p| p.partition).collect();
+        if let Some(unknown) = self
+            .partition
+            .iter()
+            .find(|number| !partition_ids.contains(number))
+        {
             bail!(
                 "there is no partition {unknown}; the hub has {}",
-                known.len()
+                partition_ids.len()
             );
         }
         if self.is_range() {
             return Box::pin(self.print_range(&client)).await;
         }
-        let starts = self.starts(&stream);
+        let starts = self.start_positions(&stream);
         if !self.json {
             eprintln!("{}", Paint::stderr().faint(self.notice(starts.len())));
         }
@@ -197,7 +201,7 @@ impl MonitorEventsArgs {
 
     /// Returns each selected partition's start position. `latest` is resolved here, so that events that arrive while a
     /// stream is being opened are not missed.
-    fn starts(&self, stream: &EventStream) -> Vec<(u16, Start)> {
+    fn start_positions(&self, stream: &EventStream) -> Vec<(u16, Start)> {
         let is_selected = |entry: &&Partition| {
             self.partition.is_empty() || self.partition.contains(&entry.partition)
         };

@@ -75,7 +75,7 @@ impl AcceptedLoss {
         let id = id
             .parse()
             .map(PartitionId)
-            .context("write for example 3 or b.example.com/3")?;
+            .context("expected a partition, such as 3 or b.example.com/3")?;
         Ok(Self { hub, id })
     }
 }
@@ -101,7 +101,7 @@ impl RescueArgs {
         );
         let lost = list(rescue.lost());
         if self.lost.is_empty() {
-            say!("Nothing has changed. If the other nodes are gone for good, add --lost {lost}");
+            say!("Nothing has changed. If the other nodes are permanently lost, add --lost {lost}");
             return Ok(());
         }
         self.check_losses(&rescue)?;
@@ -120,7 +120,7 @@ impl RescueArgs {
         let node_id = config.cluster.node_id;
         let old_data = old_data.display();
         say!(
-            "{}: node {node_id} is a cluster of its own, and has the only replica",
+            "{}: node {node_id} is now a single-node cluster, and has the only replica",
             Paint::stdout().good("rescued")
         );
         say!("  1. start it, and take a backup of each hub");
@@ -152,7 +152,7 @@ impl RescueArgs {
         ensure!(
             incomplete.iter().all(is_accepted),
             "there is no complete replica of some partitions, with their devices and events: restore a backup, bring \
-             another survivor's folder with --with, or give them up with --accept-loss {}",
+             another survivor's folder with --with, or discard them with --accept-loss {}",
             list(
                 incomplete
                     .iter()
@@ -171,7 +171,7 @@ impl RescueArgs {
         let Some(typed) = &self.confirm else {
             let warning = format!(
                 "Switch the lost nodes ({lost}) off and wipe their disks: if they run where they cannot reach this\n\
-                 node, they are a second cluster that devices may find. Writes that only they have are lost."
+                 node, they form a second cluster that accepts devices. Writes that only they have are lost."
             );
             return confirm_name(hub, &warning, "--confirm");
         };
@@ -228,9 +228,9 @@ fn inventory(rescue: &Rescue) -> Table {
         for (index, replica) in replicas.into_iter().enumerate() {
             let possible_loss = match replica.completeness {
                 _ if index > 0 => "(not taken)",
-                Completeness::Led => "nothing, unless another leader followed it",
+                Completeness::Led => "nothing, unless a later leader was elected",
                 Completeness::Followed => "what the others acknowledged later",
-                Completeness::Partial => "anything: the replica was not complete",
+                Completeness::Partial => "any data: the replica was incomplete",
             };
             let written = replica
                 .written_at

@@ -171,7 +171,7 @@ impl RestoreArgs {
         );
         let (_, missing_files) = original.count_files();
         if missing_files > 0 {
-            say!("{missing_files} files are left out, because the backup lacks their bytes");
+            say!("{missing_files} files are left out, because the backup lacks their content");
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ fn rate(text: &str) -> Result<Rate, String> {
     }
     match text.parse() {
         Ok(rate) if (0.001..=10_000.0).contains(&rate) => Ok(Rate::PerSecond(rate)),
-        _ => Err("write a number from 0.001 to 10000, or max".to_owned()),
+        _ => Err("expected a number from 0.001 to 10000, or max".to_owned()),
     }
 }
 

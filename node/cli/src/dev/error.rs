@@ -39,7 +39,7 @@ pub(crate) enum DevError {
     #[error("--hub: {0}")]
     HubName(#[from] roost_model::InvalidHubName),
     #[error(
-        "{first} must be a loopback address with room for {nodes} in a row: node i listens on the i-th address from there, and 127.255.255.254 is the last"
+        "{first} must be a loopback address that starts a range of {nodes}: node i listens on the i-th address from there, and 127.255.255.254 is the last"
     )]
     Addresses {
         first: std::net::Ipv4Addr,
@@ -57,7 +57,7 @@ pub(crate) enum DevError {
         nodes: u8,
     },
     #[error(
-        "{} holds other keys than --key; leave --key out to start the cluster as it is, or add --fresh to delete it and start over",
+        "{} has keys that differ from --key; omit --key to start the cluster as it is, or add --fresh to delete it and start over",
         .0.display()
     )]
     KeyMismatch(PathBuf),

@@ -70,7 +70,7 @@ impl PortProblem {
                 .collect();
             (!addresses.is_empty()).then(|| addresses.join(", "))
         };
-        let mut text = "not every port that the nodes need can be bound".to_owned();
+        let mut text = "cannot bind all required ports".to_owned();
         let mut explain = |kind, remedy: &str| {
             if let Some(addresses) = of_kind(kind) {
                 let _ = write!(text, "\n  {addresses}: {remedy}");

@@ -59,7 +59,7 @@ impl RsaCertificate {
                 Ok(issued.write(&rsa.directory, NAME)?)
             });
             if let Err(error) = result {
-                note!("no certificate for devices that read RSA only: {error}\n");
+                note!("no certificate for RSA-only devices: {error}\n");
             }
         };
         // A failure affects only the devices that need RSA.

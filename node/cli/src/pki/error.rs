@@ -11,7 +11,7 @@ pub(crate) enum PkiError {
     File(#[from] FileError),
     #[error("cannot make the certificate: {0}")]
     Generation(#[from] rcgen::Error),
-    #[error("cannot make an RSA key: {0}")]
+    #[error("cannot generate an RSA key: {0}")]
     Rsa(String),
     #[error("cannot use the key {}: {reason}", path.display())]
     Key { path: PathBuf, reason: String },

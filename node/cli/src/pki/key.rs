@@ -47,7 +47,8 @@ pub(super) fn read(path: &Path) -> Result<KeyPair, PkiError> {
     let key = key.map_err(|error| unusable(error.to_string()))?;
     KeyPair::try_from(pkcs8(&key)).map_err(|_| {
         unusable(
-            "it is neither an RSA key from 2048 bits nor one on P-256, P-384 or Ed25519".to_owned(),
+            "it is neither an RSA key of at least 2048 bits nor a P-256, P-384 or Ed25519 key"
+                .to_owned(),
         )
     })
 }

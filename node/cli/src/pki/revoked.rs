@@ -41,8 +41,8 @@ impl Revoked {
     /// # Errors
     /// The file holds no certificate, or one that another CA issued.
     pub(crate) fn add(&mut self, file: &Path, authority: &Authority) -> anyhow::Result<bool> {
-        let revoked = facts(file)?;
-        let ca = facts(authority.certificate_file())?;
+        let revoked = read_certificate(file)?;
+        let ca = read_certificate(authority.certificate_file())?;
         anyhow::ensure!(
             revoked.issuer == ca.subject,
             "{} was issued by \"{}\", and this CA is \"{}\"; --pki names the folder of another one",
@@ -82,7 +82,7 @@ impl Revoked {
     }
 }
 
-fn facts(file: &Path) -> anyhow::Result<CertificateFacts> {
+fn read_certificate(file: &Path) -> anyhow::Result<CertificateFacts> {
     let bytes = std::fs::read(file)
         .map_err(|error| anyhow::anyhow!("cannot read {}: {error}", file.display()))?;
     let certificates = certificates_from(&bytes)?;

@@ -37,17 +37,17 @@ pub(crate) enum ServiceError {
     #[error(transparent)]
     NoSuchKey(#[from] NoSuchKey),
     #[error(
-        "--hub names {hub}, but the connection string is for {host}: give one of {hub}, or leave --hub out"
+        "--hub names {hub}, but the connection string is for {host}: use a connection string for {hub}, or omit --hub"
     )]
     HubMismatch { hub: HubName, host: HubName },
-    #[error("this command is about the whole cluster and takes no --hub")]
+    #[error("this command applies to the whole cluster and takes no --hub")]
     WholeCluster,
     #[error("the connection string is not valid")]
     ConnectionString(#[from] InvalidConnectionString),
     #[error("--via")]
     Via(#[from] InvalidHubName),
     #[error(
-        "this connection string belongs to a device; a shared access policy's is needed (…;SharedAccessKeyName=…)"
+        "this connection string belongs to a device; a policy connection string is required (…;SharedAccessKeyName=…)"
     )]
     NotAPolicy,
     #[error("this command needs a key, not an access token: give --connection-string")]
@@ -81,7 +81,7 @@ pub(crate) enum ServiceError {
     #[error("there is no host {address}: {reason}; check the name")]
     UnknownHost { address: String, reason: String },
     #[error(
-        "{}, the proxy in {}, does not lead to {address}: {reason}; change the variable, or name the host in NO_PROXY",
+        "{}, the proxy in {}, cannot connect to {address}: {reason}; change the variable, or name the host in NO_PROXY",
         proxy.address, proxy.variable
     )]
     Proxy {
@@ -91,7 +91,7 @@ pub(crate) enum ServiceError {
     },
     #[error("{address} {failure}")]
     Tls { address: String, failure: Failure },
-    #[error("{address} ended the connection without an answer; is this the hub's HTTPS port?")]
+    #[error("{address} closed the connection without a response; is this the hub's HTTPS port?")]
     ConnectionClosed { address: String },
     #[error("{address} did not answer in time")]
     TimedOut { address: String },
@@ -194,8 +194,8 @@ impl Refusal {
 
 /// Formats a duration in whole minutes, as in `2h 5m`.
 fn minutes(duration: Duration) -> String {
-    let whole = Duration::from_secs(duration.as_secs() / 60 * 60);
-    humantime_serde::re::humantime::format_duration(whole).to_string()
+    let truncated = Duration::from_secs(duration.as_secs() / 60 * 60);
+    humantime_serde::re::humantime::format_duration(truncated).to_string()
 }
 
 impl std::fmt::Display for Refusal {

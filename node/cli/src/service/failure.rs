@@ -15,21 +15,21 @@ const PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_prox
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(
-        "presents a certificate of an unknown CA; give the CA's, or the server's own, with --ca FILE"
+        "presents a certificate of an unknown CA; pass the CA or server certificate with --ca FILE"
     )]
     UnknownAuthority,
-    #[error("presents a certificate that none of those in {} has signed; is it the hub's CA?", .0.display())]
+    #[error("presents a certificate that is not signed by any certificate in {}; is it the hub's CA?", .0.display())]
     AuthorityMismatch(PathBuf),
     #[error("presents a certificate that is not for this name, but for {0}")]
     NameMismatch(String),
-    #[error("presents a certificate that has expired on {}; this machine's clock says {}", second(.not_after), second(.now))]
+    #[error("presents a certificate that has expired on {}; this machine's clock says {}", format_time(.not_after), format_time(.now))]
     Expired {
         not_after: Timestamp,
         now: Timestamp,
     },
     #[error(
         "presents a certificate that is valid from {} on, and this machine's clock says {}: it is probably slow",
-        second(.not_before), second(.now)
+        format_time(.not_before), format_time(.now)
     )]
     NotYetValid {
         not_before: Timestamp,
@@ -40,7 +40,7 @@ pub(crate) enum Failure {
     #[error("presents a certificate that cannot be used: {0}")]
     Certificate(String),
     #[error(
-        "speaks no TLS at this port; the hub's HTTPS port is 443 unless it is configured otherwise"
+        "does not use TLS on this port; the hub's HTTPS port is 443 unless it is configured otherwise"
     )]
     NoTls,
     #[error("refuses TLS: {0}")]
@@ -85,13 +85,13 @@ fn certificate(reason: &CertificateError, ca: Option<&Path>) -> Failure {
         },
         _ if message.contains("UnsupportedCertVersion") => Failure::NoNames,
         // A server that presents a CA certificate as its own is self-signed.
-        CertificateError::UnknownIssuer => unknown(ca),
-        _ if message.contains("CaUsedAsEndEntity") => unknown(ca),
+        CertificateError::UnknownIssuer => unknown_issuer(ca),
+        _ if message.contains("CaUsedAsEndEntity") => unknown_issuer(ca),
         _ => Failure::Certificate(message),
     }
 }
 
-fn unknown(ca: Option<&Path>) -> Failure {
+fn unknown_issuer(ca: Option<&Path>) -> Failure {
     match ca {
         Some(file) => Failure::AuthorityMismatch(file.to_owned()),
         None => Failure::UnknownAuthority,
@@ -171,7 +171,7 @@ fn chain<'e>(error: &'e (dyn Error + 'static)) -> impl Iterator<Item = &'e (dyn 
 }
 
 /// Formats a time without fractional seconds.
-fn second(time: &Timestamp) -> String {
+fn format_time(time: &Timestamp) -> String {
     let iso = time.to_iso();
     format!("{}Z", iso.get(..19).unwrap_or(&iso))
 }

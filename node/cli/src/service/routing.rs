@@ -96,7 +96,7 @@ pub(crate) fn remove_endpoint(
         .take_if(|route| !unlink_endpoint(&mut route.endpoint_names));
     if !force && *routing != before {
         bail!(
-            "routes or enrichments name the endpoint {name}; --force takes it out of them, and deletes those that are left without one"
+            "routes or enrichments name the endpoint {name}; --force removes those references, and deletes any left without an endpoint"
         );
     }
     Ok(())

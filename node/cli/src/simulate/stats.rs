@@ -145,7 +145,7 @@ impl fmt::Display for Summary {
         if self.reconnects > 0 {
             writeln!(
                 f,
-                "connections   lost and made again {}, {} sent again",
+                "connections   reconnected {}, {} resent",
                 style::count(self.reconnects, "time", "times"),
                 style::count(self.resent, "message", "messages")
             )?;
@@ -189,7 +189,7 @@ mod tests {
             "101 messages of 256 B",
             "100  (10 msg/s)",
             "p50 50.",
-            "lost and made again 1",
+            "reconnected 1",
             "1 messages were not",
         ] {
             assert!(text.contains(part), "{part}: {text}");

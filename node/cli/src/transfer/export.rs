@@ -102,9 +102,7 @@ async fn export_with_retries(
             Ok(exported) => return Ok(exported),
             Err(Interrupted { reason, has_output }) => {
                 if has_output && files::target(file).is_ok_and(|target| target == Target::Stream) {
-                    bail!(
-                        "the export was interrupted, and what was written is incomplete: {reason}"
-                    );
+                    bail!("the export was interrupted, and the output is incomplete: {reason}");
                 }
                 last_error = reason;
             }

@@ -220,7 +220,7 @@ impl Import {
             match timeout(IDLE_TIMEOUT, bytes.next()).await {
                 Ok(Some(Ok(chunk))) => {
                     let reports = parser.push(&chunk);
-                    for report in reports.context("the hub's report cannot be understood")? {
+                    for report in reports.context("the hub's report cannot be parsed")? {
                         if let Some(end) = self.apply_report(report, deleted_before)? {
                             return Ok(end);
                         }

@@ -55,8 +55,8 @@ impl Parser {
             return Ok(Vec::new());
         };
         let rest = self.rest.split_off(end + 1);
-        let whole = std::mem::replace(&mut self.rest, rest);
-        whole
+        let complete_lines = std::mem::replace(&mut self.rest, rest);
+        complete_lines
             .split(|byte| *byte == b'\n')
             .filter(|line| !line.trim_ascii().is_empty())
             .map(serde_json::from_slice)

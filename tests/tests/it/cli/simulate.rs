@@ -19,7 +19,7 @@ async fn simulated_devices_connect_send_and_disconnect() {
     assert!(owner(0).device(&device).await.is_err());
 
     let zero_rate = [&simulate[..], &["--rate", "0"]].concat();
-    assert_refused(&zero_rate, "write a number from 0.001 to 10000, or max").await;
+    assert_refused(&zero_rate, "expected a number from 0.001 to 10000, or max").await;
 }
 
 /// A proxy between the device and its node drops a message, and then some connections.

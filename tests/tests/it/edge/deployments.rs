@@ -289,5 +289,9 @@ async fn the_modules_of_one_device_are_set_all_or_not_at_all() {
             .contains("no modulesContent")
     );
     let refusal = roost(&hub, &["device", "create", "lower", "--parent", "leaf"]).await;
-    assert!(refusal.unwrap_err().contains("leaf is no IoT Edge device"));
+    assert!(
+        refusal
+            .unwrap_err()
+            .contains("leaf is not an IoT Edge device")
+    );
 }

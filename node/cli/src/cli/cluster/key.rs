@@ -37,7 +37,7 @@ impl KeyArgs {
         let exists = target.policy()? == CLUSTER_KEY_NAME;
         ensure!(
             self.replace || !exists,
-            "the cluster has a key already: --replace makes a new one, and `roost policy recover --cluster` prints it"
+            "the cluster already has a key: --replace generates a new one, and `roost policy recover --cluster` prints it"
         );
         self.check_writable()
             .map_err(|error| FileError::new("write", &self.out, error))?;
@@ -48,7 +48,7 @@ impl KeyArgs {
         let key: ClusterKey = response.json().await?;
         let line = format!("{}\n", one_line(&key.connection_string));
         files::write(&self.out, &line, Access::Owner).context(
-            "the new key is in force, and `roost policy recover --cluster` on a node prints it",
+            "the new key is active, and `roost policy recover --cluster` on a node prints it",
         )?;
         let outcome = Paint::stderr().good(if exists { "replaced" } else { "made" });
         let usage = if target.is_development {

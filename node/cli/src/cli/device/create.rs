@@ -109,7 +109,7 @@ pub(super) async fn scope_of(client: &ServiceClient, parent: &DeviceId) -> anyho
         .document;
     ensure!(
         document["capabilities"]["iotEdge"] == true,
-        "--parent {parent} is no IoT Edge device: create a gateway with --edge"
+        "--parent {parent} is not an IoT Edge device: create a gateway with --edge"
     );
     Ok(document["deviceScope"].take())
 }

@@ -135,9 +135,9 @@ impl CreateArgs {
             say!("host      {}", one_line(&status.host_name));
             say!("id scope  {}", one_line(&status.id_scope));
             match key {
-                Some(_) if self.group => say!(
-                    "key       `roost enrollment derive-key {id} ID` prints that of each device"
-                ),
+                Some(_) if self.group => {
+                    say!("key       `roost enrollment derive-key {id} ID` prints a device's key")
+                }
                 Some(key) => say!("key       {}", one_line(&key)),
                 None => {}
             }

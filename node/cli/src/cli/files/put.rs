@@ -47,7 +47,7 @@ pub(super) struct PutArgs {
 
 impl PutArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let name = self.name()?;
+        let name = self.target_name()?;
         let input = files::open(&self.file)?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
         // A streamed body cannot be sent again, so this also finds a reachable node.
@@ -58,7 +58,7 @@ impl PutArgs {
                 .first()
                 .is_some_and(|file| file.name == name.as_str())
         {
-            bail!("the hub has a file {name} already: give --force to replace it");
+            bail!("the file {name} already exists: give --force to replace it");
         }
         let metadata = self
             .file
@@ -101,7 +101,7 @@ impl PutArgs {
         Ok(())
     }
 
-    fn name(&self) -> anyhow::Result<FileName> {
+    fn target_name(&self) -> anyhow::Result<FileName> {
         if let Some(name) = &self.name {
             return Ok(name.clone());
         }

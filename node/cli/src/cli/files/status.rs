@@ -100,7 +100,7 @@ fn problems(status: &FileStatus) -> Vec<String> {
         && let (Some(since), Some(failure)) = (&store.failing_since, &store.failure)
     {
         problems.push(format!(
-            "copies to the object store fail since {since}: {failure}"
+            "copies to the object store have been failing since {since}: {failure}"
         ));
     }
     problems

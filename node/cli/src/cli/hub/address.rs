@@ -80,7 +80,7 @@ struct ListArgs {
 fn parse_address(text: &str) -> Result<IpAddr, String> {
     let bare = text.trim().trim_start_matches('[').trim_end_matches(']');
     bare.parse().map_err(|_| match bare.split_once('/') {
-        Some((address, _)) => format!("leave the prefix length out: {address}"),
+        Some((address, _)) => format!("omit the prefix length: {address}"),
         None => "not an IP address".to_owned(),
     })
 }
@@ -120,7 +120,7 @@ impl SingleAddressArgs {
         let response = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
         self.report_holder("added", response.json().await?)?;
         say!(
-            "Let {} resolve to it. Clients that dial the address itself need it in the nodes' certificate.",
+            "Let {} resolve to it. Clients that connect by IP address need it in the nodes' certificate.",
             self.name
         );
         Ok(())
@@ -163,7 +163,7 @@ impl SingleAddressArgs {
         let status = status.with_context(|| format!("{ip} was removed meanwhile"))?;
         if let Some(problem) = status.problem {
             bail!(
-                "{ip} was {verb}, but node {} says: {}",
+                "{ip} was {verb}, but node {} reports: {}",
                 status.node,
                 one_line(&problem)
             );
@@ -221,9 +221,6 @@ mod tests {
             Ok("fd00::61".parse().unwrap())
         );
         let refused = parse_address("10.0.0.61/24");
-        assert_eq!(
-            refused,
-            Err("leave the prefix length out: 10.0.0.61".to_owned())
-        );
+        assert_eq!(refused, Err("omit the prefix length: 10.0.0.61".to_owned()));
     }
 }

@@ -41,7 +41,9 @@ impl AliasArgs {
             one_line(&hub.name)
         );
         if hub.name == alias.as_str() {
-            say!("That was its name. Its first alias is its name now: see `roost hub list`");
+            say!(
+                "That was the hub's name, so its first alias becomes the new name: see `roost hub list`"
+            );
         }
         Ok(())
     }

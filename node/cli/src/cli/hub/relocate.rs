@@ -67,7 +67,7 @@ fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
     let ids = text.split([',', ' ']).filter(|id| !id.is_empty());
     let ids: Option<BTreeSet<u64>> = ids.map(|id| id.parse().ok()).collect();
     ids.filter(|ids| !ids.is_empty())
-        .ok_or_else(|| "write the ids of nodes, such as 4,5,6, or `all`".to_owned())
+        .ok_or_else(|| "expected node ids, such as 4,5,6, or `all`".to_owned())
 }
 
 impl MoveArgs {
@@ -173,7 +173,9 @@ fn describe(progress: &MoveProgress) -> String {
     let total = progress.partitions;
     let step = match progress.phase {
         MovePhase::Copying => format!("copying: {done} of {total} partitions are at the new nodes"),
-        MovePhase::Switching => format!("switching: {done} of {total} partitions are led there"),
+        MovePhase::Switching => {
+            format!("switching: {done} of {total} partitions have their leader on the new nodes")
+        }
         MovePhase::Addresses => "moving the floating IPs".to_owned(),
     };
     match progress.waiting_for.as_slice() {

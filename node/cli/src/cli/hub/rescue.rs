@@ -55,7 +55,7 @@ impl RescueArgs {
         say!("{}", inventory(&plan));
         for other in &plan.other_hubs {
             say!(
-                "{} has lost its quorum with these nodes, too, and needs a rescue of its own.",
+                "{} has also lost its quorum, and must be rescued separately.",
                 one_line(other)
             );
         }
@@ -67,7 +67,7 @@ impl RescueArgs {
                 )
             } else {
                 say!(
-                    "Nothing has changed. If the nodes that are down are gone for good, add --lost {lost}"
+                    "Nothing has changed. If the nodes that are down are permanently lost, add --lost {lost}"
                 )
             }
             return Ok(());
@@ -92,7 +92,7 @@ impl RescueArgs {
             "  1. `roost cluster status --wait` ends when all partitions have their replicas again"
         );
         say!(
-            "  2. let nodes join under new ids, and give the hub its home with `roost hub move {name} --to IDS`"
+            "  2. let nodes join under new ids, and assign the hub to them with `roost hub move {name} --to IDS`"
         );
         Ok(())
     }
@@ -105,9 +105,9 @@ fn inventory(plan: &RescuePlan) -> Table {
         let possible_loss = match partition.node {
             None => "everything: there is no replica",
             Some(_) if partition.is_complete => {
-                "all that the lost nodes acknowledged without this node, as while it was down"
+                "writes acknowledged without this node, for example while it was down"
             }
-            Some(_) => "anything: the replica was not complete",
+            Some(_) => "any data: the replica was incomplete",
         };
         table.row([
             partition.id.to_string(),

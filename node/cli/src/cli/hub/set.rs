@@ -75,7 +75,7 @@ fn warn_of_lockout(host: &HubName, name: &str, uses_dev_key: bool) {
         format!("Give --hub {name} from now on")
     } else {
         format!(
-            "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not lead to a node"
+            "The keys stay valid: write HostName={name} instead, and give --via {host} if that name does not resolve to a node"
         )
     };
     eprintln!(

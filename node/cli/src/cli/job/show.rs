@@ -185,7 +185,7 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
         "the job is paused: `roost job resume` continues it"
     );
     if count(&job, "device") == 0 {
-        eprintln!("warning: the job has found no device");
+        eprintln!("warning: the job matched no devices");
     }
     let is_success =
         job["status"] == "completed" && count(&job, "succeeded") == count(&job, "device");

@@ -54,24 +54,26 @@ impl ServerArgs {
         } else {
             authority.issue_server(&names, self.place.lifetime())?
         };
-        let previous = facts(&self.place.out().join(format!("{name}.pem")));
+        let previous = read_certificate(&self.place.out().join(format!("{name}.pem")));
         let files = issued.write(self.place.out(), name)?;
         print_files(&files);
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         say!("names        {}", names.join(", "));
-        if let Some(facts) = facts(&files.certificate) {
+        if let Some(facts) = read_certificate(&files.certificate) {
             say!("valid until  {}", style::time(facts.not_after));
         }
         if let Some(previous) = previous {
             let subject = one_line(&previous.subject);
             let expiry = style::time(previous.not_after);
             say!(
-                "replaced     the one of {subject}, valid until {expiry}; it has these names only"
+                "replaced     the certificate of {subject}, valid until {expiry}; the new one has only these names"
             );
         }
         if kind != KeyKind::P256 {
             say!();
-            say!("For clients that read RSA only, beside the other one, in the file of each node:");
+            say!(
+                "For RSA-only clients, add this next to the main certificate in each node's configuration:"
+            );
             say!("  [[tls.additional]]");
             say!("  certificate = \"{name}.pem\"");
             say!("  key = \"{name}-key.pem\"");
@@ -81,7 +83,7 @@ impl ServerArgs {
 }
 
 /// Reads the first certificate in a file, if there is one.
-fn facts(file: &Path) -> Option<CertificateFacts> {
+fn read_certificate(file: &Path) -> Option<CertificateFacts> {
     let chain = certificates_from(&files::read_bytes(file).ok()?).ok()?;
     CertificateFacts::read(chain.first()?).ok()
 }

@@ -50,7 +50,7 @@ pub(super) async fn restore(
         (Err(error), _) if is_local_error => return Err(error.context(failed)),
         (read, response) => {
             let response = response.context(
-                "the restore was not confirmed; `roost hub list` shows whether the hub is there",
+                "the restore was not confirmed; `roost hub list` shows whether the hub exists",
             )?;
             (read?, response)
         }

@@ -167,7 +167,7 @@ impl Totals {
     fn report(&self, saved: &Saved, policy: Policy) -> anyhow::Result<()> {
         ensure!(
             self.failed == 0,
-            "{} of {} failed; {ERROR_FILE} says which and why, and --dry-run shows what remains{}",
+            "{} of {} failed; {ERROR_FILE} lists the errors, and --dry-run shows what remains{}",
             self.failed,
             self.sent,
             self.causes
