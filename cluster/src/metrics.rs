@@ -83,7 +83,7 @@ fn describe_hub() {
     describe_gauge!(
         "roost_partitions",
         Unit::Count,
-        "partitions of the hub, wherever they are"
+        "partitions of the hub, on all nodes"
     );
     describe_gauge!(
         "roost_copies_behind",
@@ -126,7 +126,7 @@ fn describe_healing() {
     describe_gauge!(
         "roost_nodes_evacuated",
         Unit::Count,
-        "nodes that stayed down for the healing delay and have not been back for as long"
+        "nodes that stayed down for the healing delay and have not been readmitted"
     );
     describe_gauge!(
         "roost_replicas_unhealed",

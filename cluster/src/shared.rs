@@ -252,7 +252,7 @@ impl Shared {
             tokio::select! {
                 () = shared.stop.cancelled() => {}
                 ended = task => if ended.is_err() {
-                    shared.fail("a task that the node needs has panicked".to_owned());
+                    shared.fail("an essential task has panicked".to_owned());
                 }
             }
         });

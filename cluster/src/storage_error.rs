@@ -17,7 +17,7 @@ pub enum StorageError {
     /// The directory belongs to another node.
     #[error(
         "the data directory {dir} belongs to node {found}, not to node {me}: correct node_id or storage.dir, or \
-         empty the folder if node {found} is gone for good"
+         empty the folder if node {found} is permanently lost"
     )]
     OtherNode {
         dir: PathBuf,
@@ -35,7 +35,7 @@ pub enum StorageError {
         "the data of node {node} has diverged from the cluster's: {finding}. Another machine was probably rolled back, \
          and this folder may hold acknowledged writes that the others have lost. Keep the folder, and replace the node: \
          `roost cluster remove --id {node}`, then join with a new id and an empty folder. \
-         docs/operations/troubleshooting.md tells how to read those writes"
+         docs/operations/troubleshooting.md explains how to read those writes"
     )]
     Diverged { node: NodeId, finding: String },
     /// The node's row is not readable.

@@ -192,7 +192,7 @@ async fn evacuate(
         let evacuated = meta.topology.evacuated.intersection(&down).chain(&overdue);
         tracing::warn!(
             replicas = copies.len(),
-            "evacuating {}, away for longer than the healing delay",
+            "evacuating {}, down for longer than the healing delay",
             list_nodes(evacuated.copied())
         );
     }

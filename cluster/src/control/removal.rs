@@ -165,7 +165,7 @@ impl Shared {
 
     async fn query_leader(&self, node: NodeId) -> Vec<LeaderReport> {
         if node == self.me {
-            return self.led().await;
+            return self.local_leader_reports().await;
         }
         let call = self
             .network
@@ -177,7 +177,7 @@ impl Shared {
     }
 
     /// The groups that this node leads, confirmed by a majority of each.
-    async fn led(&self) -> Vec<LeaderReport> {
+    async fn local_leader_reports(&self) -> Vec<LeaderReport> {
         let reports = self.groups().into_iter().map(|group| async move {
             let confirmed = timeout(CONFIRMATION_TIMEOUT, group.read_barrier()).await;
             matches!(confirmed, Ok(Ok(()))).then(|| self.describe(&group))
@@ -212,7 +212,7 @@ impl Shared {
 
 /// Handles [`message_kinds::LED`].
 pub(crate) async fn handle_leader_reports(shared: &Shared) -> Bytes {
-    codec::encode(VERSION, &shared.led().await).into()
+    codec::encode(VERSION, &shared.local_leader_reports().await).into()
 }
 
 /// Checks that every group keeps its quorum without `node`. `members` lists the cluster's current nodes.

@@ -28,7 +28,7 @@ impl Cluster {
     pub async fn peer_server_certificates(&self) -> BTreeMap<NodeId, Vec<(String, Timestamp)>> {
         let shared = self.shared();
         let meta = shared.meta_state();
-        let responses = join_all(meta.nodes.keys().map(|node| ask_peer(shared, *node))).await;
+        let responses = join_all(meta.nodes.keys().map(|node| query_expiries(shared, *node))).await;
         let responses = meta.nodes.keys().zip(responses);
         responses
             .filter_map(|(node, response)| Some((*node, response?)))
@@ -36,7 +36,7 @@ impl Cluster {
     }
 }
 
-async fn ask_peer(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestamp)>> {
+async fn query_expiries(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestamp)>> {
     let network = &shared.network;
     if node == shared.me || network.newest_level(node)? < MIN_LEVEL {
         return None;

@@ -75,7 +75,7 @@ impl Shared {
         match self.propose_meta(MetaCommand::Raise { level, asked }).await {
             Ok(MetaOutcome::Rejected(rejection)) => Err(UpgradeError::Rejected(rejection)),
             Ok(_) => {
-                tracing::info!(%level, "the upgrade is finished; no node can go back to the release before");
+                tracing::info!(%level, "the upgrade is finished; nodes can no longer be rolled back");
                 Ok(level)
             }
             Err(unavailable) => Err(UpgradeError::Unavailable(unavailable)),

@@ -123,7 +123,7 @@ pub enum MetaRejection {
     #[error("the hub has {copies} replicas, so it needs at least {copies} nodes; {nodes} given")]
     TooFewNodes { copies: u8, nodes: usize },
     /// The move would change nothing.
-    #[error("the hub lives on these nodes already")]
+    #[error("the hub is already placed on these nodes")]
     AlreadyThere,
     /// Another hub is moving. Disk space is checked for one move at a time.
     #[error("{0} is moving, and one hub moves at a time: wait for it, or abort it")]
@@ -165,7 +165,7 @@ pub enum MetaRejection {
     )]
     AddressIsAlias(IpAddr),
     /// The routing of all hubs together would be too large.
-    #[error("the routing is too large: that of all hubs together may take at most {0} bytes")]
+    #[error("the routing is too large: the total for all hubs must not exceed {0} bytes")]
     TooMuchRouting(usize),
     /// Nodes may still roll back to a release that does not support the command. The proposer checks this.
     #[error("{UPGRADE_UNFINISHED}")]
@@ -183,7 +183,7 @@ pub enum MetaRejection {
     )]
     TooLargeBeforeUpgrade,
     /// One document is too large.
-    #[error("the document takes {0} bytes, and one may take {MAX_DOCUMENT_BYTES}")]
+    #[error("the document is too large: {0} bytes, limit {MAX_DOCUMENT_BYTES}")]
     DocumentTooLarge(usize),
     /// The hub's documents together would be too large.
     #[error(
@@ -192,7 +192,7 @@ pub enum MetaRejection {
     )]
     DocumentsTooLarge(usize),
     /// The command is too large to replicate. The proposer checks this.
-    #[error("the change takes {0} bytes, which is more than one entry of the log holds")]
+    #[error("the change takes {0} bytes, which exceeds the size limit of a log entry")]
     CommandTooLarge(usize),
     /// The cluster's operator does not allow the value.
     #[error(

@@ -53,7 +53,7 @@ pub enum ComparisonError {
     Silent(PartitionId),
     /// The replicas were never observed at the same entry.
     #[error(
-        "the replicas of partition {0} were never at the same entry: one of them is behind, or too much is written"
+        "the replicas of partition {0} were never at the same entry: one of them is behind, or the write rate is too high"
     )]
     Restless(PartitionId),
 }

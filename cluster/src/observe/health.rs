@@ -135,10 +135,13 @@ impl Shared {
         let metrics = group.raft.server_metrics();
         let newest = metrics.borrow_watched().membership_config.clone();
         let voters = newest.membership().get_joint_config();
-        is_majority(voters, &self.reached(voters.iter().flatten().copied()))
+        is_majority(
+            voters,
+            &self.reachable_nodes(voters.iter().flatten().copied()),
+        )
     }
 
-    fn reached(&self, nodes: impl Iterator<Item = u64>) -> BTreeSet<u64> {
+    fn reachable_nodes(&self, nodes: impl Iterator<Item = u64>) -> BTreeSet<u64> {
         let reached = |id: &u64| *id == self.me.get() || self.network.is_up(NodeId(*id));
         nodes.filter(reached).collect()
     }
@@ -192,7 +195,7 @@ impl Shared {
             .then_some(())?;
         let address = self.config.advertised();
         Some(format!(
-            "a connection from another node: the others look for this node at {address}; if the machine has another \
+            "a connection from another node: peers connect to this node at {address}; if the machine has another \
              address now, correct cluster.advertise and cluster.listen, otherwise check its firewall"
         ))
     }
@@ -201,7 +204,7 @@ impl Shared {
     fn describe_lost_majority(&self) -> Option<String> {
         let group = self.meta_group()?;
         let voters: BTreeSet<u64> = group.voters().into_iter().map(NodeId::get).collect();
-        let reached = self.reached(voters.iter().copied());
+        let reached = self.reachable_nodes(voters.iter().copied());
         let lost = !voters.is_empty() && reached.len() * 2 <= voters.len();
         lost.then(|| {
             let reached = reached.len();

@@ -165,7 +165,7 @@ async fn survey(cluster: &Cluster, unit: UnitId) -> Result<(HubRescue, Reports),
     let (leaders, reports) = tokio::join!(shared.query_leaders(&nodes), shared.query_reports());
     let led = BTreeSet::from_iter(leaders.iter().flat_map(|(_, led)| led).map(|led| led.group));
     if !led.contains(&META_GROUP.0) {
-        let reason = "the meta group has no leader: if most nodes are gone for good, stop the others and run `roost rescue`";
+        let reason = "the meta group has no leader: if most nodes are permanently lost, stop the others and run `roost rescue`";
         return Err(Impossible(reason.to_owned()));
     }
     let meta = shared.meta_state();

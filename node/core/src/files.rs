@@ -173,7 +173,7 @@ fn open_pipe(path: &Path) -> io::Result<File> {
         match options.open(path) {
             Err(error) if error.raw_os_error() == Some(Errno::NXIO.raw_os_error()) => {
                 if Instant::now() >= deadline {
-                    return Err(io::Error::other("it is a pipe, and nobody reads from it"));
+                    return Err(io::Error::other("it is a pipe with no reader"));
                 }
                 std::thread::sleep(PIPE_POLL_INTERVAL);
             }

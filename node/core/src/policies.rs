@@ -16,7 +16,7 @@ use crate::files::{self, Access, FileError};
 
 const HEADER: &str = "\
 # Shared access policies of the hub, with their keys: whoever can read this file is the hub's owner.
-# They count when the hub is created; later changes here have no effect, but the file has to stay.
+# They apply when the hub is created; later changes here have no effect, but the file has to stay.
 
 ";
 

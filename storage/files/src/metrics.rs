@@ -44,7 +44,7 @@ pub fn describe() {
     describe_counter!(
         SLOW_REPLICAS,
         Unit::Count,
-        "times that a block's write went on without a slow replica"
+        "block writes that continued without a slow replica"
     );
     describe_histogram!(
         SYNC_SECONDS,

@@ -51,7 +51,7 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
     assert_refused(
         site,
         &["hub", "address", "move", HUB, &own, "--to", &away],
-        "does not live on",
+        "is not placed on",
     )
     .await?;
     assert_refused(
@@ -62,7 +62,7 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
     .await?;
     let home = site.home.map(|id| id.to_string()).join(",");
     for (to, cause) in [
-        (&*home, "lives on these nodes already"),
+        (&*home, "already placed on these nodes"),
         ("4,5", "at least 3 nodes"),
         ("4,5,9", "node 9 is not part"),
     ] {
@@ -88,7 +88,7 @@ async fn daemon_rejects_other_users(site: &mut Site) -> anyhow::Result<()> {
     site.kill_daemon(other).await?;
     assert_refused(site, &args, "`roost addresses` does not answer").await?;
     site.start_daemon(other, &["ROOST_ADDRESSES__USER=nobody"])?;
-    let refused = async || assert_refused(site, &args, "obeys the user nobody only").await;
+    let refused = async || assert_refused(site, &args, "only from user nobody").await;
     until("the daemon's refusal", WAIT_TIMEOUT, refused).await?;
     site.kill_daemon(other).await?;
     site.start_daemon(other, &[])

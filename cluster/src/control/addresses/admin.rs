@@ -72,7 +72,7 @@ impl Cluster {
                 "{ip} is in use: the machine with {conflicting_host} answers for it"
             )),
             Err(error) => Some(format!(
-                "node {holder} cannot tell whether {ip} is in use: {error}"
+                "node {holder} cannot check whether {ip} is in use: {error}"
             )),
         };
         if let Some(problem) = problem {
@@ -114,7 +114,7 @@ impl Cluster {
         if nodes.is_empty() {
             return Err(HubAdminError::Impossible(match to {
                 Some(to) if to == record.holder => format!("node {to} holds {ip} already"),
-                Some(to) => format!("the hub does not live on node {to}"),
+                Some(to) => format!("the hub is not placed on node {to}"),
                 None => "the hub has no other node".to_owned(),
             }));
         }

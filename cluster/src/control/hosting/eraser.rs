@@ -98,7 +98,7 @@ pub(super) async fn erase_moved_hub(shared: &Arc<Shared>, unit: UnitId) -> bool 
     });
     let hub = shared.meta_state().hub_label(unit);
     if let Err(error) = erased.await.flatten() {
-        tracing::warn!(hub, %error, "the disk space of a hub that has left is not free yet");
+        tracing::warn!(hub, %error, "cannot reclaim the disk space of a moved hub yet");
         return false;
     }
     tracing::info!(

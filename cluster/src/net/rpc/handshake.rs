@@ -42,7 +42,7 @@ pub(crate) enum HandshakeError {
     Expelled,
     #[error("node {0} was removed from the cluster")]
     Removed(NodeId),
-    #[error("the peer claims to be node {0} but did not prove it")]
+    #[error("the peer claims to be node {0} but is not authenticated as that node")]
     NotProven(NodeId),
     #[error("node {found} answers where node {expected} was expected")]
     WrongNode { expected: NodeId, found: NodeId },
@@ -53,7 +53,7 @@ pub(crate) enum HandshakeError {
     #[error("this node dialed itself")]
     SelfConnection,
     #[error(
-        "node {peer} belongs to cluster {theirs:032x}, this node to cluster {ours:032x}, which was formed apart"
+        "node {peer} belongs to cluster {theirs:032x}, this node to cluster {ours:032x}, which was created separately"
     )]
     OtherCluster {
         peer: NodeId,

@@ -53,7 +53,7 @@ async fn accept_all(core: Arc<Core>) {
             }
             Err(TransportError::Closed) => return,
             Err(error) => {
-                tracing::error!(%error, "cannot accept connections of peers");
+                tracing::error!(%error, "cannot accept peer connections");
                 sleep(ACCEPT_BACKOFF).await;
             }
         }
@@ -152,7 +152,7 @@ async fn serve(core: &Arc<Core>, accepted: Accepted) {
     drop(registered);
     tracing::debug!(
         peer = %connection.peer(), lane = connection.lane().name(), reason = %ended,
-        "a connection of a peer ended"
+        "peer connection closed"
     );
 }
 

@@ -56,7 +56,7 @@ pub fn describe_metrics() {
     describe_counter!(
         HANDSHAKES_REFUSED,
         Unit::Count,
-        "connections of others that were refused"
+        "inbound connections that were refused"
     );
     describe_counter!(
         LINKS_LOST,
@@ -71,7 +71,7 @@ pub fn describe_metrics() {
     describe_counter!(
         VIOLATIONS,
         Unit::Count,
-        "connections ended because of bad bytes"
+        "connections closed after a protocol violation"
     );
 }
 

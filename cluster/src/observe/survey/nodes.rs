@@ -65,7 +65,7 @@ fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = St
     hubs.into_iter().map(|(unit, down)| {
         let hub = meta.hub_label(unit);
         if down.iter().any(|node| meta.nodes.contains_key(node)) { format!(
-                "{hub} has lost its quorum: bring {} back; if the data there is gone for good, run `roost hub rescue {hub}`",
+                "{hub} has lost its quorum: bring {} back; if the data there is permanently lost, run `roost hub rescue {hub}`",
                 list_nodes(down)
             ) } else { format!("{hub} has lost its quorum with nodes that were removed: run `roost hub rescue {hub}`") }
     })

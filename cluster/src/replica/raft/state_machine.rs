@@ -228,10 +228,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     /// Flushes the state store: everything up to the captured position is on disk afterwards.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let view = self
-            .view
-            .take()
-            .ok_or_else(|| io::Error::other("no view to build from"))?;
+        let view = self.view.take().ok_or_else(|| {
+            io::Error::other("cannot build a snapshot: no view of the state is open")
+        })?;
         let flusher = Arc::clone(&self.flusher);
         if !SeededBug::LostPurgeBound.is_in() {
             blocking::run(move || flusher.flush()).await??;

@@ -148,7 +148,7 @@ impl Object {
         let (body, json) = split_tail(&tail).ok_or_else(|| damaged("is damaged or cut off"))?;
         ensure!(
             tail.last() == Some(&FORMAT),
-            "{key} has an unknown format: it is of a later release, or damaged"
+            "{key} has an unknown format: it is from a later release, or damaged"
         );
         let footer: Footer =
             serde_json::from_slice(json).map_err(|_| damaged("has a malformed footer"))?;

@@ -314,7 +314,7 @@ pub(super) fn read_segment(
             }
             Kind::Files => {
                 let piece =
-                    FilePiece::decode(frame.payload).context("a piece of a file is malformed")?;
+                    FilePiece::decode(frame.payload).context("a file chunk is malformed")?;
                 visit(Shipped::File(id, piece))?;
             }
             Kind::Log => {

@@ -103,7 +103,7 @@ impl Contents {
     }
 
     fn add_file(&mut self, id: PartitionId, payload: Bytes) -> anyhow::Result<Found> {
-        let piece = FilePiece::decode(payload).context("a piece of a file is malformed")?;
+        let piece = FilePiece::decode(payload).context("a file chunk is malformed")?;
         let current = self.file.take().filter(|(partition, _)| *partition == id);
         let files = self.partition(id)?.files_mut();
         match (&piece, current) {
@@ -113,7 +113,7 @@ impl Contents {
             (FilePiece::Bytes(_), Some(_)) => self.file = current,
             (FilePiece::End, Some((_, content))) => files.receive(&content),
             (FilePiece::Unreadable(reason), Some(_)) => self.unreadable = Some(reason.clone()),
-            _ => bail!("partition {id} has bytes of a file that its rows do not name"),
+            _ => bail!("partition {id} contains data of an unreferenced file"),
         }
         Ok(Found::File(id, piece))
     }
@@ -121,7 +121,7 @@ impl Contents {
     fn add_hub(&mut self, piece: &[u8]) -> anyhow::Result<Option<Found>> {
         let hub = match self.records.push(piece) {
             Err(CodecError::UnknownVersion { .. }) => {
-                bail!("its hub is of a later release: use that release")
+                bail!("its hub is from a later release: use that release")
             }
             read => read?,
         };
@@ -129,11 +129,11 @@ impl Contents {
         if let Some(backup) = &mut self.backup {
             ensure!(
                 backup.hub.cluster == hub.cluster,
-                "two clusters have answered under the hub's name"
+                "it contains data from two different clusters"
             );
             ensure!(
                 backup.hub.unit.partitions == hub.unit.partitions,
-                "two hubs have answered under one name"
+                "it contains data from two different hubs"
             );
             backup.hub = hub;
             return Ok(None);
@@ -251,6 +251,6 @@ mod tests {
             payload: codec::encode(u8::MAX, &0_u8).into(),
         };
         let message = Contents::default().add(frame).unwrap_err().to_string();
-        assert_eq!(message, "its hub is of a later release: use that release");
+        assert_eq!(message, "its hub is from a later release: use that release");
     }
 }

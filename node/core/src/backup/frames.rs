@@ -54,7 +54,7 @@ pub(crate) enum FrameError {
     Foreign,
     /// May also indicate damage, because no checksum covers the format byte.
     #[error(
-        "it has the unknown format {0}: it is of a later release, or damaged; use that release, or take another backup"
+        "it has the unknown format {0}: it is from a later release, or damaged; use that release, or take another backup"
     )]
     UnknownFormat(u8),
     #[error("it is cut off after byte {0}; take another backup")]
@@ -266,7 +266,7 @@ mod tests {
             changed[MAGIC.len()] ^= 1 << bit;
             let message = read(&changed).unwrap_err().to_string();
             assert!(
-                message.contains("of a later release, or damaged"),
+                message.contains("from a later release, or damaged"),
                 "{message}"
             );
         }

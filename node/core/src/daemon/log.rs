@@ -236,7 +236,7 @@ fn log_summary(summary: &Summary) {
     } = summary;
     macro_rules! log_at {
         ($level:expr) => {
-            tracing::event!(target: INTERNAL, $level, count, source, "repeated lines were summed up, such as: {example}")
+            tracing::event!(target: INTERNAL, $level, count, source, "repeated lines were suppressed, such as: {example}")
         };
     }
     match summary.level {

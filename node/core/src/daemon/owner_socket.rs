@@ -46,7 +46,7 @@ enum Command {
 /// Why the node has no such connection string.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum NoSuchKey {
-    #[error("the node has no keys: it is in no cluster yet")]
+    #[error("the node has no keys: it has not joined a cluster yet")]
     NotFormed,
     #[error("the cluster has no hub {name}; it has {}", .known.join(", "))]
     Hub { name: HubName, known: Vec<String> },
@@ -151,7 +151,7 @@ fn exchange<T: DeserializeOwned>(
     let path = dir.join(FILE);
     let stream = std::os::unix::net::UnixStream::connect(&path).with_context(|| {
         format!(
-            "cannot open {}; the node must run, and only root and its own user may ask",
+            "cannot open {}; the node must run, and only root and its own user may connect",
             path.display()
         )
     })?;

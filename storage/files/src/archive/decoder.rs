@@ -59,7 +59,7 @@ impl Decoder {
             return if input.is_empty() {
                 Ok(None)
             } else {
-                Err(self.invalid("bytes follow its end"))
+                Err(self.invalid("it has trailing bytes"))
             };
         };
         let length = (block.size - self.chunker.size()).min(input.len() as u64) as usize;
@@ -96,7 +96,7 @@ impl Decoder {
             .manifest
             .take()
             .filter(|manifest| manifest.blocks().len() == self.block);
-        complete.ok_or_else(|| self.invalid("it ends too early"))
+        complete.ok_or_else(|| self.invalid("it is truncated"))
     }
 
     fn decode_header(&mut self, input: &mut &[u8]) -> io::Result<Option<Manifest>> {
@@ -120,7 +120,7 @@ impl Decoder {
         let manifest = Manifest::decode_for(self.content, self.header.split_off(PREFIX_BYTES));
         manifest
             .map(Some)
-            .ok_or_else(|| self.invalid("its manifest is damaged or of another file"))
+            .ok_or_else(|| self.invalid("its manifest is damaged or belongs to another file"))
     }
 
     fn fill_header(&mut self, length: usize, input: &mut &[u8]) {

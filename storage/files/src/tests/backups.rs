@@ -90,7 +90,7 @@ async fn a_damaged_export_is_refused() {
         longer
             .unwrap_err()
             .to_string()
-            .ends_with("bytes follow its end")
+            .ends_with("it has trailing bytes")
     );
 
     let missing = collect(target.store(1).export(PARTITION, content)).await;

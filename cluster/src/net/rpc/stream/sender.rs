@@ -22,7 +22,7 @@ pub struct StreamSender {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum TrySendError {
     /// There is no credit or queue capacity now. Contains the unsent message.
-    #[error("no credit now")]
+    #[error("the stream's send window is full")]
     Full(Bytes),
     /// The message can never be sent.
     #[error(transparent)]

@@ -120,8 +120,8 @@ async fn a_refused_handshake_includes_the_reason() {
             },
             "another",
         ),
-        (Hello { node: A, ..hello() }, "did not prove"),
-        (Hello { node: B, ..hello() }, "did not prove"),
+        (Hello { node: A, ..hello() }, "is not authenticated"),
+        (Hello { node: B, ..hello() }, "is not authenticated"),
     ];
     for (hello, expected) in cases {
         match fixture.try_handshake(&hello).await {

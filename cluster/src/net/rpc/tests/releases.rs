@@ -54,7 +54,7 @@ async fn an_older_release_is_refused_once_the_level_is_raised() {
 async fn nodes_of_different_clusters_do_not_connect() {
     let cluster = |number| options_with_identity(number, Level::FIRST, Level(2));
     let error = handshake_error(cluster(7), cluster(8)).await;
-    assert!(error.contains("formed apart"), "{error}");
+    assert!(error.contains("created separately"), "{error}");
 }
 
 #[tokio::test]

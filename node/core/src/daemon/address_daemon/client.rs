@@ -62,7 +62,7 @@ impl AddressDaemonClient {
     async fn call<T: Decode<()>>(&self, ip: IpAddr, command: Command) -> Result<T, KeeperError> {
         let socket = self.socket.as_ref();
         let socket =
-            socket.ok_or_else(|| KeeperError("its `addresses.networks` allows none".to_owned()))?;
+            socket.ok_or_else(|| KeeperError("its `addresses.networks` is empty".to_owned()))?;
         let exchange = async {
             let response = self.exchange(socket, order::encode(&(ip, command))).await?;
             order::decode(&response)

@@ -103,7 +103,7 @@ impl HeldAddresses {
             .get(&ip)
             .is_some_and(|held| held.interface != link.index)
         {
-            self.release(ip, "its network is at another interface now")
+            self.release(ip, "its network has moved to another interface")
                 .await?;
         }
         let set = self

@@ -115,7 +115,7 @@ async fn accept(listener: &UnixListener) -> UnixStream {
         match listener.accept().await {
             Ok((stream, _)) => return stream,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection of the node");
+                tracing::warn!(%error, "cannot accept a connection from the node");
                 sleep(READ_TIMEOUT).await;
             }
         }
@@ -180,7 +180,7 @@ impl Daemon {
                 respond(reply, async { held });
             }
             Command::Release => {
-                let released = self.holdings.release(ip, "the node releases it").await;
+                let released = self.holdings.release(ip, "released by the node").await;
                 respond(reply, async { released });
             }
             Command::Check => {
@@ -220,7 +220,7 @@ impl Daemon {
         let user = &self.config.user;
         ensure!(
             uid == self.uid,
-            "`roost addresses` obeys the user {user} only (`addresses.user`), not user {uid}"
+            "`roost addresses` accepts requests only from user {user} (`addresses.user`), not user {uid}"
         );
         caller
             .pid()

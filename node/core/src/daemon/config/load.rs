@@ -60,10 +60,9 @@ fn read(file: &Path) -> Result<String, ConfigError> {
             let line = toml.lines().nth(number).unwrap_or_default();
             let line = line.split('#').next().unwrap_or_default();
             let problem = if line.contains(['“', '”', '„', '‘', '’', '«', '»']) {
-                "it has typographic quotes, as word processors write them; TOML wants \" or '"
-                    .to_owned()
+                "it has typographic quotes; TOML requires \" or '".to_owned()
             } else if line.contains('\u{a0}') {
-                "it has a no-break space, as web pages write them; type a plain one".to_owned()
+                "it has a no-break space; replace it with an ordinary space".to_owned()
             } else {
                 error.message().replace('\n', ", ")
             };

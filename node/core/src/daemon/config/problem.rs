@@ -24,7 +24,7 @@ impl Problem {
         let error = error
             .into_iter()
             .next()
-            .unwrap_or_else(|| Error::from("it is not understood".to_owned()));
+            .unwrap_or_else(|| Error::from("it cannot be parsed".to_owned()));
         let mut path = error.path;
         let root = figment.find_value("").ok();
         let mut value = root.as_ref();

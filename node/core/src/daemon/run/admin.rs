@@ -132,7 +132,7 @@ impl Admin for NodeAdmin {
 
     fn join(&self, node: NodeId, address: String) -> BoxFuture<'_, Result<Value, AdminError>> {
         async move {
-            tracing::info!(%node, address, "an operator lets a node join");
+            tracing::info!(%node, address, "adding a node at an operator's request");
             let cluster = self.cluster.clone();
             let joined = self
                 .run(async move { cluster.join_node(node, address).await })
@@ -152,7 +152,7 @@ impl Admin for NodeAdmin {
 
     fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<(), AdminError>> {
         async move {
-            tracing::info!(%node, "an operator removes a node");
+            tracing::info!(%node, "removing a node at an operator's request");
             let cluster = self.cluster.clone();
             let removed = self
                 .run(async move { cluster.remove_node(node).await })

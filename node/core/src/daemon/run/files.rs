@@ -78,7 +78,7 @@ impl FileLimit {
             tracing::warn!(
                 files = self.0,
                 connections,
-                "few open files are allowed, and each connection needs one; raise it (LimitNOFILE= of \
+                "the limit of open files is low, and each connection needs one; raise it (LimitNOFILE= of \
                  systemd, ulimit -Hn)"
             );
         }

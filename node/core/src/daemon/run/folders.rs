@@ -67,7 +67,7 @@ pub(super) fn protect_files(
         match files.hub_folder(hub).inherit_since(last_used) {
             // A full `files.dir` must not keep the node from starting.
             Err(error) if error.kind() == ErrorKind::StorageFull => {
-                tracing::warn!(%error, "the disk of files is full; nothing is deleted from it until it has room")
+                tracing::warn!(%error, "the disk for uploaded files is full; nothing is deleted from it until it has room")
             }
             result => {
                 result.map_err(|error| anyhow!("cannot use {}: {error}", files.dir.display()))?
