@@ -104,7 +104,7 @@ pub(crate) fn check_capacity() -> Result<(), ApiError> {
     if !LOG_IS_FULL.load(Ordering::Relaxed) {
         return Ok(());
     }
-    let text = "the audit log of this node cannot be written, so nothing was changed: ask another node, or repair the output of the log";
+    let text = "the audit log of this node cannot be written, so nothing was changed: use another node, or fix the log output";
     Err(ApiError::new(ErrorCode::ServiceUnavailable, text))
 }
 

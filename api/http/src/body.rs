@@ -41,7 +41,7 @@ pub(crate) async fn read(
         Ok(Err(_)) => Err(too_large()),
         Err(_) => Err(ApiError::new(
             ErrorCode::RequestTimedOut,
-            "the body took too long",
+            "timed out reading the request body",
         )),
     }
 }

@@ -207,7 +207,9 @@ impl Call {
             return Ok(Arc::clone(&state.admin));
         }
         let admin = state.admin.for_hub(hub.clone());
-        admin.ok_or_else(|| ApiError::new(Code::CONFLICT, "this node administers one hub only"))
+        admin.ok_or_else(|| {
+            ApiError::new(Code::CONFLICT, "this node does not support multiple hubs")
+        })
     }
 
     /// Makes the named hub the subject of an operator's request; 404 if there is none.
@@ -369,7 +371,7 @@ fn partition(text: &str, count: u16) -> Result<PartitionId, ApiError> {
             Err(ApiError::new(Code::NOT_FOUND, text))
         }
         Err(_) => Err(ApiError::invalid(format!(
-            "{text} is not the number of a partition"
+            "{text} is not a valid partition number"
         ))),
     }
 }

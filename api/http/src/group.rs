@@ -28,20 +28,20 @@ pub(crate) fn existing(hub: &HubClient, name: &str) -> Result<String, ApiError> 
 /// digit.
 pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
     let bytes = name.as_bytes();
-    let at_ends = [bytes.first(), bytes.last()];
-    let is_name = bytes.len() <= MAX_CONSUMER_GROUP_CHARS
-        && at_ends
+    let first_and_last = [bytes.first(), bytes.last()];
+    let is_valid = bytes.len() <= MAX_CONSUMER_GROUP_CHARS
+        && first_and_last
             .iter()
             .all(|byte| byte.is_some_and(u8::is_ascii_alphanumeric))
         && bytes
             .iter()
             .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(byte));
-    if is_name {
+    if is_valid {
         Ok(())
     } else {
         Err(ApiError::invalid(
-            "the name of a consumer group has 1 to 50 letters, digits, dots, dashes and \
-             underscores, the first and last a letter or digit",
+            "a consumer group name must have 1 to 50 letters, digits, dots, dashes and \
+             underscores, and start and end with a letter or digit",
         ))
     }
 }

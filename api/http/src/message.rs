@@ -21,7 +21,7 @@ fn check_size(event: &Event, limits: &Limits) -> Result<(), ApiError> {
     let limit = limits.max_message_bytes;
     if event.size() > limit {
         let text = format!(
-            "a message has at most {limit} bytes, this one has {}",
+            "a message must have at most {limit} bytes, found {}",
             event.size()
         );
         return Err(ApiError::new(ErrorCode::MessageTooLarge, text));

@@ -130,7 +130,7 @@ async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> HandlerResul
 async fn unknown() -> HandlerResult {
     Err(ApiError::new(
         Code::NOT_FOUND,
-        "this listener has /metrics, /healthz and /readyz",
+        "this listener serves only /metrics, /healthz and /readyz",
     ))
 }
 

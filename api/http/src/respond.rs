@@ -89,7 +89,8 @@ pub(crate) fn no_content() -> HandlerResult {
 /// Responds 503 to a device when the node has no file descriptors left. Closes the connection. Only the total is
 /// logged.
 pub(crate) fn node_is_full() -> HandlerResult {
-    let text = "this node has as many connections as its limit of open files allows, try again later or at another node";
+    let text =
+        "this node has reached its limit of open files: try again later, or use another node";
     let mut response = ApiError::new(ErrorCode::ServiceUnavailable, text).error_response();
     response
         .head_mut()

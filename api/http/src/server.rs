@@ -30,8 +30,8 @@ pub enum StartError {
         source: std::io::Error,
         advice: &'static str,
     },
-    /// The configuration names no address.
-    #[error("`listen` names no address")]
+    /// The configuration has no listen address.
+    #[error("`listen` must contain at least one address")]
     NoAddress,
     /// A setting that must be positive is zero.
     #[error("https {0}")]

@@ -69,7 +69,7 @@ pub(crate) async fn open(
         );
         ApiError::new(
             ErrorCode::ServiceUnavailable,
-            "this protocol is not served at the moment",
+            "this protocol is temporarily unavailable",
         )
         .because(reason)
     };
@@ -100,7 +100,7 @@ async fn error_as_eof(
 
 /// Converts the framework's handshake error to the standard format: 405 is kept, and anything else is 400.
 fn not_a_handshake(error: actix_web::Error) -> ApiError {
-    let text = "this path takes WebSocket handshakes (RFC 6455, version 13)";
+    let text = "expected a WebSocket handshake (RFC 6455, version 13)";
     let status = error.as_response_error().status_code();
     match status {
         StatusCode::METHOD_NOT_ALLOWED => ApiError::new(Code::METHOD_NOT_ALLOWED, text),

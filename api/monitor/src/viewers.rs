@@ -36,7 +36,7 @@ impl ReaderLimit {
     pub(crate) fn try_acquire(&self) -> Result<ReaderPermit, MonitorError> {
         let permit = Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let reason = format!(
-                "this node serves {MAX_READERS} readers of this stream already: close one, or use another node"
+                "this node has reached the limit of {MAX_READERS} readers of this stream: close one, or use another node"
             );
             MonitorError::new(ErrorCode::ThrottlingException, reason)
         })?;

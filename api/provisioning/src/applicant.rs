@@ -310,7 +310,7 @@ impl Claim {
             Some(id) if !self.id.matches(&id) => Err(Error::field(
                 "registrationId",
                 format!(
-                    "the body has {:?}; it must be {:?}, as in the address",
+                    "the body has {:?}; it must be {:?}, as in the request address",
                     excerpt(&id),
                     self.id.as_str()
                 ),

@@ -129,7 +129,7 @@ impl Link {
     pub(crate) fn open(&self, own_hub: &Edge) -> Result<Edge, Error> {
         if own_hub.hub().as_str() != self.owner {
             let cause = format!(
-                "the link to the hub {} has ended: it was made by {}, and a copy of that hub must link again",
+                "the link to the hub {} is no longer valid: it was created by {}, and a copy of that hub must create its own link",
                 self.hub, self.owner
             );
             return Err(Error::new(
@@ -152,7 +152,7 @@ impl Link {
             _ => Err(Error::new(
                 ErrorCode::CustomAllocationUnauthorizedAccess,
                 format!(
-                    "the link to the hub {} has ended: its policy {} must have the link's key, RegistryWrite and ServiceConnect",
+                    "the link to the hub {} is no longer valid: its policy {} must have the link's key, RegistryWrite and ServiceConnect",
                     self.hub, self.policy
                 ),
             )),

@@ -120,7 +120,7 @@ impl WebhookCall {
     }
 
     /// Calls the webhook. Every failure is reported as 400207.
-    pub(crate) async fn make(
+    pub(crate) async fn send(
         &self,
         own_hub: &Edge,
         settings: &Settings,
@@ -128,7 +128,7 @@ impl WebhookCall {
     ) -> Result<Allocation, Error> {
         let allocation = match client {
             Some(client) => self.post(own_hub, client).await,
-            None => Err("this node calls no webhooks".to_owned()),
+            None => Err("webhooks are unavailable on this node".to_owned()),
         };
         let allocation = allocation.and_then(|body| self.read(own_hub, settings, &body));
         metrics::webhook_called(own_hub, allocation.is_ok());
@@ -154,7 +154,7 @@ impl WebhookCall {
             match tokio::time::timeout(CALL_TIMEOUT, request).await {
                 Ok(Ok(body)) => return Ok(body),
                 Ok(Err(error)) => cause = error,
-                Err(_) => cause = format!("no answer within {} s", CALL_TIMEOUT.as_secs()),
+                Err(_) => cause = format!("no response within {} s", CALL_TIMEOUT.as_secs()),
             }
         }
         Err(cause)
@@ -167,7 +167,7 @@ impl WebhookCall {
             serde_json::from_str(&text).map_err(|error| format!("invalid answer: {error}"))?;
         let name = response
             .iot_hub_host_name
-            .ok_or("the answer lacks iotHubHostName")?;
+            .ok_or("the response is missing iotHubHostName")?;
         let hub = settings
             .find_hub(own_hub, &name)
             .filter(|hub| self.hubs.contains(hub));

@@ -139,7 +139,7 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
 
 fn operator_token(session: &Session) -> Result<HeaderValue, ApiError> {
     let token = session.operator_token().ok_or_else(|| {
-        let text = "no role manages the cluster: this needs the cluster key";
+        let text = "cluster operations require the cluster key; a role is not sufficient";
         ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text)
     })?;
     HeaderValue::from_str(&token).map_err(ApiError::internal)

@@ -74,14 +74,14 @@ impl Client {
         clients.collect()
     }
 
-    fn named(edge: &Edge, issuer: &str) -> Result<Client, ApiError> {
+    fn for_issuer(edge: &Edge, issuer: &str) -> Result<Client, ApiError> {
         let client = Client::all(edge)
             .into_iter()
             .find(|client| client.issuer == issuer);
         client.ok_or_else(|| {
             ApiError::new(
                 Code::NOT_FOUND,
-                "the hub has no such issuer with a client id",
+                "the issuer does not exist or has no client id",
             )
         })
     }
@@ -157,7 +157,7 @@ fn start(
     edge: &Edge,
     issuer: &str,
 ) -> HandlerResult {
-    let client = Client::named(edge, issuer)?;
+    let client = Client::for_issuer(edge, issuer)?;
     let random = || new_key().map(|key| URL_SAFE_NO_PAD.encode(key.bytes()));
     let flow = Flow {
         state: random()?,
@@ -184,7 +184,7 @@ async fn finish(
     edge: &Edge,
     issuer: &str,
 ) -> HandlerResult {
-    let client = Client::named(edge, issuer)?;
+    let client = Client::for_issuer(edge, issuer)?;
     let query = Query::parse(&request.query_string().replace('+', "%20"))?;
     let state = query.get("state")?;
     let flow = Cookie::Flow

@@ -110,7 +110,7 @@ impl Session {
         })?;
         if roles.is_empty() {
             return Err(refusal(&format!(
-                "the user {user} has no role in this hub: its owner gives one with `roost role grant`{}",
+                "the user {user} has no role in this hub: the hub's owner can grant one with `roost role grant`{}",
                 user.groups_hint()
             )));
         }

@@ -98,7 +98,7 @@ impl AuthenticationRequest {
         let kind = match non_empty(self.kind) {
             Some(kind) => tidy(&kind).to_ascii_lowercase(),
             None if has_keys && has_thumbprints => {
-                let text = "an identity has either keys or thumbprints, not both";
+                let text = "an identity must have either keys or thumbprints, not both";
                 return Err(ApiError::invalid(text));
             }
             None if has_thumbprints => "selfsigned".to_owned(),

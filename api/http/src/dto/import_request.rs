@@ -103,7 +103,7 @@ impl ImportRequest {
     pub(crate) fn operation(mut self, limits: &Limits) -> Result<BulkOperation, ApiError> {
         if self.mqtt.is_some() {
             return Err(ApiError::invalid(
-                "a bulk call sets no MQTT login: use an import, or PUT /devices/{id}/mqtt",
+                "a bulk request cannot set an MQTT login: use an import, or PUT /devices/{id}/mqtt",
             ));
         }
         let mode = match self.import_mode.as_deref() {

@@ -14,7 +14,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) enum BodyError {
     #[error("the request ended early")]
     Truncated,
-    #[error("nothing was sent for a minute")]
+    #[error("no data was received for a minute")]
     IdleTimeout,
     #[error("the node is stopping")]
     Stopping,

@@ -195,7 +195,7 @@ impl Format {
                 }
             },
             Line::TooLong(limit) => {
-                let text = format!("a line has at most {limit} bytes");
+                let text = format!("the line exceeds the limit of {limit} bytes");
                 let error = ApiError::new(ErrorCode::MessageTooLarge, text);
                 items.push(Item::invalid(number, error));
                 ""

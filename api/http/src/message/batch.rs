@@ -50,7 +50,7 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
     if items.len() > limits.max_batch_messages {
         let limit = limits.max_batch_messages;
         let text = format!(
-            "a batch has at most {limit} messages, this one has {}",
+            "a batch must have at most {limit} messages, found {}",
             items.len()
         );
         return Err(ApiError::new(ErrorCode::MessageTooLarge, text));
@@ -63,7 +63,7 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
     let size: usize = events.iter().map(Event::size).sum();
     if size > limits.max_batch_bytes {
         let limit = limits.max_batch_bytes;
-        let text = format!("a batch has at most {limit} bytes, this one has {size}");
+        let text = format!("a batch must have at most {limit} bytes, found {size}");
         return Err(ApiError::new(ErrorCode::MessageTooLarge, text));
     }
     Ok(events)
@@ -132,7 +132,7 @@ fn add(index: usize, event: &mut Event, name: &str, value: Option<String>) -> Re
             event.system.extend(value.map(|value| (property, value)));
         }
         Property::Application(app_name) if !is_valid_name(app_name) => {
-            return refused("is not the name of a property");
+            return refused("is not a valid property name");
         }
         Property::Application(app_name) => {
             if event
@@ -145,7 +145,7 @@ fn add(index: usize, event: &mut Event, name: &str, value: Option<String>) -> Re
             event.properties.push((app_name.to_owned(), value));
         }
         Property::Ignored => {}
-        Property::Unrelated => return refused("is not a property, write iothub-app- before it"),
+        Property::Unrelated => return refused("must have the prefix iothub-app-"),
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
         properties: Vec::new(),
         body,
     };
-    for (name, value) in in_order(headers) {
+    for (name, value) in headers_in_wire_order(headers) {
         let name = name.as_str();
         let property = classify(name);
         if matches!(property, Property::Ignored | Property::Unrelated) {
@@ -50,7 +50,7 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
             }
             Property::Application(app_name) if !is_valid_name(app_name) => {
                 return Err(ApiError::invalid(format!(
-                    "{name} is not the name of a property"
+                    "{name} is not a valid property name"
                 )));
             }
             Property::Application(app_name) => {
@@ -71,7 +71,7 @@ pub(super) fn read_single(headers: &HeaderMap, body: Bytes) -> Result<Event, Api
 ///
 /// The framework keeps them in a hash map. But each value is a slice of the one buffer that holds the request's head
 /// (`set_headers` in actix-http's decoder), so their addresses reflect the order.
-fn in_order(headers: &HeaderMap) -> Vec<(&HeaderName, &HeaderValue)> {
+fn headers_in_wire_order(headers: &HeaderMap) -> Vec<(&HeaderName, &HeaderValue)> {
     let mut headers: Vec<_> = headers.iter().collect();
     headers.sort_unstable_by_key(|(_, value)| value.as_bytes().as_ptr());
     headers

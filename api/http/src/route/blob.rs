@@ -217,7 +217,7 @@ async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
 
 async fn write(call: &Call, body: &mut StreamingBody) -> Result<HttpResponse, FileFailure> {
     if call.principal.is_some() {
-        let text = "this path is written with an upload's token: a back end stores a file with PUT /admin/files/{name}";
+        let text = "writing to this path requires an upload token: back ends must use PUT /admin/files/{name}";
         return Err(FileFailure::new(
             BlobCode::AuthorizationPermissionMismatch,
             text,
@@ -291,7 +291,7 @@ fn check_headers(headers: &HeaderMap) -> Result<(), FileFailure> {
         .iter()
         .find(|name| headers.contains_key(**name))
     {
-        let text = format!("unsupported header {name}: send the file's bytes as they are");
+        let text = format!("unsupported header {name}: send the file unencoded in the body");
         return Err(FileFailure::new(BlobCode::UnsupportedHeader, text));
     }
     match headers

@@ -67,8 +67,7 @@ pub(crate) async fn open(call: Call) -> HandlerResult {
 /// Builds the handshake response. It echoes the first subprotocol, only because some clients require that.
 fn switching_protocols(call: &Call) -> Result<String, ApiError> {
     ws::verify_handshake(call.request.head()).map_err(|error| {
-        ApiError::invalid("this path takes WebSocket handshakes (RFC 6455, version 13)")
-            .because(error)
+        ApiError::invalid("expected a WebSocket handshake (RFC 6455, version 13)").because(error)
     })?;
     let key = call.headers().get(SEC_WEBSOCKET_KEY);
     let accept = ws::hash_key(key.map_or(&[], |key| key.as_bytes()));

@@ -277,7 +277,7 @@ fn result(errors: Vec<BulkError>, error: Option<ErrorBody>) -> BulkResult {
 fn check_count(text: &str, limit: usize) -> Result<(), ApiError> {
     let operations: Vec<IgnoredAny> = UnknownFields::Ignore.read_verbatim("the body", text)?;
     if operations.len() > limit {
-        let text = format!("a call has at most {limit} operations");
+        let text = format!("a request must have at most {limit} operations");
         return Err(ApiError::invalid(text));
     }
     Ok(())

@@ -104,7 +104,7 @@ async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult 
     let last_ended = history
         .iter()
         .rev()
-        .filter_map(|entry| Some((entry, ending(entry)?)))
+        .filter_map(|entry| Some((entry, disconnect_info(entry)?)))
         .max_by_key(|(_, (at, _))| *at);
     if view.session.is_none() && history.iter().any(|entry| entry.client.is_some()) {
         if let Some((connection, (at, ending))) = last_ended {
@@ -133,7 +133,7 @@ async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult 
             },
             cause: last_ended.and_then(|(connection, _)| cause(connection)),
         }),
-        trouble: troubles.into_iter().map(trouble).collect(),
+        trouble: troubles.into_iter().map(trouble_document).collect(),
         history: history
             .iter()
             .map(|entry| ConnectionHistoryEntry {
@@ -145,7 +145,7 @@ async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult 
 }
 
 /// Returns when and how a connection ended, unless it is open or was replaced.
-fn ending(connection: &history::Connection) -> Option<(Timestamp, Ending)> {
+fn disconnect_info(connection: &history::Connection) -> Option<(Timestamp, Ending)> {
     let Some((at, ConnectionEnd::Detached(reason))) = connection.end else {
         return None;
     };
@@ -197,7 +197,7 @@ fn session(session: &SessionView) -> ConnectionSession {
     }
 }
 
-fn trouble(trouble: Trouble) -> ConnectionTrouble {
+fn trouble_document(trouble: Trouble) -> ConnectionTrouble {
     let kind = match trouble.kind {
         TroubleKind::ConnectionRefused => "connectionRefused",
         TroubleKind::MessageRefused => "messageRefused",

@@ -75,12 +75,12 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
     let problem = if !after.service_networks.allows(address) {
         let address = address.map(|address| address.to_canonical().to_string());
         format!(
-            "access.service_networks would lock you out: it lacks your address {}",
+            "access.service_networks would lock you out: it does not include your address {}",
             address.unwrap_or_default()
         )
     } else if let Some(signer) = signer.filter(|signer| !policies.allows(&signer.policy)) {
         format!(
-            "access.service_policies would lock you out: it lacks your policy {}",
+            "access.service_policies would lock you out: it does not include your policy {}",
             signer.policy
         )
     } else if let Some(name) = policies.names().iter().find(is_unknown) {
@@ -135,7 +135,7 @@ fn check_new_name(call: &Call, changes: &Map<String, Value>) -> Result<(), ApiEr
         return Ok(());
     }
     let text = format!(
-        "{name} is an address of the nodes or appears in their certificate, so clients of other hubs may dial it: \
+        "{name} is an address of the nodes or appears in their certificate, so clients of other hubs may connect to it: \
          it can be an alias of this hub, but not its name"
     );
     Err(ApiError::new(Code::CONFLICT, text))

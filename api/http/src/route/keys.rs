@@ -30,7 +30,7 @@ pub(crate) async fn regenerate(mut call: Call) -> HandlerResult {
         return Err(ApiError::missing("devices must not be empty"));
     }
     if devices.len() > limit {
-        let text = format!("a call has at most {limit} devices");
+        let text = format!("a request must have at most {limit} devices");
         return Err(ApiError::invalid(text));
     }
     let mut identities = Vec::with_capacity(devices.len());

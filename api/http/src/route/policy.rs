@@ -98,7 +98,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
 pub(crate) async fn regenerate(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let slot = KeySlot::parse(call.params.get("key"))
-        .ok_or_else(|| ApiError::invalid("the key to regenerate is primary or secondary"))?;
+        .ok_or_else(|| ApiError::invalid("the key to regenerate must be primary or secondary"))?;
     let policy = existing(&call)?;
     let hub = call.hub();
     let policy = hub

@@ -94,7 +94,7 @@ pub(crate) async fn close(call: Call) -> HandlerResult {
 
 async fn request(call: Call, target: Identity) -> HandlerResult {
     let principal = call.principal.as_ref();
-    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let principal = principal.ok_or_else(|| ApiError::internal("missing caller identity"))?;
     let response_seconds = seconds(&call, RESPONSE_TIMEOUT_HEADER)?.filter(|seconds| *seconds > 0);
     let multiplex = call.headers().get(MULTIPLEX_PARAMETER);
     Record::set_subject(&call.request, &target.to_string());

@@ -85,7 +85,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     );
     Record::set_details(&call.request, &details);
     let principal = call.principal.as_ref();
-    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let principal = principal.ok_or_else(|| ApiError::internal("missing caller identity"))?;
     let mut origin = TransferOrigin::new(
         principal.credential(),
         principal.needed(),

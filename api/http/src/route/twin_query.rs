@@ -98,7 +98,7 @@ pub(super) fn text(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Stri
         return Ok(None);
     };
     let text = value.to_str();
-    let text = text.map_err(|_| ApiError::invalid(format!("{name} is not text")))?;
+    let text = text.map_err(|_| ApiError::invalid(format!("{name} must be ASCII")))?;
     Ok(Some(text.to_owned()))
 }
 

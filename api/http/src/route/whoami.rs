@@ -15,7 +15,7 @@ use crate::respond::{self, HandlerResult};
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
     let principal = call.principal.as_ref();
-    let principal = principal.ok_or_else(|| ApiError::internal("the caller is not known"))?;
+    let principal = principal.ok_or_else(|| ApiError::internal("missing caller identity"))?;
     let permissions = principal.permissions;
     let mut caller = WhoAmI::default();
     caller.hub = call.edge().hub().to_string();

@@ -131,7 +131,7 @@ fn refusal(
             Some(arrival) => ("TlsHandshake", format!("TLS: {}", arrival.failure(error))),
             None => ("Proxy", error.to_string()),
         }),
-        Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS took too long".to_owned())),
+        Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS handshake timed out".to_owned())),
         // Answered with 400, or 431 when it was too long.
         Err(TlsError::Service(DispatchError::Parse(error))) => {
             Some(("Protocol", format!("no request could be parsed: {error}")))

@@ -35,7 +35,7 @@ impl FeedSource {
                 let page = hub
                     .read_feed(*node, FeedPosition::END, Duration::ZERO)
                     .await?;
-                let end = pack(page.next);
+                let end = encode_position(page.next);
                 Ok((end - page.next.sequence.min(NODE_RECORDS), end))
             }
             FeedSource::Audit(log) => log.head().await.map(|head| (head.first, head.next)),
@@ -87,7 +87,7 @@ async fn read_node(
         sequence: from & SEQUENCE_MASK,
     };
     let page = hub.read_feed(node, after, wait).await?;
-    let next = pack(page.next);
+    let next = encode_position(page.next);
     let first = next.saturating_sub(page.operations.len() as u64);
     let visible = (first..)
         .zip(page.operations)
@@ -108,6 +108,6 @@ async fn read_node(
     })
 }
 
-fn pack(position: FeedPosition) -> u64 {
+fn encode_position(position: FeedPosition) -> u64 {
     (position.incarnation << SEQUENCE_BITS) | (position.sequence & SEQUENCE_MASK)
 }

@@ -228,7 +228,7 @@ fn check_group_conflicts(catalog: &Catalog, group: &Enrollment) -> Result<(), Er
             .filter(|other| !other.id.matches(group.id.as_str()))
     };
     if others().count() >= MAX_GROUPS {
-        let cause = format!("the hub has {MAX_GROUPS} enrollment groups, which is the limit");
+        let cause = format!("the hub has reached the limit of {MAX_GROUPS} enrollment groups");
         return Err(Error::new(ErrorCode::IotHubQuotaExceeded, cause));
     }
     let has_certificate = |other: &Enrollment| {
@@ -240,7 +240,7 @@ fn check_group_conflicts(catalog: &Catalog, group: &Enrollment) -> Result<(), Er
     };
     if let Some(other) = others().find(|other| has_certificate(other)) {
         let cause = format!(
-            "the group {:?} has this certificate already: a certificate belongs to one group",
+            "the group {:?} already uses this certificate: groups cannot share a certificate",
             other.id.as_str()
         );
         return Err(Error::new(ErrorCode::GenericConflict, cause));

@@ -56,7 +56,7 @@ impl Administration {
         precondition: Precondition,
     ) -> Result<Value, Error> {
         let id = Id::parse(kind.id_field(), id)?;
-        if let Some(other) = id_in(kind, &document).filter(|other| !id.matches(other)) {
+        if let Some(other) = document_id(kind, &document).filter(|other| !id.matches(other)) {
             let problem = format!(
                 "the body has {:?}; it must be {:?}, as in the path",
                 excerpt(other),
@@ -147,7 +147,7 @@ impl Administration {
         let mut errors = Vec::new();
         let mut seen = BTreeSet::new();
         for document in documents {
-            let text = id_in(kind, &document).unwrap_or_default();
+            let text = document_id(kind, &document).unwrap_or_default();
             match Id::parse(kind.id_field(), text) {
                 Ok(id) if seen.insert(id.key()) => {
                     let precondition = match (has_etags, document.etag.as_deref()) {
@@ -165,7 +165,7 @@ impl Administration {
                 Ok(_) => {
                     let error = Error::new(
                         ErrorCode::DeviceDefinedMultipleTimes,
-                        "the id is in the request twice",
+                        "the id appears twice in the request",
                     );
                     errors.push(bulk_error(kind, text, &error));
                 }
@@ -272,7 +272,7 @@ impl Administration {
     }
 }
 
-fn id_in(kind: EnrollmentKind, document: &api::Enrollment) -> Option<&str> {
+fn document_id(kind: EnrollmentKind, document: &api::Enrollment) -> Option<&str> {
     match kind {
         EnrollmentKind::Individual => document.registration_id.as_deref(),
         EnrollmentKind::Group => document.enrollment_group_id.as_deref(),
@@ -309,7 +309,7 @@ fn bulk_error(kind: EnrollmentKind, id: &str, error: &Error) -> api::BulkEnrollm
 /// Accepts the select-all queries that the SDK samples and `az` send.
 fn check_query(query: &str) -> Result<(), Error> {
     let lower = query.to_ascii_lowercase();
-    let statement = query_in_dictionary(&lower).unwrap_or(&lower);
+    let statement = query_from_python_dict(&lower).unwrap_or(&lower);
     let statement = statement.trim_end().trim_end_matches(';');
     match statement.split_whitespace().collect::<Vec<_>>().as_slice() {
         []
@@ -327,7 +327,7 @@ fn check_query(query: &str) -> Result<(), Error> {
 }
 
 /// Extracts the query from a printed Python dictionary. `az` sends `{'additional_properties': {}, 'query': 'SELECT *'}`.
-fn query_in_dictionary(text: &str) -> Option<&str> {
+fn query_from_python_dict(text: &str) -> Option<&str> {
     let (_, rest) = text.strip_prefix('{')?.split_once("'query': '")?;
     rest.split_once('\'').map(|(query, _)| query)
 }

@@ -41,7 +41,7 @@ impl Administration {
             }
             if row.value.operation().is_some() {
                 let cause = format!(
-                    "the registration {:?} is being assigned: delete it when that has ended",
+                    "the registration {:?} is being assigned: try again after the assignment finishes",
                     id.as_str()
                 );
                 return Err(Error::new(ErrorCode::GenericConflict, cause));

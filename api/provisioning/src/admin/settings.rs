@@ -127,7 +127,7 @@ impl Administration {
             .flatten()
             .any(|other| other.unit().id() != self.edge.unit().id())
         {
-            let cause = format!("the id scope {scope} is the scope or the name of another hub");
+            let cause = format!("the id scope {scope} is already the scope or name of another hub");
             return Err(Error::new(ErrorCode::GenericConflict, cause));
         }
         Ok(())
@@ -145,13 +145,13 @@ impl Administration {
         let parsed = ConnectionString::parse(&text).map_err(|error| Error::field(FIELD, error))?;
         if self.edge.is_hub(name) {
             return Err(Error::invalid(format!(
-                "{name} is this hub, which needs no link"
+                "cannot link the hub {name} to itself"
             )));
         }
         // One message for all causes, so that an owner cannot probe for the hubs and policies of others.
         let refused = || {
             let problem = format!(
-                "must be that of a policy with RegistryWrite and ServiceConnect of the hub {:?} in this cluster",
+                "must belong to a policy with RegistryWrite and ServiceConnect of the hub {:?} in this cluster",
                 excerpt(name)
             );
             Error::field(FIELD, problem)

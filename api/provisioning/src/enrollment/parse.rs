@@ -77,7 +77,10 @@ impl Parser<'_> {
             updated_at: next_time(stored.map(|stored| stored.updated_at), now),
         };
         if enrollment.policy == AllocationPolicy::Static && enrollment.hubs.len() > 1 {
-            return Err(Error::field("iotHubs", "the policy static takes one hub"));
+            return Err(Error::field(
+                "iotHubs",
+                "static allocation allows only one hub",
+            ));
         }
         if !self.may_set_webhook && active_webhook(&enrollment) != stored.and_then(active_webhook) {
             return Err(Error::not_permitted(
@@ -92,7 +95,7 @@ impl Parser<'_> {
             return Ok(None);
         };
         if self.kind == EnrollmentKind::Group {
-            return Err(Error::field("deviceId", "a group must not have one"));
+            return Err(Error::field("deviceId", "must not be set for a group"));
         }
         let id = DeviceId::parse(&text).map_err(|error| Error::field("deviceId", error))?;
         let allowed = Identity::device(id.clone()).check_new();
@@ -402,7 +405,7 @@ fn checked_url(text: &str) -> Result<String, String> {
         return Err("must begin with https:// or http://".to_owned());
     }
     if url.query() == Some("****") || url.password() == Some("****") {
-        return Err("a part of it is masked as ****: the whole URL is required".to_owned());
+        return Err("the URL is partly masked as ****: the whole URL is required".to_owned());
     }
     Ok(url.into())
 }

@@ -60,7 +60,7 @@ impl Placement<'_> {
     }
 
     /// Returns the previous assignment if the device is changing hubs. Ignores a hub that is deleted or unlinked.
-    pub(super) fn former(&self) -> Option<&Assignment> {
+    pub(super) fn previous_assignment(&self) -> Option<&Assignment> {
         let is_former = |assignment: &&Assignment| {
             assignment.hub != self.operation.target
                 && self.settings.has_hub(self.own_hub, &assignment.hub)
@@ -70,7 +70,7 @@ impl Placement<'_> {
 
     /// Returns the identity of the former assignment, with its hub.
     pub(super) async fn old_identity(&self) -> Result<Option<(Edge, IdentityRecord)>, Error> {
-        let Some(former) = self.former() else {
+        let Some(former) = self.previous_assignment() else {
             return Ok(None);
         };
         let hub = self.settings.open(self.own_hub, &former.hub)?;

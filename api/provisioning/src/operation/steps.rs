@@ -77,7 +77,7 @@ pub(super) async fn run(
 async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, Error> {
     let service = Service::of(placement.own_hub);
     let allocation = call
-        .make(placement.own_hub, placement.settings, service.webhook())
+        .send(placement.own_hub, placement.settings, service.webhook())
         .await?;
     let mut operation = placement.operation.clone();
     operation.target = allocation.hub;
@@ -193,7 +193,7 @@ async fn enable(
 }
 
 fn after_enabling(placement: Placement<'_>, placed: Placed) -> Next {
-    match placement.former() {
+    match placement.previous_assignment() {
         Some(_) => Next::Step(Step::DeleteOld(placed)),
         None => Next::Assigned(placed),
     }
@@ -249,7 +249,7 @@ async fn roll_back(placement: Placement<'_>, number: u64) -> Result<(), Error> {
 impl Placement<'_> {
     /// Returns the step that follows the choice of the hub.
     pub(crate) fn first_step(&self) -> Step {
-        match self.former() {
+        match self.previous_assignment() {
             Some(_) => Step::DisableOld,
             None => Step::Create,
         }
@@ -266,7 +266,7 @@ impl Placement<'_> {
     /// Assigns the device in a single write if that cannot create a second identity: the identity already exists, or
     /// there is no other hub. Returns the identity and whether it was written, or `None` if the full steps are needed.
     pub(crate) async fn try_assign_directly(&self) -> Result<Option<(Placed, bool)>, Error> {
-        if self.former().is_some() {
+        if self.previous_assignment().is_some() {
             return Ok(None);
         }
         let target = self.target()?;

@@ -58,7 +58,7 @@ async fn an_import_reports_huge_lines(hub: &TestCluster) {
     let errors = Vec::from_iter(log.lines());
     assert_eq!(errors.len(), 14);
     assert!(errors.iter().all(|line| line.len() < 4096));
-    assert!(errors[12].contains("a line has at most"), "{log}");
+    assert!(errors[12].contains("exceeds the limit of"), "{log}");
     assert!(errors[13].contains("100001 objects"), "{log}");
     hub.call(Method::GET, "/configurations/c", None).await;
 }

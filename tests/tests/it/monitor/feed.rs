@@ -189,7 +189,7 @@ async fn a_reader_sees_only_permitted_records_and_nothing_of_another_hub() {
         ("category=Conections", "Connections, DeviceTelemetry"),
         ("level=fatal", "Information, Warning, Error"),
         ("from=yesterday", "ISO 8601"),
-        ("from=earliest&last=3", "must be one of them"),
+        ("from=earliest&last=3", "cannot be used together"),
         ("cursor=17", "invalid cursor"),
         ("cursor=0:17", "cursor of the feed"),
         ("rate=0", "from 1 to 10000"),

@@ -84,7 +84,7 @@ pub(crate) async fn remove(call: Call) -> HandlerResult {
     let text = call.params.get("id");
     let id = text
         .parse()
-        .map_err(|_| ApiError::invalid(format!("{text} is not the id of a node")))?;
+        .map_err(|_| ApiError::invalid(format!("{text} is not a valid node id")))?;
     call.admin()?.remove(NodeId(id)).await?;
     respond::no_content()
 }

@@ -81,7 +81,7 @@ pub(crate) async fn delete(mut call: Call) -> HandlerResult {
     let given = call.params.get("name");
     let name = call.edge().hub();
     if !name.matches(given) {
-        let text = format!("{given} is an alias of the hub {name}; a hub is deleted by its name");
+        let text = format!("{given} is an alias of the hub {name}; use its name to delete it");
         return Err(ApiError::invalid(text));
     }
     call.on_cluster(|cluster| async move { cluster.delete_hub(id).await })

@@ -58,13 +58,13 @@ fn collect(object: &str, prefix: &str, known: &[&str], ignored: &mut Vec<String>
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(object).unwrap_or_default();
     for (name, value) in fields {
         let path = format!("{prefix}{name}");
-        let is_among = |paths: &[&str]| {
+        let matches_any = |paths: &[&str]| {
             !name.contains('.') && paths.iter().any(|entry| entry.eq_ignore_ascii_case(&path))
         };
         let is_empty = matches!(value.get(), "null" | "{}" | "[]" | "\"\"" | "0");
-        if is_among(&["updateTwin", "updateTwin.properties", "cloudToDeviceMethod"]) {
+        if matches_any(&["updateTwin", "updateTwin.properties", "cloudToDeviceMethod"]) {
             collect(value.get(), &format!("{path}."), known, ignored);
-        } else if !(is_empty || is_among(known) || is_among(&READ_ONLY_FIELDS)) {
+        } else if !(is_empty || matches_any(known) || matches_any(&READ_ONLY_FIELDS)) {
             ignored.push(path);
         }
     }

@@ -42,7 +42,7 @@ fn deserialize_nullable<'de, D: Deserializer<'de>>(
 /// Deserializes an integer or a numeric string: the Azure CLI sends `"30"`.
 fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "a whole number of seconds is needed")]
+    #[serde(untagged, expecting = "expected a whole number of seconds")]
     enum NumberOrString {
         Number(u32),
         Text(String),

@@ -88,9 +88,7 @@ fn start(query: &Query) -> Result<Start, ApiError> {
             ApiError::unknown_value("from", time, &["latest", "earliest", "a time in ISO 8601"])
         })?),
         (Some(_), _) => {
-            return Err(ApiError::invalid(
-                "from and last are both given: must be one of them",
-            ));
+            return Err(ApiError::invalid("from and last cannot be used together"));
         }
     };
     match query.get("cursor")? {

@@ -91,7 +91,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 
 fn partition(given: &str) -> Result<PartitionId, ApiError> {
     let number = given.parse().map(PartitionId);
-    number.map_err(|_| ApiError::invalid("partition must be the number of a partition"))
+    number.map_err(|_| ApiError::invalid("partition must be a valid partition number"))
 }
 
 impl Records for TelemetryReader {
