@@ -68,7 +68,7 @@ pub use control::propose::MetaUnavailable;
 pub use control::removal::RemovalError;
 pub use control::upgrade::UpgradeError;
 pub use hub::Hub;
-pub use hub::handoff::{Caller, Handoff};
+pub use hub::handoff::Handoff;
 pub use hub::reading::Fitness;
 pub use ids::{FIRST_UNIT, partition_group};
 pub use lateness::Lateness;

@@ -148,12 +148,9 @@ impl LinkTask {
         let partition = self.partition;
         match effect {
             LinkEffect::Complete(frame) => {
-                let outcomes: Vec<(Submission, _)> = frame.outcomes().collect();
-                self.context.handoff.complete_all(
-                    outcomes,
-                    |(submission, _)| &submission.caller,
-                    |(submission, rejection)| submission.complete(rejection),
-                );
+                for (submission, rejection) in frame.outcomes() {
+                    submission.complete(rejection);
+                }
             }
             LinkEffect::Cancel(submission) => {
                 let reason = submission.session.close_reason();

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use roost_cluster::Caller;
 use roost_model::codec;
 use roost_model::document::MqttSettings;
 use roost_model::kv::{Entry, Key, Keyspace};
@@ -161,7 +160,6 @@ impl DeviceClient {
         permit.send(LinkMessage::Append(Submission {
             session: session.track_record(),
             record,
-            caller: Caller::current(),
             done,
         }));
         Ok(receipt)

@@ -273,10 +273,6 @@ impl ServeAtLeader for CompareDesired {
 }
 
 impl ServeAtLeader for DetachSession {
-    fn is_short(_: &Leadership) -> bool {
-        roost_model::experiment!("DETACH_SHORT", 1) != 0
-    }
-
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         check_leading(leadership)?;
         let Self {

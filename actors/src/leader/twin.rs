@@ -71,7 +71,7 @@ impl ServeAtLeader for FetchOwnTwin {
 
 impl ServeAtLeader for ReportProperties {
     fn is_short(leadership: &Leadership) -> bool {
-        roost_model::experiment!("TWIN_SHORT", 1) != 0 && !Watched::has_rollouts(leadership)
+        !Watched::has_rollouts(leadership)
     }
 
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {

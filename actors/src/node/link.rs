@@ -1,7 +1,6 @@
 //! The queue between a node's sessions and their link to a partition's leader.
 
 use bytes::Bytes;
-use roost_cluster::Caller;
 use roost_partition::AppendRejection;
 use tokio::sync::{mpsc, oneshot};
 
@@ -26,7 +25,6 @@ pub enum SendFailure {
 pub(crate) struct Submission {
     pub(crate) session: InFlightRecord,
     pub(crate) record: Bytes,
-    pub(crate) caller: Caller,
     pub(crate) done: oneshot::Sender<Result<(), SendFailure>>,
 }
 

@@ -10,20 +10,14 @@ use std::task::Poll;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use roost_cluster::{Caller, Handoff};
+use roost_cluster::Handoff;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// The limit on unfinished tasks. Further ones run on the runtime of the actors.
 const MAX_SHORT_TASKS: usize = 512;
 
-type Task = BoxFuture<'static, Option<Completion>>;
-
-/// Sends a task's output to its caller.
-struct Completion {
-    caller: Caller,
-    send: Box<dyn FnOnce() + Send>,
-}
+type Task = BoxFuture<'static, ()>;
 
 /// A node's executor for tasks that neither block nor compute for long.
 #[derive(Debug)]
@@ -52,7 +46,7 @@ impl ShortTasks {
 
     /// Runs `task` in the background.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.submit(Box::pin(task.map(|()| None)));
+        self.submit(Box::pin(task));
     }
 
     /// Like [`ShortTasks::spawn`], and returns a receiver of the output. Dropping it does not cancel the task.
@@ -61,13 +55,7 @@ impl ShortTasks {
         task: impl Future<Output = T> + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (done, receiver) = oneshot::channel();
-        let caller = Caller::current();
-        self.submit(Box::pin(task.map(move |output| {
-            Some(Completion {
-                caller,
-                send: Box::new(move || drop(done.send(output))),
-            })
-        })));
+        self.spawn(task.map(move |output| drop(done.send(output))));
         receiver
     }
 
@@ -80,11 +68,7 @@ impl ShortTasks {
             slot.send(task);
             return;
         }
-        self.overflow.spawn(async move {
-            if let Some(completion) = task.await {
-                (completion.send)();
-            }
-        });
+        self.overflow.spawn(task);
     }
 }
 
@@ -109,13 +93,10 @@ fn run_tasks(
         for task in received.drain(..) {
             running.push(AssertUnwindSafe(task).catch_unwind());
         }
-        let mut completions: Vec<Completion> = Vec::new();
-        while let Poll::Ready(Some(result)) = running.poll_next_unpin(cx) {
+        // A task that has panicked drops its sender, so its caller gets an error.
+        while let Poll::Ready(Some(_)) = running.poll_next_unpin(cx) {
             permits.add_permits(1);
-            // A task that has panicked drops its sender, so its caller gets an error.
-            completions.extend(result.ok().flatten());
         }
-        handoff.complete_all(completions, |one| &one.caller, |one| (one.send)());
         Poll::Pending
     })
 }

@@ -24,7 +24,7 @@ use crate::wire::encoding::has_tags_of;
 use crate::wire::error::Refused;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::{AtDeviceActor, AtLeader, AtNode, AtPartitionActor, Route};
-use crate::wire::session::{CloseReason, ConfirmSessions, DetachSession};
+use crate::wire::session::{CloseReason, ConfirmSessions};
 use crate::wire::stream::StreamPurpose;
 use crate::wire::twin::ReportProperties;
 
@@ -59,11 +59,7 @@ impl Service for NodeService {
     }
 
     fn is_inline_call(&self, payload: &[u8]) -> bool {
-        let is_report = roost_model::experiment!("TWIN_SHORT", 1) != 0
-            && has_tags_of::<ReportProperties>(payload);
-        let is_detach = roost_model::experiment!("DETACH_SHORT", 1) != 0
-            && has_tags_of::<DetachSession>(payload);
-        (is_report || is_detach)
+        has_tags_of::<ReportProperties>(payload)
             && payload.len() <= MAX_INLINE_BYTES
             && self
                 .context

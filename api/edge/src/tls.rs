@@ -20,7 +20,7 @@ mod sessions;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::{CipherSuite, ServerConfig};
+use rustls::ServerConfig;
 use serde::{Deserialize, Serialize};
 
 pub use self::hubs::CertificateSummary;
@@ -30,13 +30,6 @@ pub use self::key::{InvalidKey, private_key_from};
 pub use self::reload::ServerTls;
 use possession::PossessionVerifier;
 use sessions::BoundedSessionCache;
-
-/// The suites chosen if the client offers them. Processors accelerate SHA-256, but rarely the SHA-384 of AES-256 suites.
-const PREFERRED_SUITES: [CipherSuite; 3] = [
-    CipherSuite::TLS13_AES_128_GCM_SHA256,
-    CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-    CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-];
 
 /// The `[tls]` table: the certificates of the client-facing listeners.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -123,17 +116,11 @@ impl TlsSettings {
 fn server_config(
     certificates: Arc<dyn rustls::server::ResolvesServerCert>,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
-    let mut provider =
-        rustls::crypto::CryptoProvider::clone(ServerConfig::builder().crypto_provider());
-    let suites = &mut provider.cipher_suites;
-    suites.sort_by_key(|suite| !PREFERRED_SUITES.contains(&suite.suite()));
-    let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
-        .with_safe_default_protocol_versions()?
+    let mut config = ServerConfig::builder()
         .with_client_cert_verifier(Arc::new(PossessionVerifier::new()))
         .with_cert_resolver(certificates);
     config.session_storage = Arc::new(BoundedSessionCache::new());
     config.ticketer = rustls::crypto::ring::Ticketer::new()?;
     config.send_tls13_tickets = 1;
-    config.ignore_client_order = roost_model::experiment!("TLS_SHA256", 1) != 0;
     Ok(Arc::new(config))
 }

@@ -126,7 +126,7 @@ impl Group {
     pub(crate) async fn open(id: GroupId, machine: Machine, host: Host<'_>) -> io::Result<Group> {
         let mut config = raft_config(&host.config.raft).map_err(io::Error::other)?;
         let storage = host.storage;
-        let log = LogStore::for_raft(&storage.log, id)?;
+        let log = LogStore::new(storage.log.group(id).map_err(io::Error::other)?);
         let prior_log_end = log.prior_log_end()?;
         let is_complete = log.last_log_id()? >= prior_log_end;
         config.enable_elect = is_complete;

@@ -27,9 +27,7 @@ mod testing;
 pub use batch::Batch;
 pub use error::EngineError;
 pub use failure::Failed;
-pub use log::{
-    Completion, GroupId, GroupLog, LogDrive, LogJob, LogScheduler, LogStore, Step as LogStep,
-};
+pub use log::{Completion, GroupId, GroupLog, LogDrive, LogStore, Step as LogStep};
 pub use metrics::describe;
 pub use options::{LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;

@@ -17,10 +17,8 @@ mod handle;
 mod layout;
 mod queue;
 mod recovery;
-mod scheduler;
 mod tail;
 mod tidy;
-mod zero_fill;
 
 use std::collections::HashMap;
 use std::io;
@@ -48,7 +46,6 @@ use group::{CacheShare, Group};
 pub use handle::GroupLog;
 pub use queue::Completion;
 use queue::{Operation, Queue};
-pub use scheduler::{LogJob, LogScheduler};
 use tail::{Change, Tail};
 
 /// A Raft group within the node's log.
@@ -145,7 +142,6 @@ impl LogStore {
             failure: Arc::clone(&failure),
             cache: Arc::clone(&cache),
             syncs: AtomicU64::default(),
-            zero_fill: (!options.disposable).then(Mutex::default),
             metrics: LogMetrics::register(),
         })?;
         let inner = Inner {
@@ -158,19 +154,6 @@ impl LogStore {
         };
         let inner = Arc::new(inner);
         Ok((LogStore { inner }, output))
-    }
-
-    /// Delays each append until other ready tasks have run, so that their appends share a batch. The batch's
-    /// completions run on `scheduler` as one job, possibly after the completions of later changes.
-    ///
-    /// Only the first call has an effect, and none on a [driven](LogStore::open_driven) log.
-    pub fn set_scheduler(&self, scheduler: impl LogScheduler + 'static) {
-        if matches!(*self.inner.writer.lock(), Writer::Thread(_)) {
-            self.inner
-                .queue
-                .scheduler
-                .get_or_init(|| Box::new(scheduler));
-        }
     }
 
     /// The log of a group; empty if there is none yet.

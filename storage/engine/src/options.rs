@@ -185,9 +185,6 @@ fn open_files_per_database(process_limit: Option<u64>) -> u16 {
 
 /// Returns options with which an insert into a memtable searches from the previous one with the same key prefix.
 fn with_insert_hints(prefix_bytes: usize) -> Options {
-    if roost_model::experiment!("INSERT_HINTS", 1) == 0 {
-        return Options::default();
-    }
     let hints = format!("memtable_insert_with_hint_prefix_extractor=capped:{prefix_bytes}");
     // Hints affect only speed.
     Options::default()

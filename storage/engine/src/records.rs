@@ -11,8 +11,7 @@
 //! ```
 //!
 //! RocksDB tolerates a file that ends early. But it treats a hole as corruption and refuses to open, or as the end of
-//! the file if a record would start in it. So the file is truncated before RocksDB reads it. That also removes the
-//! zeros that the log writes ahead of its end.
+//! the file if a record would start in it. So the file is truncated before RocksDB reads it.
 //!
 //! A record corrupted after its sync differs from a torn one in that it has no zeroed sector, a single flipped bit
 //! explains it, or a later write follows. RocksDB misses some of these (`log_reader.cc` of 11.8): it treats a length
@@ -23,7 +22,7 @@ mod end;
 mod fragment;
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -31,7 +30,6 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use crate::error::EngineError;
 use contents::Contents;
 use end::End;
-pub(crate) use fragment::HEADER;
 
 /// The remains of a file's last write after a power cut.
 struct TornWrite {
@@ -47,12 +45,10 @@ struct TornWrite {
 /// [`EngineError::Corruption`] when a record was changed after it was synced; any other when a file cannot be read or
 /// cut, or the database is open in another process.
 pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
-    match find_torn_writes(database) {
-        Ok(torn) if torn.is_empty() => return Ok(()),
-        Ok(_) | Err(EngineError::Corruption(_)) => {}
-        Err(error) => return Err(error),
+    if find_torn_writes(database)?.is_empty() {
+        return Ok(());
     }
-    // A file can also look torn or damaged because another process is writing it just now.
+    // Another process that has the database open may be writing them just now.
     let _lock = lock(database)?;
     for write in find_torn_writes(database)? {
         write.truncate()?;
@@ -108,7 +104,7 @@ fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
 }
 
 /// The files of the write-ahead log, oldest first.
-pub(crate) fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
+fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
     let mut logs = Vec::new();
     for file in fs::read_dir(database)? {
         let path = file?.path();
@@ -161,20 +157,9 @@ fn lock(database: &Path) -> Result<File, EngineError> {
 
 impl TornWrite {
     fn truncate(&self) -> io::Result<()> {
-        let mut file = File::options().read(true).write(true).open(&self.file)?;
-        let mut removed = Vec::new();
-        file.seek(SeekFrom::Start(self.start))?;
-        file.read_to_end(&mut removed)?;
+        let file = File::options().write(true).open(&self.file)?;
         file.set_len(self.start)?;
         file.sync_all()?;
-        if removed.iter().all(|byte| *byte == 0) {
-            tracing::info!(
-                file = %self.file.display(),
-                bytes = removed.len(),
-                "truncated the zeros after the last write"
-            );
-            return Ok(());
-        }
         tracing::warn!(
             file = %self.file.display(),
             bytes = self.length - self.start,

@@ -44,9 +44,6 @@ const UNFLUSHED_BUFFERS: &str = "rocksdb.num-immutable-mem-table";
 fn block_cache(bytes: usize) -> Cache {
     const MIN_SHARD_BYTES: usize = 16 << 20;
     const MAX_SHARDS: usize = 64;
-    if roost_model::experiment!("LARGE_SHARDS", 1) == 0 {
-        return Cache::new_lru_cache(bytes);
-    }
     let mut options = LruCacheOptions::default();
     options.set_capacity(bytes);
     options.set_num_shard_bits((bytes / MIN_SHARD_BYTES).clamp(1, MAX_SHARDS).ilog2() as i32);

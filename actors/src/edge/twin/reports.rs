@@ -57,13 +57,6 @@ impl DeviceClient {
         expected: Option<u64>,
     ) -> oneshot::Receiver<Result<u64, HubError>> {
         let reporting = self.report(session, patch, expected);
-        if roost_model::experiment!("TWIN_SHORT", 1) == 0 {
-            let (sender, response) = oneshot::channel();
-            self.context
-                .runtime
-                .spawn(async move { drop(sender.send(reporting.await)) });
-            return response;
-        }
         self.context.short_tasks().spawn_with_output(reporting)
     }
 

@@ -27,10 +27,6 @@ pub(super) struct Direct<'a> {
 }
 
 impl InProgress {
-    pub(super) fn count(&self) -> usize {
-        self.forwarded.get() + self.direct.borrow().len()
-    }
-
     /// Returns whether a directly handled message uses this packet id.
     pub(super) fn is_direct(&self, id: Option<NonZeroU16>) -> bool {
         id.is_some() && self.direct.borrow().contains(&id)
@@ -86,7 +82,7 @@ mod tests {
         assert!(packets.begin_direct(None, MAX_DIRECT_BYTES + 1).is_none());
         let begin = |id| packets.begin_direct(NonZeroU16::new(id), MAX_DIRECT_BYTES);
         let mut begun = Vec::from_iter((0..1000).map_while(begin));
-        assert_eq!(packets.count(), MAX_DIRECT);
+        assert_eq!(begun.len(), MAX_DIRECT);
         drop(begun.remove(7));
         let is_used = [0, 6, 7].map(|id| packets.is_direct(NonZeroU16::new(id)));
         assert_eq!(is_used, [false, true, false]);

@@ -65,7 +65,6 @@ where
                     return Ok(None);
                 }
             } else if is_complete
-                && roost_model::experiment!("MQTT_DIRECT", 1) != 0
                 && let Some(_direct) = in_progress.begin_direct(id, *size)
                 && let Some(event) = telemetry::parse(publish, payload, connection.identity())
             {

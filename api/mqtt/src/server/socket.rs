@@ -28,9 +28,6 @@ struct SocketHandle(Weak<Socket>);
 
 /// Starts to serve a non-blocking TCP socket on the calling thread.
 pub(super) fn open_tcp(socket: OwnedFd, settings: SharedCfg) -> io::Result<Io> {
-    if roost_model::experiment!("MQTT_SOCKET", 1) == 0 {
-        return ntex::rt::from_tcp_stream(socket.into(), settings);
-    }
     let stream = TcpStream::from_std(socket.into())?;
     stream.set_nodelay(true)?;
     Ok(Io::new(Socket(stream), settings))
@@ -73,10 +70,7 @@ impl Socket {
     fn read(&self, buffer: &mut BytesMut) -> Poll<io::Result<usize>> {
         let room = buffer.capacity() - buffer.len();
         match self.0.try_read_buf(buffer) {
-            Ok(length)
-                if (1..room).contains(&length)
-                    && roost_model::experiment!("MQTT_SHORT_READ", 1) != 0 =>
-            {
+            Ok(length) if (1..room).contains(&length) => {
                 // A short read has emptied the socket, so clear its readiness. No event can be lost in between,
                 // because this thread also polls for them.
                 let empty = || Err::<(), _>(io::Error::from(ErrorKind::WouldBlock));
@@ -125,10 +119,8 @@ impl Socket {
                 Err(error) => return Err(error),
             }
         }
-        if roost_model::experiment!("MQTT_SHARE_PAGE", 1) != 0 {
-            // The next connection reuses the page while it is still in the processor's cache.
-            *pages = BytePages::new(pages.page_size());
-        }
+        // The next connection reuses the page while it is still in the processor's cache.
+        *pages = BytePages::new(pages.page_size());
         Ok(total)
     }
 

@@ -1,7 +1,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::oneshot;
 
 use super::*;
 use crate::runtime::ConsensusRuntime;
@@ -47,32 +46,6 @@ fn a_receiver_is_woken_when_the_senders_runtime_ends_its_turn_or_shuts_down() {
         }
         assert_eq!(count.0.load(Ordering::Relaxed), 1);
         assert_eq!(poll(), Poll::Ready(3));
-    }
-}
-
-#[test]
-fn items_complete_in_one_task_on_each_callers_runtime() {
-    let consensus = runtime();
-    let handoff = Handoff::with_runtime(consensus.handle().clone(), CancellationToken::new());
-    let clients = [runtime(), runtime()];
-    let mut items = Vec::new();
-    let mut results = Vec::new();
-    for client in clients.iter().cycle().take(6) {
-        let _entered = client.enter();
-        let (done, result) = oneshot::channel::<Id>();
-        items.push((Caller::current(), done));
-        results.push((client, result));
-    }
-    handoff.complete_all(
-        items,
-        |item| &item.0,
-        |(_, done)| done.send(Handle::current().id()).unwrap(),
-    );
-    for client in &clients {
-        assert_eq!(client.metrics().num_alive_tasks(), 1);
-    }
-    for (client, result) in results {
-        assert_eq!(client.block_on(result).unwrap(), client.handle().id());
     }
 }
 

@@ -4,9 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::pin::pin;
-use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
 
 use bytes::Bytes;
 use openraft::entry::RaftEntry as _;
@@ -14,11 +11,9 @@ use openraft::storage::{
     IOFlushed, LogState, RaftLogReader, RaftLogStorage, RaftLogStorageExt as _,
 };
 use openraft::{EntryPayload, OptionalSend};
-use parking_lot::Mutex;
-use roost_engine::{EngineError, GroupLog, LogJob, LogScheduler};
+use roost_engine::{EngineError, GroupLog};
 use roost_model::NodeId;
 use roost_partition::Position;
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::encoding::{
@@ -37,48 +32,9 @@ pub(crate) struct LogStore {
     log: GroupLog,
 }
 
-/// Runs the shared log's jobs on Raft's runtime. openraft allows appends to complete out of order.
-struct RuntimeScheduler(Handle);
-
-/// A waker that runs a job.
-struct JobWaker(Mutex<Option<LogJob>>);
-
-// === impl RuntimeScheduler ===
-
-impl LogScheduler for RuntimeScheduler {
-    fn defer(&self, job: LogJob) {
-        // tokio wakes a yielding future when the thread runs out of ready tasks, or after a bounded number of them.
-        // Spawning a task for this could wake another thread.
-        let waker = Waker::from(Arc::new(JobWaker(Mutex::new(Some(job)))));
-        let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&waker));
-    }
-
-    fn spawn(&self, job: LogJob) {
-        self.0.spawn(async move { drop(job) });
-    }
-}
-
-// === impl JobWaker ===
-
-impl Wake for JobWaker {
-    fn wake(self: Arc<Self>) {
-        let job = self.0.lock().take();
-        drop(job);
-    }
-}
-
 // === impl LogStore ===
 
 impl LogStore {
-    /// Opens the log of a group whose Raft tasks run on the current runtime.
-    pub(crate) fn for_raft(
-        logs: &roost_engine::LogStore,
-        id: roost_engine::GroupId,
-    ) -> Result<LogStore, io::Error> {
-        logs.set_scheduler(RuntimeScheduler(Handle::current()));
-        logs.group(id).map(LogStore::new).map_err(io_error)
-    }
-
     pub(crate) fn new(log: GroupLog) -> LogStore {
         LogStore { log }
     }

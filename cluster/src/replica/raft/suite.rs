@@ -40,7 +40,7 @@ fn build(
     let dir = TempDir::new().unwrap();
     let (log, state) = open(dir.path());
     let group = GroupId(1);
-    let store = LogStore::for_raft(&log, group).unwrap();
+    let store = LogStore::new(log.group(group).unwrap());
     let state_machine = StateMachine::new(
         machine(state, group),
         dir.path().join("staging"),

@@ -7,16 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB, WriteBatch, WriteOptions};
 
 use super::GroupId;
 use super::group::CacheShare;
 use super::layout::{self, Mark, end_of, entry_key, mark_key};
 use super::queue::{Operation, Queue};
-use super::scheduler::LogJob;
 use super::tail::Change;
-use super::zero_fill::ZeroFill;
 use crate::error::EngineError;
 use crate::failure::Failure;
 use crate::metrics::LogMetrics;
@@ -32,8 +29,6 @@ pub(super) struct Flusher {
     pub(super) cache: Arc<CacheShare>,
     /// Number of syncs of a driven log.
     pub(super) syncs: AtomicU64,
-    /// `None` if the files are disposable.
-    pub(super) zero_fill: Option<Mutex<ZeroFill>>,
     pub(super) metrics: LogMetrics,
 }
 
@@ -102,19 +97,6 @@ impl Flusher {
         }
         self.queue.release(batch.iter().map(Operation::cost).sum());
         let cache_bytes = self.cache.bytes_per_group();
-        if let Some(scheduler) = self.queue.scheduler.get()
-            && roost_model::experiment!("WAL_COMPLETE", 1) != 0
-            && batch.len() > 1
-            && batch.iter().all(Operation::is_append)
-        {
-            let appends = std::mem::take(batch);
-            let result = result.clone();
-            return scheduler.spawn(LogJob::new(move || {
-                for append in appends {
-                    Flusher::complete(append, &result, cache_bytes);
-                }
-            }));
-        }
         for operation in batch.drain(..) {
             Flusher::complete(operation, result, cache_bytes);
         }
@@ -138,11 +120,6 @@ impl Flusher {
         let mut options = WriteOptions::default();
         options.set_sync(true);
         let started = Instant::now();
-        if let Some(zero_fill) = &self.zero_fill {
-            zero_fill
-                .lock()
-                .before_write(self.db.path(), batch.size_in_bytes());
-        }
         self.db.write_opt(batch, &options)?;
         let count = operations.iter().map(Operation::entry_count).sum();
         self.metrics.synced(started.elapsed(), to_sync, count);

@@ -20,7 +20,7 @@ use crate::seeded::SeededBug;
 /// return at once, unless the queue is full: then they block until the flusher has caught up. Every
 /// completion runs exactly once, on the flusher thread and in queue order; it must only wake a task, and must
 /// not change a log or wait. (After [`LogStore::close`](super::LogStore::close) completions run at once on
-/// the caller's thread.) A [scheduler](super::LogStore::set_scheduler) changes where and when appends complete.
+/// the caller's thread.)
 #[derive(Clone)]
 pub struct GroupLog {
     group: Arc<Group>,

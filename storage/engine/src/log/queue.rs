@@ -1,13 +1,12 @@
 //! The flusher's queue of changes, in the order in which they must reach the disk.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::group::Group;
-use super::scheduler::{LogJob, LogScheduler};
 use super::tail::Change;
 use crate::error::EngineError;
 
@@ -32,7 +31,6 @@ pub(super) struct Queue {
     state: Mutex<State>,
     filled: Condvar,
     freed: Condvar,
-    pub(super) scheduler: OnceLock<Box<dyn LogScheduler>>,
 }
 
 #[derive(Default)]
@@ -41,8 +39,6 @@ struct State {
     /// Bytes of the queued operations and of those being written.
     bytes: usize,
     closed: bool,
-    /// Whether flushing is delayed because more appends are likely to follow.
-    paused: bool,
     /// Callbacks that run when the next batch has been written.
     watchers: Vec<Completion>,
 }
@@ -53,10 +49,6 @@ impl Operation {
     /// Returns the number of bytes that count against the queue's limit.
     pub(super) fn cost(&self) -> usize {
         OPERATION_OVERHEAD + self.entry_bytes()
-    }
-
-    pub(super) fn is_append(&self) -> bool {
-        matches!(self.change, Change::Append { .. })
     }
 
     pub(super) fn entry_bytes(&self) -> usize {
@@ -83,12 +75,6 @@ impl Operation {
 // === impl State ===
 
 impl State {
-    fn enqueue(&mut self, operation: Operation) {
-        debug_assert!(!self.closed, "the operation would never complete");
-        self.bytes += operation.cost();
-        self.pending.push_back(operation);
-    }
-
     fn move_to(&mut self, batch: &mut Vec<Operation>, max_bytes: usize) {
         let mut bytes = 0;
         while bytes < max_bytes {
@@ -110,18 +96,14 @@ impl Queue {
             state: Mutex::default(),
             filled: Condvar::new(),
             freed: Condvar::new(),
-            scheduler: OnceLock::new(),
         }
     }
 
     /// Appends an operation, after waiting for room. In a closed queue it completes at once.
-    pub(super) fn push(self: &Arc<Self>, operation: Operation) {
+    pub(super) fn push(&self, operation: Operation) {
         let cost = operation.cost();
         let mut state = self.state.lock();
         while !state.closed && state.bytes > 0 && state.bytes.saturating_add(cost) > self.limit {
-            // The job that ends a pause may be waiting for this thread.
-            state.paused = false;
-            self.filled.notify_one();
             self.freed.wait(&mut state);
         }
         if state.closed {
@@ -131,37 +113,22 @@ impl Queue {
             }
             return;
         }
-        let scheduler = self.scheduler.get().filter(|_| operation.is_append());
-        let scheduler = scheduler.filter(|_| match roost_model::experiment!("WAL_DEFER", 1) {
-            0 => false,
-            1 => true,
-            _ => state.bytes == 0 || state.paused,
-        });
-        state.enqueue(operation);
-        let Some(scheduler) = scheduler else {
-            return self.resume(state);
-        };
-        // Later appends are written with the first one.
-        if state.pending.len() == 1 {
-            state.paused = true;
-            drop(state);
-            let queue = Arc::clone(self);
-            scheduler.defer(LogJob::new(move || queue.resume(queue.state.lock())));
-        }
+        self.enqueue(state, operation, cost);
     }
 
     /// Appends an operation even to a full queue; used for the few writes of a shutdown.
     pub(super) fn push_unbounded(&self, operation: Operation) {
-        let mut state = self.state.lock();
+        let state = self.state.lock();
         if !state.closed {
-            state.enqueue(operation);
-            self.resume(state);
+            let cost = operation.cost();
+            self.enqueue(state, operation, cost);
         }
     }
 
-    /// Lets the flusher take the waiting operations.
-    fn resume(&self, mut state: MutexGuard<'_, State>) {
-        state.paused = false;
+    fn enqueue(&self, mut state: MutexGuard<'_, State>, operation: Operation, cost: usize) {
+        debug_assert!(!state.closed, "the operation would never complete");
+        state.bytes += cost;
+        state.pending.push_back(operation);
         drop(state);
         self.filled.notify_one();
     }
@@ -170,7 +137,7 @@ impl Queue {
     /// and empty. The bytes stay in use until [`Queue::release`].
     pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, max_bytes: usize) -> bool {
         let mut state = self.state.lock();
-        while state.pending.is_empty() || (state.paused && !state.closed) {
+        while state.pending.is_empty() {
             if state.closed {
                 return false;
             }
@@ -217,9 +184,7 @@ impl Queue {
     pub(super) fn after_next_write(&self, done: Completion) {
         let mut state = self.state.lock();
         if state.bytes > 0 {
-            state.watchers.push(done);
-            // A busy runtime must not look like a hung disk.
-            return self.resume(state);
+            return state.watchers.push(done);
         }
         drop(state);
         done(Ok(()));

@@ -2,9 +2,7 @@ mod damage;
 mod durability;
 mod order;
 mod random;
-mod scheduler;
 mod tidy;
-mod zero_fill;
 
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

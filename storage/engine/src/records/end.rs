@@ -97,11 +97,8 @@ impl Reader {
     /// Decides by the first broken fragment whether a write was torn or corrupted later.
     fn classify_break(mut self, broken: usize) -> io::Result<End> {
         let rest = &self.block[broken..];
-        let end = broken + fragment::claimed_len(rest);
-        let ends_early = self.block.len() < BLOCK && end > self.block.len();
-        // Only the fragment's own sectors count, since zeros follow the last record of a log in any case.
-        let sectors = &self.block[broken..end.next_multiple_of(SECTOR).min(self.block.len())];
-        let is_torn = ends_early || has_hole(self.block_offset + broken as u64, sectors);
+        let ends_early = self.block.len() < BLOCK && fragment::is_longer_than(rest);
+        let is_torn = ends_early || has_hole(self.block_offset + broken as u64, rest);
         if !is_torn || fragment::has_flipped_bit(rest) {
             return Ok(End::Damaged);
         }

@@ -3,7 +3,7 @@
 /// The block size. Fragments never cross block boundaries.
 pub(super) const BLOCK: usize = 32 << 10;
 /// Size of a fragment's header: checksum, length and kind.
-pub(crate) const HEADER: usize = 7;
+pub(super) const HEADER: usize = 7;
 
 const WHOLE: u8 = 1;
 const FIRST: u8 = 2;
@@ -49,9 +49,9 @@ impl<'a> Fragment<'a> {
     }
 }
 
-/// Returns the size, including the header, that the fragment at the start of `block` claims to have.
-pub(super) fn claimed_len(block: &[u8]) -> usize {
-    HEADER + Header::read(block).map_or(0, |header| usize::from(header.length))
+/// Returns whether the fragment at the start of `bytes` extends past their end.
+pub(super) fn is_longer_than(bytes: &[u8]) -> bool {
+    Header::read(bytes).is_some_and(|header| header.body(header.length).is_none())
 }
 
 /// Returns whether flipping one bit would make the fragment at the start of `block` valid. One in 16,000 torn fragments

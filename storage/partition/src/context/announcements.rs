@@ -106,7 +106,7 @@ impl Context<'_> {
     }
 
     /// Returns whether events of this source are enabled.
-    pub(crate) fn emits(&self, source: MessageSource) -> bool {
+    fn emits(&self, source: MessageSource) -> bool {
         let is_enabled = |hub: &HubEvents| hub.contains(source);
         self.hub.as_ref().is_some_and(is_enabled)
     }

@@ -1,7 +1,7 @@
 //! Changes a twin's reported properties.
 
 use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
-use roost_model::{ConnectionEpoch, Identity, MessageSource, identity_key};
+use roost_model::{ConnectionEpoch, Identity, identity_key};
 
 use super::update_twin::map_update_error;
 use crate::change_feed::Change;
@@ -33,16 +33,7 @@ impl ReportTwin {
         if current != Some(self.epoch) {
             return Err(Rejection::Superseded.into());
         }
-        debug_assert!(
-            context.has_identity(&self.identity).unwrap_or(true),
-            "deleting an identity ends its session"
-        );
-        let is_announced = context.emits(MessageSource::TwinChange);
-        let record = if is_announced || roost_model::experiment!("TWIN_ONE_READ", 1) == 0 {
-            Some(context.existing(&self.identity)?)
-        } else {
-            None
-        };
+        let record = context.existing(&self.identity)?;
         let before = context.twin(&self.identity)?;
         let old = before.view();
         if self
@@ -73,9 +64,7 @@ impl ReportTwin {
                 .map(|patch| (patch, new.reported_version)),
             at: context.at,
         };
-        if let Some(record) = &record {
-            context.announce_twin_change(record, false, &notice)?;
-        }
+        context.announce_twin_change(&record, false, &notice)?;
         context.put_twin_as(&self.identity, &twin, Change::Report)?;
         Ok(new.reported_version)
     }

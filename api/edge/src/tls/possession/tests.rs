@@ -97,16 +97,6 @@ fn handshake(
 }
 
 #[test]
-fn a_preferred_suite_is_chosen_although_the_client_lists_another_first() {
-    let server = server();
-    for version in [&TLS12, &TLS13] {
-        let accepted = handshake(&server, &client(&server, version, None)).unwrap();
-        let suite = accepted.negotiated_cipher_suite().unwrap().suite();
-        assert!(crate::tls::PREFERRED_SUITES.contains(&suite), "{suite:?}");
-    }
-}
-
-#[test]
 fn a_client_certificate_is_optional() {
     let server = server();
     for version in [&TLS12, &TLS13] {

@@ -86,9 +86,7 @@ async fn complete(
         receipt.await?;
         // The hub completes messages in batches. Yielding lets the rest of the batch run, so that all acknowledgements
         // share one write.
-        if connection.in_progress.count() as u64 > roost_model::experiment!("MQTT_YIELD_ABOVE", 1) {
-            yield_now().await;
-        }
+        yield_now().await;
     }
     connection.worker.metrics.accepted(acknowledged, size);
     Ok(())
