@@ -6,11 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use roost_model::experiment;
-use roost_partition::Command;
 use tokio::time::Instant;
-
-use super::{Item, Proposed};
 
 /// Entries proposed and not yet applied, per partition.
 const MAX_IN_FLIGHT: usize = 4;
@@ -18,6 +14,12 @@ const MAX_IN_FLIGHT: usize = 4;
 const SLOW_COMMIT: Duration = Duration::from_millis(30);
 /// An entry of this size does not wait for more writes.
 const ENOUGH_BYTES: usize = 64 << 10;
+/// An entry with this many writes does not wait for more.
+const ENOUGH_WRITES: usize = 128;
+/// A write waits for others for twice the last commit's duration, but no longer than this.
+const MAX_DELAY: Duration = Duration::from_millis(5);
+/// The expected number of writes is the highest concurrency at this many commits.
+const RECENT_COMMITS: usize = 3;
 /// After this long without a commit, earlier concurrency no longer predicts further writes.
 const IDLE_TIME: Duration = Duration::from_millis(20);
 
@@ -67,8 +69,7 @@ impl Batching {
     /// Records an entry that was applied or has failed.
     pub(super) fn note_finished(&mut self, writes: usize, elapsed: Duration, now: Instant) {
         let queued = self.queued.map_or(0, |queued| queued.writes);
-        self.concurrency
-            .truncate(experiment!("MEMORY", 3) as usize - 1);
+        self.concurrency.truncate(RECENT_COMMITS - 1);
         self.concurrency.push_front(self.writes_in_flight + queued);
         self.entries_in_flight -= 1;
         self.writes_in_flight -= writes;
@@ -81,7 +82,7 @@ impl Batching {
         let limit = if self.commit_time > SLOW_COMMIT {
             1
         } else {
-            experiment!("FLIGHT", MAX_IN_FLIGHT as u64) as usize
+            MAX_IN_FLIGHT
         };
         self.entries_in_flight < limit
     }
@@ -90,26 +91,62 @@ impl Batching {
     pub(super) fn deadline(&self) -> Option<Instant> {
         let queued = self.queued.filter(|_| self.has_capacity())?;
         let expected = self.concurrency.iter().copied().max().unwrap_or(0);
-        let expected = (expected * experiment!("PCT", 75) as usize).div_ceil(100);
-        if queued.writes >= expected.min(experiment!("ENOUGH", 128) as usize)
-            || expected < experiment!("MINEXP", 0) as usize
-            || queued.bytes >= ENOUGH_BYTES
-        {
+        if queued.writes >= expected.min(ENOUGH_WRITES) || queued.bytes >= ENOUGH_BYTES {
             return Some(queued.since);
         }
-        let delay = self.commit_time * experiment!("WAITPCT", 100) as u32 / 100;
-        Some(queued.since + delay.min(Duration::from_millis(experiment!("WAITMS", 5))))
+        Some(queued.since + (2 * self.commit_time).min(MAX_DELAY))
     }
 }
 
-/// Returns how much longer `items` may wait to share another write's entry. No device waits for a detach.
-pub(super) fn detach_delay(items: &[Item]) -> Duration {
-    /// The smallest window of detaches at an edge, which waiting must not throttle.
-    const ENOUGH_DETACHES: usize = 16;
-    let is_detach = |item: &Item| matches!(item.work, Proposed::Command(Command::Detach(_), _));
-    if items.len() < ENOUGH_DETACHES && items.iter().all(is_detach) {
-        Duration::from_millis(experiment!("DETACH_MS", 10))
-    } else {
-        Duration::ZERO
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMIT: Duration = Duration::from_millis(1);
+
+    /// Returns the state after entries with these numbers of writes, each of which took `elapsed`.
+    fn after(entries: &[usize], elapsed: Duration, now: Instant) -> Batching {
+        let mut batching = Batching::default();
+        for &writes in entries {
+            batching.note_proposed(writes);
+            batching.note_finished(writes, elapsed, now);
+        }
+        batching
+    }
+
+    #[test]
+    fn an_entry_waits_until_the_recent_writers_have_written_again() {
+        let now = Instant::now();
+        let mut batching = after(&[3], COMMIT, now);
+        assert_eq!(batching.deadline(), None);
+        for expected in [now + 2 * COMMIT, now + 2 * COMMIT, now] {
+            batching.note_queued(1, 1, now);
+            assert_eq!(batching.deadline(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_lone_writer_a_large_write_and_a_write_after_a_pause_do_not_wait() {
+        let now = Instant::now();
+        for (entries, bytes, at) in [
+            (&[9, 1, 1, 1][..], 1, now),
+            (&[9], ENOUGH_BYTES, now),
+            (&[9], 1, now + 2 * IDLE_TIME),
+        ] {
+            let mut batching = after(entries, COMMIT, now);
+            batching.note_queued(1, bytes, at);
+            assert_eq!(batching.deadline(), Some(at));
+        }
+    }
+
+    #[test]
+    fn slow_commits_allow_one_entry_in_flight_and_a_bounded_delay() {
+        let now = Instant::now();
+        let mut batching = after(&[9], 2 * SLOW_COMMIT, now);
+        batching.note_queued(1, 1, now);
+        assert_eq!(batching.deadline(), Some(now + MAX_DELAY));
+        batching.note_proposed(1);
+        batching.note_queued(ENOUGH_WRITES, 1, now);
+        assert_eq!(batching.deadline(), None);
     }
 }

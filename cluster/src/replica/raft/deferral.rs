@@ -14,6 +14,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long a follower is updated at once after it has asked for a read index.
 pub(crate) const READER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The standby is also updated after this many entries, so that it stays close enough to be made leader.
+pub(super) const STANDBY_BATCH_ENTRIES: u64 = 32;
 /// The standby is chosen again after this time, so that it stays the slower follower.
 const STANDBY_PERIOD: Duration = Duration::from_millis(500);
 
@@ -22,6 +24,7 @@ const STANDBY_PERIOD: Duration = Duration::from_millis(500);
 pub(crate) struct Deferral {
     state: Mutex<State>,
     reader_added: Notify,
+    batch_filled: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +50,13 @@ impl Deferral {
         let mut state = self.state.lock();
         let Some((highest, first)) = state.first_ack.filter(|(highest, _)| *highest >= index)
         else {
-            state.first_ack = Some((index, follower));
+            let previous = state
+                .first_ack
+                .replace((index, follower))
+                .map_or(0, |(index, _)| index);
+            if index / STANDBY_BATCH_ENTRIES > previous / STANDBY_BATCH_ENTRIES {
+                self.batch_filled.notify_waiters();
+            }
             return;
         };
         let is_second = index == highest && follower != first;
@@ -71,6 +80,11 @@ impl Deferral {
 
     pub(super) fn has_readers(&self, follower: NodeId) -> bool {
         self.state.lock().has_readers(follower, Instant::now())
+    }
+
+    /// Waits until the acknowledged index passes a multiple of [`STANDBY_BATCH_ENTRIES`].
+    pub(super) async fn batch_filled(&self) {
+        self.batch_filled.notified().await;
     }
 
     /// Waits until `deadline`, or until `follower` has readers.

@@ -10,7 +10,7 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::AppendEntriesRequest;
-use roost_model::{NodeId, experiment};
+use roost_model::NodeId;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
@@ -22,6 +22,8 @@ type Request = AppendEntriesRequest<TypeConfig>;
 /// How long to delay a request that only advances the commit index. Under load, the next entries carry the index before
 /// then.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(3);
+/// How long entries or a commit index are held back from a follower without readers.
+const MAX_DEFERRAL: Duration = Duration::from_millis(20);
 /// A stream is busy after this many requests in quick succession.
 const BUSY_REQUESTS: u32 = 32;
 /// A longer pause ends a succession of requests.
@@ -65,10 +67,7 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
         } else {
             self.successive_requests.saturating_add(1)
         };
-        let max_deferral = Duration::from_millis(experiment!("DEFER", 20));
-        let may_defer = self.successive_requests >= BUSY_REQUESTS
-            && !is_large(&request)
-            && !max_deferral.is_zero();
+        let may_defer = self.successive_requests >= BUSY_REQUESTS && !is_large(&request);
         let follower = self.follower;
         match self
             .deferral
@@ -80,14 +79,13 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
                     .await
             }
             Some(deferral) => {
-                let deadline = now + max_deferral;
+                let deadline = now + MAX_DEFERRAL;
                 self.skip_empty(&mut request, deferral.wait(follower, deadline))
                     .await;
-                if experiment!("STANDBY", 1) == 1 && deferral.is_standby(follower) {
-                    self.hold(&mut request, &deferral, Instant::now() + max_deferral)
+                if deferral.is_standby(follower) {
+                    self.hold(&mut request, &deferral, Instant::now() + MAX_DEFERRAL)
                         .await;
-                } else if experiment!("LAZYAPPLY", 1) == 1
-                    && Instant::now() < self.commit_sent_at + max_deferral
+                } else if Instant::now() < self.commit_sent_at + MAX_DEFERRAL
                     && has_uncommitted(&request)
                 {
                     // The follower then applies several entries in one batch. Their commit causes another request.
@@ -118,13 +116,17 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
         }
     }
 
-    /// Holds the standby's entries until `deadline`, and then adds those that have followed.
+    /// Holds the standby's entries until `deadline` at most, and then adds those that have followed.
     async fn hold(&mut self, request: &mut Request, deferral: &Deferral, deadline: Instant) {
         if request.entries.is_empty() || is_large(request) {
             return;
         }
         let held = last_log_id(request);
-        deferral.wait(self.follower, deadline).await;
+        tokio::select! {
+            biased;
+            () = deferral.wait(self.follower, deadline) => {}
+            () = deferral.batch_filled() => {}
+        }
         while !is_large(request)
             && let Some(Some(later)) = unconstrained(self.input.next()).now_or_never()
         {
@@ -133,7 +135,7 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
             request.entries.extend(later.entries);
             request.leader_commit = later.leader_commit;
         }
-        if request.leader_commit < held {
+        if request.leader_commit < held && Instant::now() >= deadline {
             deferral.suspend_standby();
         }
     }

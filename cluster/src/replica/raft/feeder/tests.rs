@@ -4,12 +4,12 @@ use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 
 use super::*;
+use crate::replica::raft::deferral::STANDBY_BATCH_ENTRIES;
 use crate::replica::raft::encoding::log_id;
 use crate::replica::raft::types::{Entry, Vote};
 
 const FOLLOWER: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(3);
-const MAX_DEFERRAL: Duration = Duration::from_millis(20);
 
 struct Leader {
     requests: UnboundedSender<Request>,
@@ -133,4 +133,15 @@ async fn a_reader_releases_held_entries_and_ends_deferral() {
     assert_eq!(sent, (vec![100], 99, Duration::ZERO));
     leader.push(101..102, 100);
     assert_eq!(leader.next().await, (vec![101], 100, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standby_is_updated_early_when_entries_are_frequent() {
+    let mut leader = Leader::with_standby().await;
+    let deferral = leader.deferral.clone();
+    leader.push(100..101, 99);
+    let progress = async { deferral.note_ack(OTHER, 99 + STANDBY_BATCH_ENTRIES) };
+    let (sent, ()) = tokio::join!(biased; leader.next(), progress);
+    assert_eq!(sent, (vec![100], 99, Duration::ZERO));
+    assert!(deferral.is_standby(FOLLOWER));
 }

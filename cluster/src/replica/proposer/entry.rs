@@ -1,0 +1,232 @@
+//! Combines proposals into log entries, and returns each caller's share of the outcomes.
+
+use bytes::{Bytes, BytesMut};
+use roost_model::NodeId;
+use roost_partition::{AppendEvents, AppendRejection, Command, Outcome};
+use tokio::sync::oneshot;
+
+use crate::meta::UPGRADE_UNFINISHED;
+
+/// An entry is closed once it reaches this size.
+const ENTRY_BYTES: usize = 512 << 10;
+/// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
+/// between nodes: a longer entry would stop its group permanently.
+pub(crate) const MAX_PROPOSAL_BYTES: usize = 10 << 20;
+
+/// Why a proposal has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProposeError {
+    /// This replica does not lead, or no longer in the proposal's term. Nothing was written.
+    #[error("not the leader")]
+    NotLeader { leader: Option<NodeId> },
+    /// Leadership was lost while the entry was in flight: it may or may not have been written.
+    #[error("leadership was lost while the write was in flight")]
+    Unknown,
+    /// The replica has stopped. Nothing was written.
+    #[error("the replica has stopped")]
+    Stopped,
+    /// Some nodes may run a release that cannot apply the command. Nothing was written.
+    #[error("{UPGRADE_UNFINISHED}")]
+    UpgradeUnfinished,
+    /// The entry is too large to replicate. Nothing was written.
+    #[error(
+        "the change takes {0} bytes, and one entry of the log holds at most {MAX_PROPOSAL_BYTES}: split it"
+    )]
+    TooLarge(usize),
+}
+
+/// The rejected records of an append, by index.
+pub type Exceptions = Vec<(u32, AppendRejection)>;
+
+#[derive(Debug)]
+pub(super) struct Item {
+    pub(super) term: u64,
+    pub(super) work: Proposed,
+}
+
+#[derive(Debug)]
+pub(super) enum Proposed {
+    Command(Command, oneshot::Sender<Result<Outcome, ProposeError>>),
+    Commands(
+        Vec<Command>,
+        oneshot::Sender<Result<Vec<Outcome>, ProposeError>>,
+    ),
+    Append(
+        AppendEvents,
+        oneshot::Sender<Result<Exceptions, ProposeError>>,
+    ),
+}
+
+/// One entry being assembled, and the callers that wait for its outcomes.
+pub(super) struct Entry {
+    pub(super) term: u64,
+    pub(super) commands: Vec<Command>,
+    records: BytesMut,
+    pub(super) count: u32,
+    /// Approximate size of the commands, in bytes.
+    size: usize,
+    pub(super) writes: usize,
+    pub(super) waiting: Vec<Waiter>,
+}
+
+pub(super) enum Waiter {
+    Command(oneshot::Sender<Result<Outcome, ProposeError>>),
+    Commands(usize, oneshot::Sender<Result<Vec<Outcome>, ProposeError>>),
+    Appends(Vec<(u32, oneshot::Sender<Result<Exceptions, ProposeError>>)>),
+}
+
+/// Batches queued proposals into as few entries as terms and sizes allow, keeping their order.
+pub(super) fn build_entries(items: impl Iterator<Item = Item>) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = Vec::new();
+    for item in items {
+        let fits = entries
+            .last()
+            .is_some_and(|entry| entry.term == item.term && entry.size < ENTRY_BYTES);
+        if !fits {
+            if let Some(full) = entries.last_mut() {
+                full.close_append();
+            }
+            entries.push(Entry::new(item.term));
+        }
+        if let Some(entry) = entries.last_mut() {
+            entry.push(item.work);
+        }
+    }
+    if let Some(last) = entries.last_mut() {
+        last.close_append();
+    }
+    entries
+}
+
+// Send errors are ignored: a write takes effect even if its caller has stopped waiting.
+pub(super) fn deliver(waiting: Vec<Waiter>, outcomes: Vec<Outcome>) {
+    let mut outcomes = outcomes.into_iter();
+    for waiting in waiting {
+        let outcome = outcomes.next();
+        match (waiting, outcome) {
+            (Waiter::Command(done), Some(outcome)) => drop(done.send(Ok(outcome))),
+            (Waiter::Commands(count, done), Some(first)) => {
+                let rest = outcomes.by_ref().take(count.saturating_sub(1));
+                let own = std::iter::once(first).chain(rest).collect();
+                drop(done.send(Ok(own)));
+            }
+            (Waiter::Appends(appends), Some(Outcome::Appended(appended))) => {
+                deliver_appends(appends, appended.exceptions);
+            }
+            (waiting, _) => fail(vec![waiting], &ProposeError::Unknown),
+        }
+    }
+}
+
+fn deliver_appends(
+    appends: Vec<(u32, oneshot::Sender<Result<Exceptions, ProposeError>>)>,
+    exceptions: Exceptions,
+) {
+    debug_assert!(exceptions.is_sorted_by(|a, b| a.0 < b.0));
+    let mut exceptions = exceptions.into_iter().peekable();
+    let mut start = 0;
+    for (count, done) in appends {
+        let end = start + count;
+        let mut own = Vec::new();
+        while let Some((at, rejection)) = exceptions.next_if(|(at, _)| *at < end) {
+            own.push((at - start, rejection));
+        }
+        let _ = done.send(Ok(own));
+        start = end;
+    }
+    debug_assert!(exceptions.next().is_none(), "a rejection has no caller");
+}
+
+pub(super) fn fail(waiting: Vec<Waiter>, error: &ProposeError) {
+    for waiting in waiting {
+        match waiting {
+            Waiter::Command(done) => drop(done.send(Err(error.clone()))),
+            Waiter::Commands(_, done) => drop(done.send(Err(error.clone()))),
+            Waiter::Appends(appends) => {
+                for (_, done) in appends {
+                    let _ = done.send(Err(error.clone()));
+                }
+            }
+        }
+    }
+}
+
+// === impl Proposed ===
+
+impl Proposed {
+    /// Returns the number of commands or events.
+    pub(super) fn writes(&self) -> usize {
+        match self {
+            Proposed::Command(..) => 1,
+            Proposed::Commands(commands, _) => commands.len(),
+            Proposed::Append(append, _) => append.count as usize,
+        }
+    }
+
+    /// Returns the approximate encoded size.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Proposed::Command(command, _) => command.size_hint(),
+            Proposed::Commands(commands, _) => commands.iter().map(Command::size_hint).sum(),
+            Proposed::Append(append, _) => append.records.len(),
+        }
+    }
+}
+
+// === impl Entry ===
+
+impl Entry {
+    fn new(term: u64) -> Entry {
+        Entry {
+            term,
+            commands: Vec::new(),
+            records: BytesMut::new(),
+            count: 0,
+            size: 0,
+            writes: 0,
+            waiting: vec![],
+        }
+    }
+
+    fn push(&mut self, work: Proposed) {
+        self.size += work.bytes();
+        self.writes += work.writes();
+        match work {
+            Proposed::Command(command, done) => {
+                self.close_append();
+                self.commands.push(command);
+                self.waiting.push(Waiter::Command(done));
+            }
+            Proposed::Commands(commands, done) => {
+                // Outcomes are matched by position, so an empty proposal would take the next caller's.
+                debug_assert!(!commands.is_empty());
+                self.close_append();
+                self.waiting.push(Waiter::Commands(commands.len(), done));
+                self.commands.extend(commands);
+            }
+            Proposed::Append(append, done) => {
+                debug_assert!(append.count > 0);
+                if self.count == 0 {
+                    self.waiting.push(Waiter::Appends(Vec::new()));
+                }
+                self.count += append.count;
+                self.records.extend_from_slice(&append.records);
+                if let Some(Waiter::Appends(appends)) = self.waiting.last_mut() {
+                    appends.push((append.count, done));
+                }
+            }
+        }
+    }
+
+    /// Ends the run of appends: they become one command, and one stored batch.
+    fn close_append(&mut self) {
+        if self.count > 0 {
+            let records: Bytes = self.records.split().freeze();
+            self.commands.push(Command::AppendEvents(AppendEvents {
+                count: self.count,
+                records,
+            }));
+            self.count = 0;
+        }
+    }
+}
