@@ -135,7 +135,7 @@ impl ClockSync {
             let peer = peer.or_insert_with(|| PeerClock::new(incarnation));
             peer.record(incarnation, &reading, sent_at, received_at);
             if shared.clock.offset().is_none() {
-                adopt(&shared.clock, peer, &reading);
+                adopt_peer_time(&shared.clock, peer, &reading);
                 self.anchor = (shared.clock.offset().unwrap_or_default(), received_at);
             }
             self.update_time(shared);
@@ -157,7 +157,7 @@ impl ClockSync {
             (Some(range), Some(current)) => {
                 let offset = agreement::clamp(current, &range);
                 clock.set_offset(offset);
-                self.settle(shared, offset - current, (readings, voters));
+                self.record_time_step(shared, offset - current, (readings, voters));
                 TimeSource::Agreed
             }
             // With no previous time, take the lower bound: a time that is behind expires nothing early.
@@ -182,7 +182,12 @@ impl ClockSync {
     }
 
     /// Suspends expiry by age for a while after the time has moved far, however slowly.
-    fn settle(&mut self, shared: &Shared, step_ms: i64, (readings, voters): (usize, usize)) {
+    fn record_time_step(
+        &mut self,
+        shared: &Shared,
+        step_ms: i64,
+        (readings, voters): (usize, usize),
+    ) {
         let clock = &shared.clock;
         let offset = clock.offset().unwrap_or_default();
         let now = clock.uptime();
@@ -197,11 +202,11 @@ impl ClockSync {
         if step_ms.unsigned_abs() > MAX_SILENT_STEP_MS {
             metrics::clock_stepped();
             let direction = if step_ms > 0 { "forward" } else { "back" };
-            let by = format_magnitude(step_ms);
+            let magnitude = format_magnitude(step_ms);
             let settled_at = clock.now().saturating_add(clock.unsettled_for());
             tracing::warn!(
                 %settled_at,
-                "the cluster's time moved {direction} by {by}, based on {readings} of {voters} clocks; expiry \
+                "the cluster's time moved {direction} by {magnitude}, based on {readings} of {voters} clocks; expiry \
                  by age is suspended until settled_at"
             );
         }
@@ -255,7 +260,7 @@ async fn poll(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option
 }
 
 /// Adopts the peer's cluster time, if it has one, and its remaining settling period.
-fn adopt(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
+fn adopt_peer_time(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
     if let Some(agreed) = reading.agreed {
         let peer_offset = agreed.as_millis() as i64 - millis(reading.uptime) as i64;
         clock.set_offset(peer_offset + peer.ahead());

@@ -81,7 +81,7 @@ fn monitor(shared: &Arc<Shared>, store: Box<dyn Store>) {
     let stall_timeout = shared.stores.timeouts.stall;
     shared.spawn_watchdog(async move {
         loop {
-            timed(&store, stall_timeout, store.store.current_write()).await;
+            track_stall(&store, stall_timeout, store.store.current_write()).await;
             // A simulation must not depend on the real disk.
             if !blocking::is_simulated() {
                 probe(&store, stall_timeout).await;
@@ -98,7 +98,10 @@ async fn probe(store: &Arc<MonitoredStore>, stall_timeout: Duration) {
         probed.measure_space()?;
         write_and_sync(&probed.store.folder().join(PROBE_FILE))
     });
-    let error = timed(store, stall_timeout, probing).await.flatten().err();
+    let error = track_stall(store, stall_timeout, probing)
+        .await
+        .flatten()
+        .err();
     // A full disk is reported as such, and a new node creates some folders only later.
     let error =
         error.filter(|error| !matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::NotFound));
@@ -126,7 +129,7 @@ fn write_and_sync(path: &Path) -> io::Result<()> {
 }
 
 /// Awaits a disk operation, and publishes its duration while it is pending.
-async fn timed<T>(
+async fn track_stall<T>(
     store: &MonitoredStore,
     stall_timeout: Duration,
     operation: impl Future<Output = T>,

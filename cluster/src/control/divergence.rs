@@ -47,7 +47,7 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
     let opened = Instant::now();
     loop {
         let voters = group.voter_sets().await;
-        let placed = placed(&shared, group.id);
+        let placed = assigned_nodes(&shared, group.id);
         let mut peers =
             BTreeSet::from_iter(voters.iter().flatten().chain(&placed).copied().map(NodeId));
         peers.extend(contradictions.borrow().keys());
@@ -98,7 +98,7 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
 }
 
 /// The nodes on which the meta state places a partition; none for the meta group.
-fn placed(shared: &Shared, group: GroupId) -> BTreeSet<u64> {
+fn assigned_nodes(shared: &Shared, group: GroupId) -> BTreeSet<u64> {
     let meta = shared.meta_state();
     let replicas = partition_of_group(group).map(|(unit, id)| meta.replicas(unit, id));
     replicas

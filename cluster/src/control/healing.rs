@@ -108,10 +108,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         }
         let healing = meta.topology.healing();
-        let due = &downtimes.at_least(healing.delay()) - &meta.topology.evacuated;
+        let due = &downtimes.down_for_at_least(healing.delay()) - &meta.topology.evacuated;
         if healing.enabled && (!due.is_empty() || Instant::now() >= next_attempt) {
             let overdue = lost_by_majority(&shared, group, due).await;
-            evacuate(&shared, &meta, overdue, downtimes.at_least(Duration::ZERO)).await;
+            evacuate(
+                &shared,
+                &meta,
+                overdue,
+                downtimes.down_for_at_least(Duration::ZERO),
+            )
+            .await;
             next_attempt = Instant::now() + RETRY_INTERVAL;
         }
     }
@@ -254,7 +260,7 @@ impl Downtimes {
         self.0 = counted.collect();
     }
 
-    fn at_least(&self, delay: Duration) -> BTreeSet<NodeId> {
+    fn down_for_at_least(&self, delay: Duration) -> BTreeSet<NodeId> {
         let long = self.0.iter().filter(|(_, time)| **time >= delay);
         long.map(|(node, _)| *node).collect()
     }
@@ -272,8 +278,8 @@ mod tests {
         for down in [&[1, 2][..], &[1], &[1, 2], &[1, 2]] {
             downtimes.count(nodes(down).into_iter());
         }
-        assert_eq!(downtimes.at_least(Duration::ZERO), nodes(&[1, 2]));
-        assert_eq!(downtimes.at_least(2 * CHECK_INTERVAL), nodes(&[1]));
+        assert_eq!(downtimes.down_for_at_least(Duration::ZERO), nodes(&[1, 2]));
+        assert_eq!(downtimes.down_for_at_least(2 * CHECK_INTERVAL), nodes(&[1]));
     }
 
     #[test]

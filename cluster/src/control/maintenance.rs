@@ -61,7 +61,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 || (budget.can_retain_for_lagging && has_lagging_replica(&shared, group));
             needed |= is_needed;
             if !is_needed
-                && let Some(upto) = purgeable(&shared, group, &timings)
+                && let Some(upto) = purge_index(&shared, group, &timings)
                 && let Err(error) = group.raft.trigger().purge_log(upto).await
             {
                 tracing::warn!(group = group.id.0, %error, "cannot purge the log");
@@ -218,7 +218,7 @@ fn has_lagging_replica(shared: &Shared, group: &Group) -> bool {
 
 /// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
 /// purged. Entries after the lowest slot stay.
-fn purgeable(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
+fn purge_index(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
     let mut upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
     // Read the slots after the flushed index: a slot created concurrently starts at or after that index.
     if let Some((unit, partition)) = partition_of_group(group.id) {

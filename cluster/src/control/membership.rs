@@ -65,7 +65,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             })
             .collect();
         join_all(reconciliations).await;
-        let busy = catching_up(&shared, &led);
+        let busy = lagging_nodes(&shared, &led);
         // One transfer at a time: writes stall during a transfer, and concurrent transfers take longer.
         for (group, replicas) in led {
             if transfer_to_preferred(&shared, group, replicas, &busy).await {
@@ -201,7 +201,7 @@ pub(crate) fn caught_up(group: &Group, node: u64) -> bool {
 }
 
 /// Returns the nodes that lag in any group that this node leads. They may be receiving snapshots.
-fn catching_up(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId> {
+fn lagging_nodes(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeId> {
     let replicas = led
         .iter()
         .flat_map(|(group, replicas)| replicas.iter().map(move |node| (*group, *node)));

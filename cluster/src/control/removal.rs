@@ -64,8 +64,8 @@ pub enum RemovalError {
     NoLeader(String),
     /// A partition with a replica on the node has lost its quorum.
     #[error(
-        "{group} has lost its quorum, so it cannot replace a replica: bring {down} back; if the data there is gone for \
-         good, run `roost hub rescue {hub}`"
+        "{group} has lost its quorum, so it cannot replace a replica: bring {down} back; if the data there is \
+         permanently lost, run `roost hub rescue {hub}`"
     )]
     NoQuorum {
         group: String,

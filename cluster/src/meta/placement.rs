@@ -75,7 +75,7 @@ impl Load {
         replication: u8,
         weight: usize,
     ) -> Vec<Vec<NodeId>> {
-        let mut load = self.confined(home, current, replication);
+        let mut load = self.confined_load(home, current, replication);
         let wanted = usize::from(replication).min(load.replicas.len());
         let mut plan = current.to_vec();
         for replicas in &mut plan {
@@ -93,7 +93,12 @@ impl Load {
 
     /// Restricts the load to the nodes in `home`. If removals have left too few, adds substitutes: those already in use
     /// first, then the best ranked.
-    fn confined(&self, home: &BTreeSet<NodeId>, current: &[Vec<NodeId>], replication: u8) -> Load {
+    fn confined_load(
+        &self,
+        home: &BTreeSet<NodeId>,
+        current: &[Vec<NodeId>],
+        replication: u8,
+    ) -> Load {
         let mut confined = self.clone();
         if !home.is_empty() {
             let (own, mut others): (Vec<NodeId>, Vec<NodeId>) =

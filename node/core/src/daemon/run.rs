@@ -91,7 +91,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let outcome = tokio::select! {
         () = signals.stop() => Ok(()),
         () = state.log_readiness() => Ok(()),
-        error = failure(&cluster) => Err(error),
+        error = wait_for_failure(&cluster) => Err(error),
         ended = &mut ended => match ended {
             Ok(Ok(())) => Err(anyhow::anyhow!("the listeners have stopped")),
             Ok(Err(error)) => Err(error),
@@ -128,7 +128,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
 }
 
 /// Waits until the cluster layer fails, and returns the reason.
-async fn failure(cluster: &Cluster) -> anyhow::Error {
+async fn wait_for_failure(cluster: &Cluster) -> anyhow::Error {
     let mut failed = cluster.failed();
     let reason = failed
         .wait_for(Option::is_some)

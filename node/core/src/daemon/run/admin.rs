@@ -35,7 +35,7 @@ pub(super) struct NodeAdmin {
 }
 
 impl NodeAdmin {
-    /// Call on the cluster's runtime.
+    /// Must be called on the cluster's runtime.
     pub(super) fn new(cluster: Cluster, certificates: Certificates, files: FileStorage) -> Self {
         Self {
             hub: cluster.first_hub(),
@@ -54,7 +54,7 @@ impl NodeAdmin {
         self.runtime.spawn(work).await.map_err(shutdown_error)
     }
 
-    async fn comparison(&self, partition: PartitionId) -> Result<Value, AdminError> {
+    async fn verify_partition(&self, partition: PartitionId) -> Result<Value, AdminError> {
         let hub = self.hub.clone();
         let (compared, problems) = self
             .run(async move {
@@ -73,7 +73,7 @@ impl NodeAdmin {
         to_json(Verification::new(checksums, problems))
     }
 
-    async fn document(&self) -> Result<Value, AdminError> {
+    async fn status_json(&self) -> Result<Value, AdminError> {
         let hub = self.hub.clone();
         let certificates = self.certificates.clone();
         let surveys = async move { tokio::join!(hub.survey(), certificates.survey()) };
@@ -98,11 +98,11 @@ impl Admin for NodeAdmin {
     }
 
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
-        self.document().boxed()
+        self.status_json().boxed()
     }
 
     fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Value, AdminError>> {
-        self.comparison(partition).boxed()
+        self.verify_partition(partition).boxed()
     }
 
     fn backup(&self, part: BackupPart) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, AdminError>> {
@@ -145,7 +145,7 @@ impl Admin for NodeAdmin {
                     JoinError::Absent { .. } => AdminError::Conflict(error.to_string()),
                 }
             })?;
-            self.document().await
+            self.status_json().await
         }
         .boxed()
     }

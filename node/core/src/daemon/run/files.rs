@@ -55,25 +55,25 @@ impl FileLimit {
     }
 
     /// Returns the number of HTTPS connections reserved for operators and back ends when the node is full.
-    fn spare(self) -> usize {
+    fn spare_connections(self) -> usize {
         (self.0 / 128).clamp(8, 64)
     }
 
     /// Returns the number of file descriptors reserved for new links, routes, snapshots and scans.
-    fn growth(self) -> usize {
+    fn growth_reserve(self) -> usize {
         (self.0 / 32).clamp(32, 1024)
     }
 
     /// Returns the files for clients' connections while `others` are open for other purposes.
-    fn connections(self, others: usize) -> usize {
+    fn connection_limit(self, others: usize) -> usize {
         let databases = roost_engine::max_open_files(Some(self.0 as u64));
-        let headroom = databases + self.growth() + self.spare() + self.probes();
+        let headroom = databases + self.growth_reserve() + self.spare_connections() + self.probes();
         self.0.saturating_sub(others + headroom)
     }
 
     /// Returns the budget of the listeners. A task keeps it up to date for as long as the runtime runs.
     pub(super) fn budget(self) -> FileBudget {
-        let connections = self.connections(count_open().unwrap_or(self.growth()));
+        let connections = self.connection_limit(count_open().unwrap_or(self.growth_reserve()));
         if self.0 < RECOMMENDED_FILES {
             tracing::warn!(
                 files = self.0,
@@ -82,7 +82,7 @@ impl FileLimit {
                  systemd, ulimit -Hn)"
             );
         }
-        let budget = FileBudget::new(connections, self.spare());
+        let budget = FileBudget::new(connections, self.spare_connections());
         tokio::spawn(self.adjust(budget.clone()));
         tokio::spawn(self.warn_of_rejections(budget.clone()));
         budget
@@ -94,7 +94,7 @@ impl FileLimit {
             let counted = budget.clone();
             let others = tokio::task::spawn_blocking(move || self.count_others(&counted)).await;
             if let Ok(Some(others)) = others {
-                let connections = self.connections(others);
+                let connections = self.connection_limit(others);
                 budget.set_limit(connections);
                 metrics::file_limits(self.0, connections);
             }
@@ -114,7 +114,7 @@ impl FileLimit {
         let before = budget.used();
         let open = count_open()?;
         let after = budget.used();
-        (before.abs_diff(after) <= self.growth() / 8).then(|| open.saturating_sub(after))
+        (before.abs_diff(after) <= self.growth_reserve() / 8).then(|| open.saturating_sub(after))
     }
 
     async fn warn_of_rejections(self, budget: FileBudget) {
@@ -151,11 +151,11 @@ mod tests {
 
     #[test]
     fn connections_get_most_of_an_ordinary_limit() {
-        let connections = |limit| FileLimit(limit).connections(70);
-        assert_eq!(connections(100), 0);
-        assert_eq!(connections(300), 142);
-        assert_eq!(connections(1024), 834);
-        assert_eq!(connections(65_536), 63_098);
-        assert_eq!(connections(1_048_576), 1_046_138);
+        let connection_limit = |limit| FileLimit(limit).connection_limit(70);
+        assert_eq!(connection_limit(100), 0);
+        assert_eq!(connection_limit(300), 142);
+        assert_eq!(connection_limit(1024), 834);
+        assert_eq!(connection_limit(65_536), 63_098);
+        assert_eq!(connection_limit(1_048_576), 1_046_138);
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn explain(error: anyhow::Error, folder: &Path) -> anyhow::Error {
     };
     let free = disk.f_bavail.saturating_mul(disk.f_frsize) >> 20;
     error.context(format!(
-        "the disk of {} has {free} MiB free, which is not enough to start the node: make \
+        "the disk of {} has {free} MiB free, and the node needs space to start: make \
          {STARTUP_SPACE_MIB} MiB free, without deleting anything in that folder",
         folder.display()
     ))

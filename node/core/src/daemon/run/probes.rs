@@ -57,7 +57,7 @@ impl State {
     }
 
     /// Returns the reasons why the node should get no traffic; empty if it is ready.
-    fn not_ready(&self) -> Vec<String> {
+    fn not_ready_reasons(&self) -> Vec<String> {
         if self.shared.stopping.load(Ordering::Relaxed) {
             return vec!["the node is stopping".to_owned()];
         }
@@ -90,7 +90,7 @@ impl State {
         loop {
             tick.tick().await;
             self.shared.recorder.run_upkeep();
-            let reasons = self.not_ready();
+            let reasons = self.not_ready_reasons();
             let ready = reasons.is_empty();
             metrics::ready(ready);
             if ready != std::mem::replace(&mut was_ready, ready) {
@@ -119,7 +119,7 @@ pub(super) fn serve(
     let readiness = state.clone();
     let probes = Probes {
         metrics: Arc::new(move || metrics.render()),
-        not_ready: Arc::new(move || readiness.not_ready()),
+        not_ready: Arc::new(move || readiness.not_ready_reasons()),
     };
     // The handle is dropped, because a failure of this listener must not stop the node.
     serve_probes_within(address, probes, max_connections, shutdown.child_token())?;

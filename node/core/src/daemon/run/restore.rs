@@ -25,14 +25,14 @@ pub(super) async fn restore(
     let restored = try_restore(&cluster, files, chunks, options).await;
     restored.map_err(|error| {
         tracing::warn!(error = format!("{error:#}"), "a hub was not restored");
-        let refusal = match error.downcast_ref::<RecoveryError>() {
-            Some(RecoveryError::Cluster(refusal)) => refusal.clone(),
+        let rejection = match error.downcast_ref::<RecoveryError>() {
+            Some(RecoveryError::Cluster(rejection)) => rejection.clone(),
             Some(full @ RecoveryError::NoRoom(_)) => HubAdminError::Impossible(full.to_string()),
             _ => return AdminError::Invalid(format!("{error:#}")),
         };
-        match cluster.name_the_holder(refusal) {
+        match cluster.name_the_holder(rejection) {
             HubAdminError::Unavailable(error) => AdminError::Unavailable(error.to_string()),
-            refusal => AdminError::Conflict(refusal.to_string()),
+            rejection => AdminError::Conflict(rejection.to_string()),
         }
     })
 }
@@ -94,10 +94,10 @@ fn receive(
         match (found, &restore) {
             (Found::Hub(mut hub), _) => {
                 prepare(&mut hub, options)?;
-                let begun = runtime.block_on(HubRestore::begin(cluster, &hub));
-                let begun = begun.map_err(RecoveryError::from)?;
-                storage.claim(cluster, begun.unit())?;
-                restore = Some(begun);
+                let started = runtime.block_on(HubRestore::begin(cluster, &hub));
+                let started = started.map_err(RecoveryError::from)?;
+                storage.claim(cluster, started.unit())?;
+                restore = Some(started);
             }
             (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
