@@ -41,7 +41,7 @@ impl Channels {
         self.0 & 1 << channel as u8 != 0
     }
 
-    /// Returns whether cloud-to-device messages are to be delivered, acknowledged or not.
+    /// Returns whether cloud-to-device messages should be delivered, acknowledged or not.
     pub const fn wants_messages(self) -> bool {
         self.contains(Channel::DeviceBound) || self.contains(Channel::DeviceBoundUnacknowledged)
     }

@@ -97,7 +97,7 @@ impl HubConfiguration {
                 "events" => changed.events = read::<Option<_>>(key, value)?.unwrap_or_default(),
                 "retention" => changed.retention = merged(key, &self.retention, value)?,
                 "limits" => changed.limits = merged(key, &self.limits, value)?,
-                _ => return Err(unknown(key)),
+                _ => return Err(unknown_setting(key)),
             }
         }
         if !changed.hosts().any(|host| *host == self.name) {
@@ -110,7 +110,10 @@ impl HubConfiguration {
     /// Validates the settings and reports the first invalid one.
     pub fn validate(&self) -> Result<(), InvalidConfiguration> {
         if self.aliases.len() > MAX_ALIASES {
-            return Err(invalid("aliases", format!("has at most {MAX_ALIASES}")));
+            return Err(invalid(
+                "aliases",
+                format!("must have at most {MAX_ALIASES} entries"),
+            ));
         }
         if let Some(other) = self
             .events
@@ -147,7 +150,7 @@ pub(crate) fn merged<T: Serialize + DeserializeOwned>(
     let mut fields: Map<String, Value> = read(section, &to_json(section, before)?)?;
     for (field, value) in changes {
         let key = format!("{section}.{field}");
-        fields.remove(field).ok_or_else(|| unknown(&key))?;
+        fields.remove(field).ok_or_else(|| unknown_setting(&key))?;
         if !value.is_null() {
             fields.insert(field.clone(), value.clone());
         }
@@ -182,15 +185,15 @@ fn reword_serde_error(key: &str, error: &str) -> String {
             } else {
                 ""
             };
-            format!("it is a whole number{unit}, not {found}")
+            format!("it must be a whole number{unit}, not {found}")
         }
-        Some((found, "a sequence")) => format!("it is a list, not {found}"),
-        Some((found, expected)) => format!("it is {expected}, not {found}"),
+        Some((found, "a sequence")) => format!("it must be a list, not {found}"),
+        Some((found, expected)) => format!("it must be {expected}, not {found}"),
         None => error.to_owned(),
     }
 }
 
-fn unknown(key: &str) -> InvalidConfiguration {
+fn unknown_setting(key: &str) -> InvalidConfiguration {
     let key: String = key.chars().take(64).collect();
     invalid(&key, "is not a setting of a hub")
 }

@@ -13,7 +13,7 @@
 //!  reader      all reads, from any thread
 //!  query       execution of twin queries; index: which paths have an index
 //!  export ─► chunks ─► import     a replica's rows, for another one
-//!  backup      the same for a file, and back; fork: continuing in a new cluster
+//!  backup      export to and restore from a file; fork: continuing in a new cluster
 //!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys

@@ -19,7 +19,7 @@ const COUNTERS: usize = 10;
 pub fn describe() {
     describe_counter!(EVENTS, "events stored by replicas of this node");
     describe_counter!(BYTES, metrics::Unit::Bytes, "encoded records stored");
-    describe_counter!(DUPLICATES, "events that were sent again and stored once");
+    describe_counter!(DUPLICATES, "duplicate events that were discarded");
     describe_counter!(
         REFUSED,
         "events of sessions or identities that may not send"

@@ -152,15 +152,15 @@ fn a_missing_or_wrong_unit_is_refused_with_an_example() {
         ),
         (
             json!({ "limits": { "feedback_ttl_seconds": "1h" } }),
-            "it is a whole number of seconds, such as 3600, not string \"1h\"",
+            "it must be a whole number of seconds, such as 3600, not string \"1h\"",
         ),
         (
             json!({ "limits": { "max_tags_bytes": "8 KiB" } }),
-            "it is a whole number of bytes, such as 65536, not string",
+            "it must be a whole number of bytes, such as 65536, not string",
         ),
         (
             json!({ "limits": { "max_twin_depth": -1 } }),
-            "it is a whole number, not integer `-1`",
+            "it must be a whole number, not integer `-1`",
         ),
     ] {
         let error = changed(&hub(), changes).unwrap_err();
@@ -179,5 +179,5 @@ fn minimum_retention_and_maximum_aliases_are_accepted() {
     let aliases = |count: usize| json!({ "aliases": vec!["10.0.0.1"; count] });
     assert!(changed(&hub(), aliases(MAX_ALIASES)).is_ok());
     let error = changed(&hub(), aliases(MAX_ALIASES + 1)).unwrap_err();
-    assert_eq!(error, "aliases has at most 256");
+    assert_eq!(error, "aliases must have at most 256 entries");
 }

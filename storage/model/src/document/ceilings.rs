@@ -108,7 +108,7 @@ impl Ceilings {
                     .concat()
                     .join(", ");
                 let problem = format!(
-                    "has no ceiling: name retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
+                    "has no ceiling: expected retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
                 );
                 return Err(invalid(setting, problem));
             }

@@ -96,7 +96,7 @@ impl UserDirectory {
                     old.settings.url
                 )));
             }
-            if issuer.settings.verifies_like(&old.settings) {
+            if issuer.settings.has_same_verification(&old.settings) {
                 issuer.generation = old.generation;
                 issuer.secret = old.secret;
             }

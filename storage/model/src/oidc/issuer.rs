@@ -151,7 +151,7 @@ impl IssuerSettings {
     }
 
     /// Returns whether a user who was verified under `other` would also be verified under these settings.
-    pub(super) fn verifies_like(&self, other: &Self) -> bool {
+    pub(super) fn has_same_verification(&self, other: &Self) -> bool {
         self.url == other.url
             && self.audience == other.audience
             && self.client_id == other.client_id

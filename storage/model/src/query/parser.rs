@@ -116,7 +116,7 @@ impl std::str::FromStr for Query {
 
 /// Looks ahead to the `FROM` clause, because earlier paths may be prefixed with the collection's name.
 fn peek_source(tokens: &[Token<'_>]) -> Option<Source> {
-    let is = |index: usize, kind: Kind<'_>| {
+    let is_kind = |index: usize, kind: Kind<'_>| {
         tokens
             .get(index)
             .is_some_and(|token: &Token<'_>| token.kind == kind)
@@ -125,10 +125,11 @@ fn peek_source(tokens: &[Token<'_>]) -> Option<Source> {
         Some(Kind::Word(word)) => word.eq_ignore_ascii_case(keyword),
         _ => false,
     };
-    let is_from =
-        |&index: &usize| is_word(index, "FROM") && !(index > 0 && is(index - 1, Kind::Symbol(".")));
+    let is_from = |&index: &usize| {
+        is_word(index, "FROM") && !(index > 0 && is_kind(index - 1, Kind::Symbol(".")))
+    };
     let from = (0..tokens.len()).find(is_from)?;
-    let is_subcollection = |name| is(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
+    let is_subcollection = |name| is_kind(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
     Some(match () {
         () if is_subcollection("modules") => Source::Modules,
         () if is_subcollection("jobs") => Source::Jobs,

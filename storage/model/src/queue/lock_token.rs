@@ -7,7 +7,7 @@ use thiserror::Error;
 
 /// The error returned when a string is not a lock token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a lock token is a uuid")]
+#[error("a lock token must be a UUID")]
 pub struct InvalidLockToken;
 
 /// Identifies a lock on a message. A version 8 UUID (RFC 9562, 5.8) that embeds the item's sequence number, so that no

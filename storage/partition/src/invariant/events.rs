@@ -17,7 +17,7 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
     let mut at = row.begin;
     let mut time = Timestamp::NEVER;
     let mut bytes = 0;
-    let mut sent = BTreeMap::new();
+    let mut last_sequences = BTreeMap::new();
     let batches = reader
         .read(|rows, row| event::scan(rows, row.begin, row.next).collect::<Result<Vec<_>, _>>())?;
     for batch in batches {
@@ -34,7 +34,7 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
         time = header.enqueued_at;
         bytes += batch.records.len() as u64;
         if !event::is_gap(&batch) {
-            check_order(reader, &batch, &mut sent, findings)?;
+            check_order(reader, &batch, &mut last_sequences, findings)?;
         }
     }
     findings.require(at == row.next, "events reach to the end", || {
@@ -55,7 +55,7 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
         || format!("{} after {}", row.begin, row.sessions_written_at),
     );
     for (identity, state) in reader.sessions()? {
-        let last = sent
+        let last = last_sequences
             .get(&state.epoch)
             .copied()
             .unwrap_or(state.last_sequence);
@@ -75,7 +75,7 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
 fn check_order(
     reader: &Reader,
     batch: &StoredBatch,
-    sent: &mut BTreeMap<ConnectionEpoch, u64>,
+    last_sequences: &mut BTreeMap<ConnectionEpoch, u64>,
     findings: &mut Findings,
 ) -> Result<(), PartitionError> {
     for record in batch {
@@ -83,15 +83,15 @@ fn check_order(
         if record.epoch() == ConnectionEpoch(0) {
             continue;
         }
-        let before = sent.insert(record.epoch(), record.sequence());
-        let follows = match before {
+        let before = last_sequences.insert(record.epoch(), record.sequence());
+        let is_in_order = match before {
             Some(before) if before + 1 < record.sequence() => {
                 is_gap_allowed(reader, &record, &(before + 1..record.sequence()))?
             }
             Some(before) => before + 1 == record.sequence(),
             None => true,
         };
-        findings.require(follows, "a session's events are in order", || {
+        findings.require(is_in_order, "a session's events are in order", || {
             format!("event {sequence}: {} after {before:?}", record.sequence())
         });
     }

@@ -59,12 +59,14 @@ fn check_owner(
     findings: &mut Findings,
 ) -> Result<(), PartitionError> {
     let record = reader.identity(identity)?;
-    let same = record
+    let is_same_generation = record
         .as_ref()
         .is_some_and(|record| record.generation == state.generation);
-    findings.require(same, "a session has its identity's generation", || {
-        format!("{identity}")
-    });
+    findings.require(
+        is_same_generation,
+        "a session has its identity's generation",
+        || format!("{identity}"),
+    );
     let device = reader.identity(&Identity::device(identity.device.clone()))?;
     let enabled = device.is_some_and(|device| device.is_enabled());
     findings.require(enabled, "a session's device is enabled", || {

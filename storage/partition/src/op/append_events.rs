@@ -94,7 +94,7 @@ impl AppendEvents {
     }
 }
 
-/// Retains a record that is to be stored, or refuses it.
+/// Retains an admitted record, or refuses it if a limit on retained messages is reached.
 fn retain(
     record: &Record,
     sequence: SequenceNumber,

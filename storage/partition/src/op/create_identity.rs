@@ -69,7 +69,7 @@ impl CreateIdentity {
         if context.row.devices + context.row.modules + added > limits.identities {
             return Err(Rejection::TooManyIdentities.into());
         }
-        let record = record(draft, edge.is_some(), context)?;
+        let record = new_record(draft, edge.is_some(), context)?;
         if record.identity.is_module() {
             context.row.modules += 1;
         } else {
@@ -124,7 +124,7 @@ fn check_module(
     Ok(())
 }
 
-fn record(
+fn new_record(
     draft: NewIdentity,
     edge: bool,
     context: &mut Context<'_>,

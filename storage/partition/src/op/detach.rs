@@ -108,10 +108,10 @@ fn copy_times_to_device(
     };
     device.last_activity_at = device.last_activity_at.max(client.last_activity_at);
     // Until the next connect, only the record has the time at which the device's own connection ended.
-    let holds_own_end = history
+    let has_unrecorded_end = history
         .iter()
         .any(|item| item.client.is_none() && item.end.is_none());
-    if !holds_own_end && !context.sessions.read().is_connected(&key) {
+    if !has_unrecorded_end && !context.sessions.read().is_connected(&key) {
         device.connection_state_updated_at = client.connection_state_updated_at;
     }
     context.put_identity(&device);

@@ -27,7 +27,7 @@ impl EdgeKeys {
         context: &mut Context<'_>,
     ) -> Result<(), Stop> {
         for (name, keys) in [(EDGE_AGENT, self.agent), (EDGE_HUB, self.hub)] {
-            let Some(identity) = module(device, name) else {
+            let Some(identity) = module_identity(device, name) else {
                 continue;
             };
             if context.identity(&identity)?.is_none() {
@@ -49,7 +49,7 @@ pub(super) fn remove_modules(
     let mut ended = Vec::new();
     for identity in [EDGE_AGENT, EDGE_HUB]
         .into_iter()
-        .filter_map(|name| module(device, name))
+        .filter_map(|name| module_identity(device, name))
     {
         if let Some(mut record) = context.identity(&identity)? {
             ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
@@ -66,7 +66,7 @@ pub(crate) fn is_runtime_module(identity: &Identity) -> bool {
     module.is_some_and(|name| [EDGE_AGENT, EDGE_HUB].contains(&name))
 }
 
-fn module(device: &IdentityRecord, name: &str) -> Option<Identity> {
+fn module_identity(device: &IdentityRecord, name: &str) -> Option<Identity> {
     let module = ModuleId::parse(name).ok()?;
     Some(Identity::module(device.identity.device.clone(), module))
 }

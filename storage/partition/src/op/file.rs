@@ -101,7 +101,7 @@ pub struct NotificationLimits {
 }
 
 /// Why an operation has stopped. It has written nothing if it is refused.
-enum Halt {
+enum FileOpError {
     Refused(FileRefusal),
     Failed(PartitionError),
 }
@@ -135,8 +135,8 @@ impl FileCommand {
         };
         match outcome {
             Ok(outcome) => Ok(outcome),
-            Err(Halt::Refused(refusal)) => Ok(FileOutcome::Refused(refusal)),
-            Err(Halt::Failed(error)) => Err(Stop::Failed(error)),
+            Err(FileOpError::Refused(refusal)) => Ok(FileOutcome::Refused(refusal)),
+            Err(FileOpError::Failed(error)) => Err(Stop::Failed(error)),
         }
     }
 
@@ -175,7 +175,7 @@ impl FileCommand {
 }
 
 /// Refuses the upload of a device that has been deleted or disabled since its start.
-fn check_uploader(context: &Context<'_>, uploader: &Uploader) -> Result<(), Halt> {
+fn check_uploader(context: &Context<'_>, uploader: &Uploader) -> Result<(), FileOpError> {
     let record = context.identity(&Identity::device(uploader.device.clone()))?;
     match record.filter(|record| record.generation == uploader.generation) {
         None => Err(FileRefusal::DeviceNotFound.into()),
@@ -186,13 +186,13 @@ fn check_uploader(context: &Context<'_>, uploader: &Uploader) -> Result<(), Halt
     }
 }
 
-impl From<FileRefusal> for Halt {
+impl From<FileRefusal> for FileOpError {
     fn from(refusal: FileRefusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<PartitionError> for Halt {
+impl From<PartitionError> for FileOpError {
     fn from(error: PartitionError) -> Self {
         Self::Failed(error)
     }

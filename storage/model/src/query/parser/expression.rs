@@ -128,7 +128,7 @@ impl Parser<'_> {
             Arithmetic::Divide,
             Arithmetic::Remainder,
         ];
-        self.arithmetic(&operators, Self::signed)
+        self.arithmetic(&operators, Self::unary_minus)
     }
 
     /// Parses left-associative operators of one precedence level.
@@ -155,7 +155,7 @@ impl Parser<'_> {
         }
     }
 
-    fn signed(&mut self) -> Parsed<Nested> {
+    fn unary_minus(&mut self) -> Parsed<Nested> {
         let at = self.at();
         if !self.is_symbol("-") {
             return self.primary();
@@ -165,7 +165,7 @@ impl Parser<'_> {
             return self.with_depth(at, 0, Expr::Literal(number));
         }
         self.next += 1;
-        let inner = self.descend(Self::signed)?;
+        let inner = self.descend(Self::unary_minus)?;
         self.with_depth(at, inner.depth, Expr::Negate(Box::new(inner.expr)))
     }
 

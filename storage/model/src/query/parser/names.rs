@@ -1,8 +1,7 @@
 //! Parsing and validation of paths.
 //!
-//! The top-level fields of a twin are a closed list: another name is a mistake. Its letter case does not
-//! matter, as Microsoft's own examples write `SELECT DeviceId, LastActivityTime`. Names in tags and
-//! properties are user-defined.
+//! The top-level fields of a twin are fixed: any other name is an error. They are case-insensitive, because Microsoft's
+//! own examples write `SELECT DeviceId, LastActivityTime`. Names in tags and properties are user-defined.
 
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
@@ -162,7 +161,7 @@ impl Parser<'_> {
             self.canonicalize_name(&mut raw, 1, &subfields(&first), &first)?;
         }
         if !is_user_defined && let Some(at) = raw.at.get(2) {
-            let message = format!("{} has no parts", raw.names[1]);
+            let message = format!("{} has no subfields", raw.names[1]);
             return Err(self.error(*at, message));
         }
         self.checked_path(raw.names)
@@ -210,7 +209,7 @@ fn subfields(parent: &str) -> Vec<&'static str> {
 /// Formats the error for an unknown name, with a suggestion.
 fn unknown_name_message(name: &str, known: &[&str], parent: &str) -> String {
     if known.is_empty() {
-        return format!("{parent} has no parts");
+        return format!("{parent} has no subfields");
     }
     let mut sorted = known.to_vec();
     sorted.sort_unstable();

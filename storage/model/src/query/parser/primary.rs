@@ -140,7 +140,7 @@ fn unknown_name_message(name: &str) -> String {
         .into_iter()
         .find(|known| normalize(known) == normalize(name))
     {
-        Some(known) => format!("there is no function {name}; the one for twins is {known}"),
+        Some(known) => format!("there is no function {name}; in twin queries, use {known}"),
         None => format!("there is no function {name}"),
     }
 }

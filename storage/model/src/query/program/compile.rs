@@ -89,7 +89,7 @@ fn output(query: &Query, names: &[String], slots: &mut Slots) -> Output {
     for (item, name) in items.iter().zip(names) {
         let value = match &item.projection {
             Projection::Path(path) => {
-                // The parser has checked that the path is grouped by.
+                // The parser has checked that the path is in `GROUP BY`.
                 let key = query.group_by.iter().position(|key| key == path);
                 GroupTerm::Key(key.unwrap_or_default())
             }

@@ -88,7 +88,7 @@ fn errors_point_at_the_offending_character() {
         ),
         (
             "SELECT * FROM devices WHERE ^STARTS_WITH(a, 'b')",
-            "there is no function STARTS_WITH; the one for twins is startswith",
+            "there is no function STARTS_WITH; in twin queries, use startswith",
         ),
         (
             "SELECT * FROM devices WHERE ^foo(a)",
@@ -191,11 +191,11 @@ fn an_unknown_field_is_refused_with_a_suggestion() {
         ),
         (
             "SELECT * FROM devices WHERE deviceId.^x = 1",
-            "deviceId has no parts",
+            "deviceId has no subfields",
         ),
         (
             "SELECT * FROM devices WHERE capabilities.iotEdge.^x = 1",
-            "iotEdge has no parts",
+            "iotEdge has no subfields",
         ),
     ] {
         let text = marked.replacen('^', "", 1);

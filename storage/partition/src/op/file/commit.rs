@@ -6,7 +6,7 @@ use roost_model::limits::MAX_FILE_HEADER_BYTES;
 
 use super::notification::notify;
 use super::resume::discard_blocks;
-use super::{FileOutcome, Halt, NotificationLimits, check_uploader};
+use super::{FileOpError, FileOutcome, NotificationLimits, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -24,7 +24,7 @@ pub struct CommitFile {
 }
 
 impl CommitFile {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let found = FileRows::open(&mut context.tx)?.upload(self.content.upload)?;
         let mut upload = found.ok_or(FileRefusal::UnknownUpload)?;
         if let Some(uploader) = &upload.uploader {

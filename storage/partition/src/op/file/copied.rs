@@ -5,7 +5,7 @@ use roost_model::ETag;
 use roost_model::file::{FileName, ObjectRef};
 
 use super::notification::notify;
-use super::{FileOutcome, Halt, NotificationLimits};
+use super::{FileOpError, FileOutcome, NotificationLimits};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -20,7 +20,7 @@ pub struct MarkFileCopied {
 }
 
 impl MarkFileCopied {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let mut rows = FileRows::open(&mut context.tx)?;
         let found = rows.file(&self.name)?;
         let Some(mut file) = found.filter(|file| file.etag == self.etag && file.object.is_none())

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use roost_model::file::{FileCondition, FileName, FileRefusal};
 
-use super::{FileOutcome, Halt};
+use super::{FileOpError, FileOutcome};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -15,7 +15,7 @@ pub struct DeleteFile {
 }
 
 impl DeleteFile {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let mut rows = FileRows::open(&mut context.tx)?;
         let file = rows.file(&self.name)?.ok_or(FileRefusal::NotFound)?;
         if !self.condition.allows(Some(&file), None) {

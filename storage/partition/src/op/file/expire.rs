@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use roost_model::file::UploadId;
 
 use super::notification::remove_undeliverable;
-use super::{FileOutcome, Halt};
+use super::{FileOpError, FileOutcome};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -19,7 +19,7 @@ pub struct ExpireUploads {
 }
 
 impl ExpireUploads {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let mut rows = FileRows::open(&mut context.tx)?;
         for id in self.uploads {
             if let Some(staged) = rows

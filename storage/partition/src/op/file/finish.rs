@@ -5,7 +5,7 @@ use roost_model::DeviceId;
 use roost_model::file::{FileHeaders, FileRefusal, StoredFile, UploadId};
 
 use super::notification::notify;
-use super::{FileOutcome, Halt, NotificationLimits};
+use super::{FileOpError, FileOutcome, NotificationLimits};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -25,7 +25,10 @@ pub struct FinishUpload {
 impl FinishUpload {
     /// Applies [`FileCommand::Report`](super::FileCommand::Report). SDKs do not repeat a refused report, so the upload
     /// ends either way.
-    pub(super) fn apply_report(mut self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply_report(
+        mut self,
+        context: &mut Context<'_>,
+    ) -> Result<FileOutcome, FileOpError> {
         let found = FileRows::open(&mut context.tx)?.upload(self.upload)?;
         let Some(upload) = found.filter(|upload| self.is_success && upload.content.is_none())
         else {
@@ -55,7 +58,7 @@ impl FinishUpload {
         Ok(FileOutcome::Done)
     }
 
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let mut rows = FileRows::open(&mut context.tx)?;
         let found = rows.upload(self.upload)?.filter(|upload| {
             let uploader = upload.uploader.as_ref();

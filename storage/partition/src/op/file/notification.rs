@@ -7,7 +7,7 @@ use roost_model::file::{FileNotification, FileRefusal, StoredFile};
 use roost_model::queue::Lock;
 use roost_model::{ConnectionEpoch, LockToken, Settlement, Timestamp};
 
-use super::{FileOutcome, Halt, NotificationLimits};
+use super::{FileOpError, FileOutcome, NotificationLimits};
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::file_rows::FileRows;
@@ -31,7 +31,7 @@ pub struct SettleFileNotification {
 }
 
 impl LockFileNotification {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let at = context.at;
         let mut rows = FileRows::open(&mut context.tx)?;
         let is_unavailable = |row: &Result<(u64, FileNotification), _>| {
@@ -58,7 +58,7 @@ impl LockFileNotification {
 }
 
 impl SettleFileNotification {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let number = self.token.sequence();
         let at = context.at;
         let mut rows = FileRows::open(&mut context.tx)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_model::file::{BlockRecord, FileRefusal, Upload, UploadId, Uploader};
 
-use super::{FileOutcome, Halt, check_uploader};
+use super::{FileOpError, FileOutcome, check_uploader};
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::file_rows::FileRows;
@@ -20,7 +20,7 @@ pub(super) fn stage(
     block: BlockRecord,
     size: u64,
     retention: Duration,
-) -> Result<FileOutcome, Halt> {
+) -> Result<FileOutcome, FileOpError> {
     let (upload, uploader) = open_upload(context, id)?;
     let mut rows = FileRows::open(&mut context.tx)?;
     if !rows.record_block(&upload, block, size)? {
@@ -55,7 +55,7 @@ pub(super) fn extend(
     id: UploadId,
     ttl: Duration,
     retention: Duration,
-) -> Result<FileOutcome, Halt> {
+) -> Result<FileOutcome, FileOpError> {
     let (mut upload, _) = open_upload(context, id)?;
     let mut rows = FileRows::open(&mut context.tx)?;
     rows.extend_upload(&mut upload, context.at.saturating_add(ttl))?;
@@ -69,7 +69,7 @@ pub(super) fn charge(
     context: &mut Context<'_>,
     id: UploadId,
     size: u64,
-) -> Result<FileOutcome, Halt> {
+) -> Result<FileOutcome, FileOpError> {
     let mut rows = FileRows::open(&mut context.tx)?;
     let upload = rows.upload(id)?.ok_or(FileRefusal::UnknownUpload)?;
     rows.charge(&upload, Some(size))?;
@@ -77,7 +77,7 @@ pub(super) fn charge(
 }
 
 /// Applies [`FileCommand::EvictStaged`](super::FileCommand::EvictStaged).
-pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome, Halt> {
+pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome, FileOpError> {
     let mut rows = FileRows::open(&mut context.tx)?;
     rows.evict_staged(bytes)?;
     rows.save();
@@ -122,7 +122,7 @@ fn staged_for(
 }
 
 /// Returns a device's unfinished upload. It may have expired: its blocks are not freed before its row is removed.
-fn open_upload(context: &mut Context<'_>, id: UploadId) -> Result<(Upload, Uploader), Halt> {
+fn open_upload(context: &mut Context<'_>, id: UploadId) -> Result<(Upload, Uploader), FileOpError> {
     let found = FileRows::open(&mut context.tx)?.upload(id)?;
     let upload = found.ok_or(FileRefusal::UnknownUpload)?;
     let uploader = upload.uploader.clone().ok_or(FileRefusal::UnknownUpload)?;

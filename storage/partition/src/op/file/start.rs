@@ -7,7 +7,7 @@ use roost_model::credential::DeviceCredential;
 use roost_model::file::{FileName, FileRefusal, Upload, UploadId, Uploader};
 use roost_model::{DeviceId, Identity, Level};
 
-use super::{FileOutcome, Halt, check_uploader};
+use super::{FileOpError, FileOutcome, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
@@ -24,7 +24,7 @@ pub struct StartUpload {
 }
 
 impl StartUpload {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Halt> {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, FileOpError> {
         let uploader = self.device.map(|device| uploader(context, device));
         let uploader = uploader.transpose()?;
         let at = context.at;
@@ -67,14 +67,14 @@ pub(super) fn bind(
     context: &mut Context<'_>,
     id: UploadId,
     credential: &DeviceCredential,
-) -> Result<FileOutcome, Halt> {
+) -> Result<FileOutcome, FileOpError> {
     let mut rows = FileRows::open(&mut context.tx)?;
     rows.upload(id)?.ok_or(FileRefusal::UnknownUpload)?;
     rows.put_credential(id, credential);
     Ok(FileOutcome::Done)
 }
 
-fn uploader(context: &Context<'_>, device: DeviceId) -> Result<Uploader, Halt> {
+fn uploader(context: &Context<'_>, device: DeviceId) -> Result<Uploader, FileOpError> {
     let record = context.identity(&Identity::device(device.clone()))?;
     let generation = record.ok_or(FileRefusal::DeviceNotFound)?.generation;
     let uploader = Uploader { device, generation };
