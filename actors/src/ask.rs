@@ -36,7 +36,7 @@ pub(crate) async fn node<R: Request<Address = ()>>(
 
 /// Sends a request to a partition's leader, following leader changes until `timeout` has passed.
 ///
-/// A request that a node refused because it does not lead was not started, so it is sent again.
+/// A request that a node refused because it is not the leader was not started, so it is sent again.
 /// After a timeout or a broken link, the request's retry rule decides.
 pub(crate) async fn leader<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,

@@ -37,7 +37,7 @@ pub(crate) use hand_off::describe_incomplete;
 use repair::Repair;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// File rows that one read returns.
+/// The maximum number of file rows per read.
 const PAGE_FILES: usize = 256;
 
 /// A hosted replica and its file store. Dropping it clears its repair progress and gauge.

@@ -133,15 +133,19 @@ pub(crate) fn check_chain(
         .map(|scope| format!(";{}", scope.device))
         .collect();
     let device = &target.device;
-    let forms = [
+    let accepted_chains = [
         format!("{target}{above}"),
         format!("{device}{above}"),
         format!("{target};{device}{above}"),
     ];
-    if claimed.is_empty() || forms.iter().any(|form| normalize(form) == claimed) {
+    if claimed.is_empty()
+        || accepted_chains
+            .iter()
+            .any(|form| normalize(form) == claimed)
+    {
         return Ok(());
     }
-    let reason = format!("the auth chain {claimed:.300?} is not that of {target}");
+    let reason = format!("the auth chain {claimed:.300?} does not match the chain of {target}");
     Err(HubError::new(ErrorCode::IotHubUnauthorized, reason))
 }
 

@@ -64,7 +64,9 @@ impl HubClient {
                 return Err(HubError::new(ErrorCode::GenericConflict, reason));
             }
             if !exists && rules.by_name.len() > limit {
-                let reason = format!("the hub may have {limit} alarm rules (alarms.max_rules)");
+                let reason = format!(
+                    "the hub has reached its limit of {limit} alarm rules (alarms.max_rules)"
+                );
                 return Err(HubError::new(ErrorCode::IotHubQuotaExceeded, reason));
             }
             Ok(Some(rules))

@@ -158,8 +158,8 @@ impl HubClient {
             return Ok(());
         }
         Err(invalid(
-            "this is the cluster's own authority, or one below it: whoever signs for devices must not be able to sign \
-             for nodes, so make another one, for example with `roost pki device-ca`",
+            "this is the cluster's own authority, or one below it: a device CA must not be able to sign \
+             for nodes, so create a separate CA, for example with `roost pki device-ca`",
         ))
     }
 

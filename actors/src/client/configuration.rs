@@ -51,7 +51,7 @@ impl HubClient {
             if let Some(source) = configuration
                 .events
                 .iter()
-                .find(|one| newer_sources.contains(one))
+                .find(|source| newer_sources.contains(source))
                 && self.context.meta.borrow().level < Level::DOCUMENTS
             {
                 let reason = format!(
@@ -96,7 +96,7 @@ impl HubClient {
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
             if let Some(setting) = changed.unknown_at(self.level()) {
                 let reason = format!(
-                    "{setting} can have no ceiling before the cluster's upgrade is finished"
+                    "{setting} cannot have a ceiling before the cluster's upgrade is finished"
                 );
                 return Err(HubError::new(ErrorCode::GenericConflict, reason));
             }

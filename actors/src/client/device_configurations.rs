@@ -95,7 +95,7 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<ConfigurationView, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         if precondition != Precondition::None {
             self.device_configuration(id)?;
         }
@@ -107,13 +107,13 @@ impl HubClient {
                 Some(existing) if existing.instance == instance => return Ok(before),
                 Some(_) if precondition == Precondition::None => {
                     let reason = format!(
-                        "a configuration with the id {id} exists already: give If-Match to update it"
+                        "a configuration with the id {id} already exists: set If-Match to update it"
                     );
                     return Err(HubError::new(ErrorCode::ConfigurationAlreadyExists, reason));
                 }
                 None if self.document_versions::<DeviceConfiguration>().len() >= limit => {
                     return Err(invalid(format!(
-                        "the hub has {limit} configurations, the limit jobs.max_configurations"
+                        "the hub has reached its limit of {limit} configurations (jobs.max_configurations)"
                     )));
                 }
                 _ => {}
@@ -162,7 +162,7 @@ impl HubClient {
         draft: &ConfigurationDraft,
     ) -> Result<Preview, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let before = self
             .document(id)?
             .map(|(before, _)| before)
@@ -256,7 +256,7 @@ impl HubClient {
         identity: &Identity,
     ) -> Result<ConfigurationExplanation, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let (matches, twin) = self
             .ask(
                 self.home(identity)?,
@@ -341,7 +341,7 @@ impl HubClient {
             (None, Some(content)) => (instance, now, content.clone()),
             (None, None) => {
                 return Err(invalid(
-                    "the configuration has no content: give deviceContent, moduleContent or modulesContent",
+                    "the configuration has no content: set deviceContent, moduleContent or modulesContent",
                 ));
             }
         };
@@ -361,7 +361,7 @@ impl HubClient {
         if is_new {
             if !roost_model::job::named_files(&configuration.content).is_empty() {
                 return Err(invalid(
-                    "${file:…} works in jobs only: a configuration cannot hand out links",
+                    "${file:…} works in jobs only: a configuration cannot issue download links",
                 ));
             }
             configuration.patch(&self.limits()).map_err(invalid)?;

@@ -113,7 +113,7 @@ impl HubClient {
         loop {
             let read = version(&meta.borrow());
             let (command, result) = prepare().await?;
-            match self.revise(command).await {
+            match self.commit_revision(command).await {
                 Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
                 outcome => return outcome.map(|()| result),
             }

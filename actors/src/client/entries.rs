@@ -93,7 +93,7 @@ impl HubClient {
         partition: PartitionId,
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
-        self.context.require_documents("stores this")?;
+        self.context.require_documents("supports this operation")?;
         let _quota_guard = Box::pin(self.check_bounds(&transaction)).await?;
         let written = self
             .write_entries(partition, EntryCommand::Commit(transaction))
@@ -111,7 +111,7 @@ impl HubClient {
         partition: PartitionId,
         command: EntryCommand,
     ) -> Result<ETag, HubError> {
-        self.context.require_documents("stores this")?;
+        self.context.require_documents("supports this operation")?;
         self.ask(partition, WriteEntries(command)).await
     }
 }

@@ -205,7 +205,7 @@ fn decode_page(read: ReplicaPage, max_events: usize) -> Result<EventPage, HubErr
         let enqueued_at = batch.header.enqueued_at;
         for item in batch.iter() {
             let (sequence, record) = item.map_err(|error| {
-                let reason = format!("a stored batch: {error}");
+                let reason = format!("cannot decode a stored batch: {error}");
                 HubError::new(ErrorCode::ServerError, reason)
             })?;
             if page.events.len() == max_events {

@@ -217,6 +217,6 @@ fn over_budget(budget: &HistorySettings, allowed_range: &Range<Timestamp>) -> Hu
 fn wrong_response() -> HubError {
     HubError::new(
         ErrorCode::ServerError,
-        "a replica responded to another kind of query",
+        "a replica returned an unexpected response type",
     )
 }

@@ -36,7 +36,7 @@ impl HubClient {
     /// cluster's upgrade is finished.
     pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let start_at = draft.start_at.unwrap_or(Timestamp::NEVER);
         // The leader fills in a missing start time: this node's clock may be ahead, which would delay the job.
         let mut spec = JobSpec {
@@ -75,7 +75,7 @@ impl HubClient {
         draft: JobDraft,
     ) -> Result<(Preview, JobSpec), HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let spec = self.build_spec(draft).await?;
         if self.context.has_rollout_rules() {
             self.ask(CATALOG, CheckJobQuota).await?;

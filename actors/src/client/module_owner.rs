@@ -29,8 +29,7 @@ impl HubClient {
         let refused = |error| conceal_identity(&self.context, &identity, &credential, error);
         let proved = response.map_err(refused)?;
         if proved.auth.scope != AuthScope::Device {
-            let reason =
-                "a device manages its modules with its own credential, not with a policy's";
+            let reason = "a device must use its own credential to manage its modules, not a shared access policy";
             return Err(HubError::new(ErrorCode::IotHubUnauthorized, reason));
         }
         Ok(())

@@ -120,7 +120,7 @@ impl HubClient {
         password: Vec<u8>,
         is_generated: bool,
     ) -> Result<PasswordHash, HubError> {
-        let [salt @ .., _, _, _, _] = random::sixteen_bytes()?;
+        let [salt @ .., _, _, _, _] = random::next_16_bytes()?;
         if is_generated {
             return Ok(PasswordHash::of_generated(&password, salt));
         }

@@ -172,7 +172,7 @@ async fn with_page_timeout(
         .unwrap_or_else(|_| {
             let seconds = PAGE_TIMEOUT.as_secs();
             let reason = format!(
-                "the query was not answered within {seconds} seconds: narrow it, best by an equality such as \
+                "the query was not answered within {seconds} seconds: narrow it, preferably with an equality such as \
                  tags.site = 'north', for which the hub keeps an index"
             );
             Err(HubError::new(ErrorCode::RequestTimedOut, reason))

@@ -132,7 +132,7 @@ impl HubClient {
         if partition.get() >= self.partition_count() {
             return Err(HubError::new(
                 ErrorCode::DeviceMessageLockLost,
-                "nothing is locked under this token",
+                "the lock token does not match a locked message",
             ));
         }
         self.ask(partition, SettleFeedbackBatch { lock, how }).await

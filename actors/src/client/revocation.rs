@@ -24,10 +24,11 @@ impl HubClient {
     /// Changes the hub's policies or CAs.
     ///
     /// # Errors
-    /// As [`HubClient::revise`].
+    /// As [`HubClient::commit_revision`].
     pub(super) async fn change_access(&self, change: AccessCommand) -> Result<(), HubError> {
         let unit = self.context.hub.id();
-        self.revise(MetaCommand::Access { unit, change }).await
+        self.commit_revision(MetaCommand::Access { unit, change })
+            .await
     }
 
     /// Changes the hub's settings. Returns when every reachable node has applied the change, and
@@ -36,7 +37,7 @@ impl HubClient {
     /// # Errors
     /// The meta group's rejection. 503001 if the change may be stored but a partition's leader has not confirmed it;
     /// repeat the call to retry the confirmation.
-    pub(super) async fn revise(&self, command: MetaCommand) -> Result<(), HubError> {
+    pub(super) async fn commit_revision(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
         self.await_revision_everywhere(revision).await;
         let revalidated = self
@@ -76,7 +77,7 @@ impl HubClient {
             Ok(MetaOutcome::Revised(revision)) => Ok(revision),
             Ok(MetaOutcome::Done) => Err(HubError::new(
                 ErrorCode::ServerError,
-                "the change was given no revision",
+                "no revision was assigned to the change",
             )),
             Ok(MetaOutcome::Rejected(rejection)) => {
                 Err(HubError::new(code(&rejection), rejection.to_string()))

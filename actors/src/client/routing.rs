@@ -132,7 +132,7 @@ impl HubClient {
                     Err("hub:// needs all nodes upgraded: run `roost cluster upgrade`".to_owned())
                 }
                 Some(connector) => connector.check(kind, endpoint),
-                None => Err("this node delivers no routes".to_owned()),
+                None => Err("message routing is not available on this node".to_owned()),
             };
             checked.map_err(InvalidRouting::about("endpoint", &endpoint.name))
         })

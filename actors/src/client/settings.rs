@@ -37,7 +37,7 @@ trait Section: Sync {
     fn read(&self, hub: &HubClient) -> Result<(Value, Option<ETag>), HubError>;
 
     /// Returns the changes needed to bring the section within the hub's ceilings.
-    fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError>;
+    fn changes_to_fit_ceilings(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError>;
 
     /// Validates `changes` and returns whether they have any effect.
     fn check(&self, hub: &HubClient, changes: &Value) -> Result<bool, HubError>;
@@ -61,7 +61,7 @@ impl<S: SettingsSection> Section for SectionOf<S> {
         Ok((to_json(&hub.section::<S>()?)?, version))
     }
 
-    fn lowering(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError> {
+    fn changes_to_fit_ceilings(&self, hub: &HubClient) -> Result<Map<String, Value>, HubError> {
         if hub.context.meta.borrow().level < S::KIND.level() {
             return Ok(Map::new());
         }
@@ -126,7 +126,7 @@ impl HubClient {
     /// Lowers the values in all sections that exceed the hub's ceilings.
     pub(super) async fn lower_sections(&self) -> Result<(), HubError> {
         for section in SECTIONS {
-            let changes = section.lowering(self)?;
+            let changes = section.changes_to_fit_ceilings(self)?;
             if !changes.is_empty() {
                 section.write(self, &changes.into()).await?;
             }

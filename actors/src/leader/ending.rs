@@ -58,12 +58,17 @@ impl Leadership {
         join_all(
             by_edge
                 .into_iter()
-                .map(|(edge, sessions)| self.close_at(edge, sessions, reason)),
+                .map(|(edge, sessions)| self.close_at_edge(edge, sessions, reason)),
         )
         .await;
     }
 
-    async fn close_at(&self, edge: NodeId, mut sessions: Vec<EndedSession>, reason: CloseReason) {
+    async fn close_at_edge(
+        &self,
+        edge: NodeId,
+        mut sessions: Vec<EndedSession>,
+        reason: CloseReason,
+    ) {
         if sessions.len() > 1 && self.context.has_documents() {
             let names = sessions
                 .iter()
@@ -136,7 +141,7 @@ async fn revoke_batch(leadership: &Leadership, batch: &[EndedSession]) -> Result
     let count = leadership.detach_all(batch, DetachReason::Revoked).await?;
     metrics::sessions_revoked(&leadership.context.hub, count);
     let identity = &batch[0].identity;
-    tracing::info!(%identity, count, "a session is ended: its credential was revoked");
+    tracing::info!(%identity, count, "closing a session: its credential was revoked");
     let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
     leadership.close_sessions(batch.to_vec(), reason).await;
     Ok(())

@@ -22,7 +22,7 @@ use crate::wire::method::{
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::EdgeResponse;
 
-/// The interval of checks that the caller still waits and that this node still leads.
+/// The interval between checks that the caller is still waiting and this node is still the leader.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The back-off step when the edge does not have the session.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);

@@ -155,5 +155,5 @@ async fn send_evictions(leadership: Leadership, node: NodeId, readers: Vec<(u64,
             return;
         }
     }
-    tracing::info!(%partition, %node, "an eviction of readers did not reach their edge");
+    tracing::info!(%partition, %node, "cannot notify an edge of evicted readers");
 }

@@ -88,7 +88,7 @@ async fn exchange_frames(
 
 async fn propose_frame(leadership: &Leadership, frame: Bytes) -> Option<Pending> {
     let Some((count, records)) = parse_append_frame(frame) else {
-        tracing::error!(partition = %leadership.partition(), "a malformed append frame");
+        tracing::error!(partition = %leadership.partition(), "received a malformed append frame");
         return None;
     };
     let append = AppendEvents { count, records };

@@ -62,7 +62,7 @@ impl Context {
                 (summary.device_peer, devices),
             ] {
                 if peer.is_some_and(|peer| !networks.allows(peer_address(&peer))) {
-                    let reason = "the hub's IP filter excludes one end".to_owned();
+                    let reason = "the hub's IP filter excludes one end of the stream".to_owned();
                     stream.cut(StreamCut::Revoked(reason));
                 }
             }

@@ -99,14 +99,14 @@ impl Files {
         let store = match storage {
             None => Err(HubError::new(
                 ErrorCode::DefaultStorageEndpointNotConfigured,
-                "this node stores no files",
+                "file storage is not available on this node",
             )),
             Some(FileStorage { dir, options }) => {
                 let folder = FileStorage::folder_of(dir, hub.id());
                 let peers = Arc::new(peers::HubPeers(hub.clone()));
                 FileStore::open(&folder, peers, options.clone()).map_err(|error| {
-                    tracing::error!(folder = %folder.display(), %error, "cannot open the folder of files");
-                    HubError::unavailable("this node cannot open its folder of files")
+                    tracing::error!(folder = %folder.display(), %error, "cannot open the file storage folder");
+                    HubError::unavailable("this node cannot open its file storage folder")
                 })
             }
         };
@@ -181,7 +181,9 @@ impl Context {
         let not_found = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
         let (Some(connector), Some(hub)) = (&self.node.connector, self.hub.name()) else {
-            return Err(not_found("this node reaches no endpoints".to_owned()));
+            return Err(not_found(
+                "endpoints are not available on this node".to_owned(),
+            ));
         };
         let destination = Destination {
             hub,

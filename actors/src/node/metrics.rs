@@ -35,7 +35,7 @@ pub(super) fn describe_metrics() {
     describe_counter!(
         "roost_sessions_revoked_total",
         Unit::Count,
-        "sessions ended by this node as leader because a policy's key or an authority is gone"
+        "sessions ended by this node as leader because a policy key or certificate authority was removed"
     );
     describe_histogram!(
         "roost_link_recovery_seconds",
@@ -65,7 +65,7 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         "roost_feedback_waiting",
         Unit::Count,
-        "records of feedback in the partitions that this node leads that nobody has received"
+        "pending feedback records in the partitions that this node leads"
     );
     describe_gauge!(
         "roost_couriers",
@@ -104,7 +104,7 @@ fn describe_requests() {
     describe_counter!(
         "roost_event_pages_read_total",
         Unit::Count,
-        "pages of events that replicas on this node answered, by role and by where the reader is"
+        "pages of events that replicas on this node served, by role and reader location"
     );
     describe_gauge!(
         "roost_event_readers",
@@ -120,7 +120,7 @@ fn describe_requests() {
     describe_counter!(
         "roost_twin_updates_total",
         Unit::Count,
-        "twin updates that leaders on this node acknowledged, by who made them"
+        "twin updates that leaders on this node acknowledged, by source"
     );
     describe_counter!(
         "roost_desired_catch_ups_total",
@@ -135,12 +135,12 @@ fn describe_requests() {
     describe_histogram!(
         "roost_query_slice_seconds",
         Unit::Seconds,
-        "time that a leader worked on a slice of a query, by how it found rows"
+        "time that a leader worked on a slice of a query, by query plan"
     );
     describe_counter!(
         "roost_query_rows_looked_at_total",
         Unit::Count,
-        "rows that queries scanned on this node, by how they were found"
+        "rows that queries scanned on this node, by query plan"
     );
     describe_counter!(
         "roost_query_indexes_built_total",

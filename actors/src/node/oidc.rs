@@ -127,7 +127,7 @@ impl Context {
             .node
             .connector
             .clone()
-            .ok_or("this node reaches no providers")?;
+            .ok_or("OpenID Connect providers are not available on this node")?;
         let confinement = (self.hub.id() != roost_cluster::FIRST_UNIT).then(|| Confinement {
             nodes: self.node_addresses(),
             is_enforced: true,

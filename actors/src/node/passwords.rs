@@ -133,7 +133,7 @@ impl PasswordHasher {
     ) -> Result<T, HubError> {
         let busy = || {
             HubError::unavailable(
-                "too many passwords wait to be hashed: try again in a few seconds",
+                "too many passwords are waiting to be hashed: try again in a few seconds",
             )
         };
         let queue = if is_suspect {

@@ -25,7 +25,7 @@ pub(crate) fn next_u64() -> Result<u64, Refused> {
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn sixteen_bytes() -> Result<[u8; 16], Refused> {
+pub(crate) fn next_16_bytes() -> Result<[u8; 16], Refused> {
     let mut bytes = [0; 16];
     fill(&mut bytes).map(|()| bytes)
 }

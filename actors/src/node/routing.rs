@@ -47,7 +47,7 @@ pub(super) fn describe_metrics() {
     describe_gauge!(
         FAILING,
         Unit::Seconds,
-        "for how long an endpoint has failed, in a partition that this node leads"
+        "how long an endpoint has been failing, in a partition that this node leads"
     );
 }
 

@@ -39,7 +39,10 @@ pub trait Connector: Debug + Send + Sync {
         _to: &'a Destination,
         _confinement: Option<&'a Confinement>,
     ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
-        let unknown = Failure::new(FailureKind::NotFound, "this node reaches no object stores");
+        let unknown = Failure::new(
+            FailureKind::NotFound,
+            "object stores are not available on this node",
+        );
         Box::pin(async { Err(unknown) })
     }
 
@@ -50,7 +53,9 @@ pub trait Connector: Debug + Send + Sync {
         _request: &'a ProviderRequest,
         _confinement: Option<&'a Confinement>,
     ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        Box::pin(async { Err("this node reaches no providers".to_owned()) })
+        Box::pin(async {
+            Err("OpenID Connect providers are not available on this node".to_owned())
+        })
     }
 }
 

@@ -379,7 +379,7 @@ pub(super) fn describe_metrics() {
     describe_counter!(
         "roost_throttled_total",
         Unit::Count,
-        "operations above a limit of the section throttle, by limit and mode; enforced ones wait or are refused"
+        "operations that exceeded a throttle limit, by limit and mode; an enforced limit delays or refuses them"
     );
     describe_gauge!(
         "roost_throttle_share",

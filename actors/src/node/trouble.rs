@@ -112,14 +112,15 @@ impl Troubles {
 pub(crate) fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trouble> {
     let mut merged: Vec<Trouble> = Vec::new();
     for trouble in all {
-        let same = |one: &&mut Trouble| one.kind == trouble.kind && one.code == trouble.code;
-        match merged.iter_mut().find(same) {
+        let is_same_error =
+            |entry: &&mut Trouble| entry.kind == trouble.kind && entry.code == trouble.code;
+        match merged.iter_mut().find(is_same_error) {
             Some(existing) => existing.merge(trouble),
             None => merged.push(trouble),
         }
     }
-    merged.retain(|one| one.kind != TroubleKind::TakenOver || one.is_shared_identity());
-    merged.sort_by_key(|one| std::cmp::Reverse(one.last_at));
+    merged.retain(|entry| entry.kind != TroubleKind::TakenOver || entry.is_shared_identity());
+    merged.sort_by_key(|entry| std::cmp::Reverse(entry.last_at));
     merged
 }
 

@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, oneshot};
 use crate::wire::error::HubError;
 use crate::wire::twin::Report;
 
-/// The most reports in one request.
+/// The maximum number of reports in one request.
 const BATCH_REPORTS: usize = 64;
 /// A batch is full once it has this many bytes.
 const BATCH_BYTES: usize = 256 << 10;

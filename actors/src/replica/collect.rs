@@ -188,7 +188,7 @@ impl Collector {
             {
                 let list = folder.inherited_list(partition);
                 tracing::warn!(uploads = inherited, list = %list.display(),
-"keeping uploads that were in the folder before and that this hub does not know; delete the list to free them");
+"keeping uploads that were already in the folder and are not recorded in this hub; delete the list to free them");
             }
             for upload in unneeded {
                 if replica.context.files.is_held() {

@@ -9,7 +9,7 @@ use roost_model::UnitId;
 
 use crate::node::files::FileStorage;
 
-/// A write that was in flight may create a folder again.
+/// The interval between checks of deleted hubs, because a write that was in flight may create a folder again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// For each deleted hub that had a folder, whether this process has removed it.

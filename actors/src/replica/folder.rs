@@ -23,7 +23,7 @@ pub(super) async fn claim(context: &Arc<Context>) -> bool {
         return false;
     }
     if let Err(error) = as_owner(context, |_| Ok(())).await {
-        tracing::warn!(hub = context.hub.label(), %error, "cannot claim the folder of files; nothing is deleted from it");
+        tracing::warn!(hub = context.hub.label(), %error, "cannot claim the file storage folder; cleanup is suspended");
     }
     context.cluster.failed().borrow().is_none()
 }

@@ -63,7 +63,7 @@ async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: Partitio
         );
     }
     for node in placement(context, partition) {
-        let missing = check(context, partition, node).await?;
+        let missing = check_replica(context, partition, node).await?;
         (missing == MissingFiles::default()).then_some(())?;
     }
     if closed.len() == uploads.len() {
@@ -77,7 +77,7 @@ async fn hand_off(context: &Arc<Context>, store: &FileStore, partition: Partitio
     Some(())
 }
 
-async fn check(
+async fn check_replica(
     context: &Arc<Context>,
     partition: PartitionId,
     node: NodeId,
@@ -104,7 +104,7 @@ pub(crate) async fn describe_incomplete(
             return None;
         }
         let hub = context.hub.label();
-        match check(context, partition, node).await {
+        match check_replica(context, partition, node).await {
             Some(MissingFiles { repairable: 0, .. }) => None,
             Some(MissingFiles { repairable, .. }) => Some(format!(
                 "node {node} lacks {repairable} files of partition {partition} of {hub}"

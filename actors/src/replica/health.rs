@@ -82,7 +82,7 @@ pub(super) async fn after_next_pass(
     let mut all = context.files.progress.subscribe();
     let served = all.wait_for(|all| {
         all.get(&partition)
-            .is_some_and(|one| one.served_checks >= required)
+            .is_some_and(|progress| progress.served_checks >= required)
     });
     let _ = timeout(limit, served).await;
     progress(context, partition)

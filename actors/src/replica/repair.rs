@@ -14,7 +14,7 @@ use super::{PAGE_FILES, Replica};
 use crate::node::files::{RepairProgress, RepairRequests};
 use crate::wire::files::MissingFiles;
 
-/// Lost files of one partition that are listed by name.
+/// The maximum number of a partition's lost files that are listed by name.
 const MAX_LOST_LISTED: usize = 1000;
 /// A health check rechecks all files of a partition only if there are at most this many.
 const MAX_FILES_PER_CHECK: u64 = 1000;
@@ -158,7 +158,10 @@ impl Repair {
             let mut required = Vec::new();
             for content in missing {
                 let file = reader.local_file(content.upload)?;
-                required.extend(file.map(|file| file.content).filter(|now| *now == content));
+                required.extend(
+                    file.map(|file| file.content)
+                        .filter(|current| *current == content),
+                );
             }
             Ok(required)
         });

@@ -94,7 +94,7 @@ pub(crate) fn decode_response<R: Request>(bytes: &[u8]) -> Answer<R> {
 fn expect_tags<D: Decoder>(decoder: &mut D, tags: &[u8]) -> Result<(), DecodeError> {
     for tag in tags {
         if u8::decode(decoder)? != *tag {
-            return Err(DecodeError::Other("the tag of another message"));
+            return Err(DecodeError::Other("unexpected message tag"));
         }
     }
     Ok(())

@@ -70,7 +70,7 @@ pub struct PartitionInfo {
     pub last_enqueued_at: Option<Timestamp>,
 }
 
-/// Where to begin to read.
+/// The position at which reading starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum ReadFrom {
     /// The oldest event that is kept.
@@ -146,11 +146,11 @@ impl ReadFrom {
         };
         let last = match end.get().checked_sub(1) {
             Some(last) => format!("whose last offset is {last}"),
-            None => "which never had one".to_owned(),
+            None => "which has never had any events".to_owned(),
         };
         let reason = format!(
             "there is no event {missing} in partition {partition}, {last}: begin at the earliest event if the \
-             offset is another hub's or an earlier one's"
+             offset came from a different or deleted hub"
         );
         Err(HubError::new(ErrorCode::ArgumentInvalid, reason))
     }
@@ -213,7 +213,7 @@ mod tests {
         }
         let reason = refusal(ReadFrom::After(SequenceNumber(0)), 0, 0).unwrap();
         assert!(
-            reason.contains("no event 0 in partition 3, which never had one"),
+            reason.contains("no event 0 in partition 3, which has never had any events"),
             "{reason}"
         );
     }

@@ -87,7 +87,7 @@ impl std::fmt::Display for LeaseDenial {
         match self {
             LeaseDenial::Owned { level, by } => write!(
                 f,
-                "the reader {by:?} with the owner level {level} has the partition"
+                "the reader {by:?} with the owner level {level} owns the partition"
             ),
             LeaseDenial::Crowded { most } => {
                 write!(

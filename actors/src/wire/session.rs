@@ -236,6 +236,6 @@ impl Decode<()> for EdgeResponse {
         [Self::Accepted, Self::NoSession, Self::Full]
             .into_iter()
             .find(|response| *response as u8 == tag)
-            .ok_or(DecodeError::Other("not an answer of an edge"))
+            .ok_or(DecodeError::Other("invalid edge response"))
     }
 }

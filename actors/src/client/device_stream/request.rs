@@ -262,7 +262,7 @@ fn offer_error(target: &Identity, failure: OfferResult) -> HubError {
         ),
         OfferResult::InboxFull => (
             ErrorCode::GatewayTimeout,
-            format!("{target} does not read from its connection"),
+            format!("{target} is not reading from its connection"),
         ),
         _ => (
             ErrorCode::GatewayTimeout,

@@ -18,7 +18,7 @@ use crate::wire::error::HubError;
 
 /// A partition that is not counted within this time is left out, so that its outage does not stop the others.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of entries that are cheap to count, and the maximum credit after an incomplete count.
+/// The largest number of entries that is cheap to count, and the maximum credit after an incomplete count.
 const SMALL_COUNT: u64 = 10_000;
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -172,7 +172,7 @@ impl HubClient {
             length: body.length,
             md5: body.md5,
         };
-        let (content, _reservation) = upload.write_whole(body, &mut headers, condition).await?;
+        let (content, _reservation) = upload.write_body(body, &mut headers, condition).await?;
         headers.sha256 = sha256.finish().as_ref().try_into().ok();
         let file = upload.commit(content, headers, condition).await?;
         abort.0 = None;
@@ -196,8 +196,8 @@ impl HubClient {
         }
         Box::pin(self.reserve_space(MAX_FILE_HEADER_BYTES as u64)).await?;
         let start = StartUpload {
-            id: UploadId::from_bytes(random::sixteen_bytes()?),
-            secret: random::sixteen_bytes()?,
+            id: UploadId::from_bytes(random::next_16_bytes()?),
+            secret: random::next_16_bytes()?,
             name,
             ttl: device
                 .as_ref()
@@ -319,7 +319,7 @@ impl OpenUpload {
         mut headers: FileHeaders,
         condition: FileCondition,
     ) -> Result<StoredFile, FileError> {
-        let (content, _reservation) = self.write_whole(body, &mut headers, condition).await?;
+        let (content, _reservation) = self.write_body(body, &mut headers, condition).await?;
         if self
             .upload
             .content
@@ -335,7 +335,7 @@ impl OpenUpload {
         committed
     }
 
-    async fn write_whole(
+    async fn write_body(
         &self,
         body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
         headers: &mut FileHeaders,

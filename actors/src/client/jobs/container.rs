@@ -39,9 +39,9 @@ impl HubClient {
             .map_err(io::Error::other)?;
         let file = self.open_input(url, name, is_confined).await?;
         match origin.as_ref().and_then(|origin| origin.inputs.get(name)) {
-            Some(version) if version.as_ref() != Some(&file.version) => {
-                Err(io::Error::other("it has changed since the job was created"))
-            }
+            Some(version) if version.as_ref() != Some(&file.version) => Err(io::Error::other(
+                "the file has changed since the job was created",
+            )),
             _ => Ok(file),
         }
     }
@@ -163,7 +163,7 @@ impl HubClient {
                 }
                 let chunk = store.read(&name, offset..size).await.map_err(reason)?;
                 if store.describe(&name).await.map_err(reason)?.1 != version {
-                    return Err(io::Error::other("it has changed while it was read"));
+                    return Err(io::Error::other("the file changed while it was being read"));
                 }
                 let next = offset + chunk.len() as u64;
                 Ok(Some((chunk, next)))

@@ -54,7 +54,7 @@ impl DownloadPermit {
         let mut downloads = context.downloads.lock();
         if downloads.open >= limit {
             let reason = format!(
-                "this node serves {limit} downloads, the limit jobs.max_downloads: try again later"
+                "this node has reached its limit of {limit} downloads (jobs.max_downloads): try again later"
             );
             return Err(HubError::new(ErrorCode::ServiceUnavailable, reason));
         }

@@ -129,7 +129,7 @@ impl HubClient {
     async fn check_targets(&self, targets: &mut JobTargets) -> Result<Source, HubError> {
         match targets {
             JobTargets::Condition(text) if text.trim().is_empty() => Err(invalid(
-                "queryCondition is empty: give a condition, or * for all devices",
+                "queryCondition is empty: specify a condition, or * for all devices",
             )),
             JobTargets::Condition(text) => {
                 let program = Program::of_condition(text, Source::Devices);
@@ -179,7 +179,7 @@ impl HubClient {
                 .is_some_and(|file| file.export_action().is_some());
             if is_export && self.context.access().least_privilege {
                 return Err(invalid(format!(
-                    "{name} is an export of the registry, to which access.least_privilege allows no links"
+                    "{name} is an export of the registry: access.least_privilege forbids links to exports"
                 )));
             }
             let found = found.and_then(|file| Some((file.content, file.headers.sha256?)));

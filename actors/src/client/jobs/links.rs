@@ -41,7 +41,7 @@ impl HubClient {
         file: FileName,
     ) -> Result<FileLink, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let (token, file) = self
             .ask(
                 self.home(&identity)?,
@@ -93,7 +93,7 @@ impl HubClient {
         match in_use.into_iter().find(|(used, _)| used == name) {
             Some((_, job)) => Err(HubError::new(
                 ErrorCode::GenericConflict,
-                format!("job {job} hands out links to {name}: wait until it ends, or cancel it"),
+                format!("{name} is in use by job {job}: wait until the job ends, or cancel it"),
             )),
             None => Ok(()),
         }

@@ -62,7 +62,7 @@ impl HubClient {
         checkpoint: Vec<u8>,
     ) -> Result<TransferJob, HubError> {
         self.context
-            .require_documents("has jobs and configurations")?;
+            .require_documents("supports jobs and configurations")?;
         let job = TransferJob {
             id,
             revision: 0,

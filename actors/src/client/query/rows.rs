@@ -127,8 +127,8 @@ impl RunningQuery<'_> {
             let size = more.iter().map(|row| row.json.len()).sum::<usize>();
             bytes = bytes.saturating_sub(u32::try_from(size).unwrap_or(u32::MAX));
             rows.extend(more);
-            let enough = rows.len() >= max_rows || bytes == 0 || is_expired(rows.len());
-            if enough || next.is_none() {
+            let has_reached_limit = rows.len() >= max_rows || bytes == 0 || is_expired(rows.len());
+            if has_reached_limit || next.is_none() {
                 return Ok(PartitionRows {
                     partition,
                     rows,

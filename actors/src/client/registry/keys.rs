@@ -31,12 +31,12 @@ impl HubClient {
         }
         let requests = by_partition
             .into_iter()
-            .map(|(home, group)| self.regenerate_in(home, group, which));
+            .map(|(home, group)| self.regenerate_in_partition(home, group, which));
         results.extend(join_all(requests).await.into_iter().flatten());
         results
     }
 
-    async fn regenerate_in(
+    async fn regenerate_in_partition(
         &self,
         home: PartitionId,
         group: Vec<Identity>,

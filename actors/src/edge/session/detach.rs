@@ -44,7 +44,7 @@ impl DeviceClient {
             let _permit = context.cleanup_permit(partition).await;
             let stored = Box::pin(ask::leader(&context, partition, request, DETACH_TIMEOUT));
             if let Err(error) = stored.await {
-                tracing::debug!(%error, "cannot store why a connection was closed");
+                tracing::debug!(%error, "cannot store a connection's close reason");
             }
         });
     }

@@ -16,7 +16,7 @@ pub(crate) async fn enforce_retention(leadership: Leadership) {
     let until = leadership.context.stored::<RestoreGrace>().until;
     if leadership.partition() == PartitionId(0) && leadership.now() < until {
         let hub = leadership.context.hub.label();
-        tracing::info!(%hub, %until, "the restored hub deletes nothing by age during its grace period");
+        tracing::info!(%hub, %until, "age-based retention is suspended during the restored hub's grace period");
     }
     loop {
         tokio::time::sleep(interval.max(MIN_INTERVAL)).await;
@@ -44,7 +44,7 @@ async fn trim_events(leadership: &Leadership) {
     let before = match point {
         Ok(None) => return,
         Ok(Some(before)) => before,
-        Err(error) => return tracing::error!(%error, "cannot decide on event retention"),
+        Err(error) => return tracing::error!(%error, "cannot evaluate event retention"),
     };
     match leadership.propose(TrimEvents { before }).await {
         Ok(_) => tracing::debug!(partition = %leadership.partition(), %before, "trimmed events"),

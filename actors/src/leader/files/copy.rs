@@ -166,7 +166,7 @@ fn record_failure(leadership: &Leadership, failure: &Failure) {
     if last_failure.is_none() {
         let hub = leadership.context.hub.label();
         let partition = leadership.partition();
-        tracing::warn!(%hub, %partition, reason = failure.reason, "cannot copy files to the object store; they stay on the nodes until it works");
+        tracing::warn!(%hub, %partition, reason = failure.reason, "cannot copy files to the object store; keeping them on the nodes and retrying");
     }
     let since = last_failure
         .as_ref()
@@ -178,6 +178,6 @@ fn record_recovery(leadership: &Leadership) {
     if leadership.state.copy_failure.lock().take().is_some() {
         let hub = leadership.context.hub.label();
         let partition = leadership.partition();
-        tracing::info!(%hub, %partition, "copies to the object store no longer fail");
+        tracing::info!(%hub, %partition, "copying to the object store has resumed");
     }
 }

@@ -73,7 +73,7 @@ async fn sweep(
         return Ok(());
     }
     let before = leadership.now().saturating_sub(settings.max_age);
-    delete_older(leadership, before, &mut cursors.age).await
+    delete_files_older_than(leadership, before, &mut cursors.age).await
 }
 
 async fn expire_uploads(
@@ -104,7 +104,7 @@ async fn expire_uploads(
     }
 }
 
-async fn delete_older(
+async fn delete_files_older_than(
     leadership: &Leadership,
     before: Timestamp,
     cursor: &mut ETag,

@@ -164,19 +164,23 @@ impl Coordinator {
             return Ok(Vec::new());
         }
         let context = &self.leadership.context;
-        let direct = |job: &Job, spec: Option<JobSpec>| DirectShare {
+        let build_directive = |job: &Job, spec: Option<JobSpec>| DirectShare {
             id: job.id.clone(),
             number: job.number,
             directive: job.directive(partition).unwrap_or_default(),
             spec: spec.map(Box::new),
         };
-        let request = SyncShares(jobs.iter().map(|(job, _)| direct(job, None)).collect());
+        let request = SyncShares(
+            jobs.iter()
+                .map(|(job, _)| build_directive(job, None))
+                .collect(),
+        );
         let mut reports = ask::leader(context, partition, request, SYNC_TIMEOUT).await?;
         for index in 0..reports.len().min(jobs.len()) {
             if reports[index].is_none() {
                 let (job, spec) = jobs[index];
                 let spec = share_spec(job, spec, partition, context.partition_count());
-                let request = SyncShares(vec![direct(job, Some(spec))]);
+                let request = SyncShares(vec![build_directive(job, Some(spec))]);
                 reports[index] = ask::leader(context, partition, request, SYNC_TIMEOUT)
                     .await?
                     .pop()

@@ -123,7 +123,7 @@ impl FailureCheck {
     }
 
     /// Returns the share and the identity's record if it is running or soaking.
-    fn watched(
+    fn watched_target(
         &self,
         leadership: &Leadership,
         identity: &Identity,
@@ -170,7 +170,7 @@ impl<'a> Watched<'a> {
         );
         let mut checks = Vec::new();
         for check in open {
-            if check.watched(leadership, identity)?.is_some() {
+            if check.watched_target(leadership, identity)?.is_some() {
                 checks.push(check);
             }
         }
@@ -187,7 +187,7 @@ impl<'a> Watched<'a> {
         for check in &self.checks {
             check.refresh(leadership).await?;
             for _ in 0..=MAX_CONFLICTS {
-                let Some((share, record)) = check.watched(leadership, self.identity)? else {
+                let Some((share, record)) = check.watched_target(leadership, self.identity)? else {
                     break;
                 };
                 let target = [(self.identity.clone(), record)];

@@ -152,7 +152,7 @@ fn stored_credentials(
         return Ok((Vec::new(), None));
     };
     let (_, stored) = codec::decode(VERSION, &entry.value).map_err(|error| {
-        let reason = format!("cannot read the credentials of the links of {identity}: {error}");
+        let reason = format!("cannot read the link credentials of {identity}: {error}");
         Refused::rejected(ErrorCode::ServerError, reason)
     })?;
     Ok((stored, Some(entry.etag)))

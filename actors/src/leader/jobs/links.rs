@@ -1,4 +1,4 @@
-//! Checks the links that jobs have handed out, and renews them.
+//! Checks the links that jobs have issued, and renews them.
 
 use roost_model::document::FormerPartitions;
 use roost_model::job::{JobId, JobShare, JobSpec, LinkToken, ShareMode, TargetRecord, TargetState};
@@ -25,7 +25,7 @@ impl ServeAtLeader for OpenLink {
             .map_err(damaged)?;
         let mut response = Err(unknown_link());
         for (id, identity) in targets {
-            response = open(leadership, &token, &id, &identity).await;
+            response = open_link(leadership, &token, &id, &identity).await;
             // Only a mismatched or revoked credential suggests that the link is another target's.
             let refusal = response.as_ref().err().cloned().map(HubError::from);
             if refusal.is_none_or(|refusal| refusal.code() != ErrorCode::DeviceDisabled) {
@@ -40,13 +40,13 @@ fn unknown_link() -> Refused {
     Refused::rejected(FORBIDDEN, "the hub has issued no such link")
 }
 
-async fn open(
+async fn open_link(
     leadership: &Leadership,
     token: &LinkToken,
     id: &JobId,
     identity: &Identity,
 ) -> Answer<OpenLink> {
-    let (share, spec, record) = find(leadership, id, identity)?.ok_or_else(unknown_link)?;
+    let (share, spec, record) = find_target(leadership, id, identity)?.ok_or_else(unknown_link)?;
     // A link that was issued below level 7 is not bound.
     let is_bound = token.is_bound(&spec.link_key);
     let file = spec
@@ -82,13 +82,14 @@ impl ServeAtLeader for RenewLink {
             file,
         } = self;
         leadership.barrier().await?;
-        let found = find(leadership, &job, &identity)?.filter(|(.., record)| record.attempts > 0);
+        let found =
+            find_target(leadership, &job, &identity)?.filter(|(.., record)| record.attempts > 0);
         let not_found = |reason| Refused::rejected(ErrorCode::JobNotFound, reason);
         let (share, spec, record) =
             found.ok_or_else(|| not_found(format!("no job {job} has started for {identity}")))?;
         let entry = (0..)
             .zip(&spec.files)
-            .find(|(_, candidate)| candidate.name == file);
+            .find_target(|(_, candidate)| candidate.name == file);
         let (index, file) =
             entry.ok_or_else(|| not_found(format!("job {job} has no file {file}")))?;
         check_job(&share, &record)?;
@@ -117,7 +118,7 @@ impl ServeAtLeader for RenewBoundLink {
     }
 }
 
-fn find(
+fn find_target(
     leadership: &Leadership,
     id: &JobId,
     identity: &Identity,

@@ -115,17 +115,17 @@ impl Rules {
             .twin
             .filter(|twin| twin.generation() == record.generation)
         else {
-            return end(TargetState::Failed, Some(TargetError::not_found()));
+            return finish_target(TargetState::Failed, Some(TargetError::not_found()));
         };
         if let Precedence::Superseded(job) = target.precedence {
-            return end(TargetState::Canceled, Some(TargetError::superseded(job)));
+            return finish_target(TargetState::Canceled, Some(TargetError::superseded(job)));
         }
         if !target.is_outdated && self.conditions.has_succeeded(record, twin) {
             let superseded = record.error.clone().filter(TargetError::is_superseded);
-            return end(TargetState::Completed, superseded);
+            return finish_target(TargetState::Completed, superseded);
         }
         if mode == ShareMode::Cancel {
-            return end(TargetState::Canceled, record.failure());
+            return finish_target(TargetState::Canceled, record.failure());
         }
         if matches!(record.state, TargetState::Awaiting { .. })
             && let Some(error) = self.conditions.failure(record, twin)
@@ -133,7 +133,9 @@ impl Rules {
             return Decision::Step(self.fail(round_context.now, record, error, None));
         }
         match record.state {
-            _ if mode == ShareMode::Expire => end(TargetState::Failed, Some(self.expiry(target))),
+            _ if mode == ShareMode::Expire => {
+                finish_target(TargetState::Failed, Some(self.time_limit_error(target)))
+            }
             TargetState::Awaiting { deadline, .. } if deadline <= round_context.now => {
                 let reason = format!(
                     "succeedWhen did not hold within {} s",
@@ -148,7 +150,7 @@ impl Rules {
                 Ok(start) => start,
                 Err(BlockReason::Offline) => Decision::Wait,
                 Err(BlockReason::Until(at)) => Decision::RecheckAt(at),
-                Err(BlockReason::Never(error)) => end(TargetState::Failed, Some(error)),
+                Err(BlockReason::Never(error)) => finish_target(TargetState::Failed, Some(error)),
             },
             TargetState::Retrying {
                 not_before,
@@ -180,7 +182,7 @@ impl Rules {
                 return StepAction::Undo(TargetState::Pending);
             }
             CallResult::NotCalled => {
-                return StepAction::Undo(self.retrying(now.saturating_add(UNREACHABLE_BACKOFF)));
+                return StepAction::Undo(self.retry_state(now.saturating_add(UNREACHABLE_BACKOFF)));
             }
             CallResult::Answered(response)
                 if response.status >= 400 && self.spec.rollout.is_some() =>
@@ -239,7 +241,9 @@ impl Rules {
         };
         let (next, deadline) = match start {
             Ok(start) => return start,
-            Err(BlockReason::Never(error)) => return end(TargetState::Failed, Some(error)),
+            Err(BlockReason::Never(error)) => {
+                return finish_target(TargetState::Failed, Some(error));
+            }
             Err(BlockReason::Offline) if deadline <= now => {
                 let offline = || {
                     TargetError::new(
@@ -247,7 +251,7 @@ impl Rules {
                         "the device did not connect for its retry",
                     )
                 };
-                return end(
+                return finish_target(
                     TargetState::Failed,
                     Some(target.record.error.clone().unwrap_or_else(offline)),
                 );
@@ -283,7 +287,7 @@ impl Rules {
         if self.spec.needs_connection() {
             let session = target
                 .session
-                .filter(|one| !is_method || one.channels.contains(Channel::Methods));
+                .filter(|session| !is_method || session.channels.contains(Channel::Methods));
             if !round_context
                 .reachable
                 .contains(&session.ok_or(BlockReason::Offline)?.node)
@@ -368,7 +372,7 @@ impl Rules {
             record.attempts <= self.rollout.retries && error.fault != TargetFault::OutcomeUnknown;
         let delay = Duration::from_secs(self.rollout.retry_delay_seconds.into());
         let state = if may_retry {
-            self.retrying(now.saturating_add(delay))
+            self.retry_state(now.saturating_add(delay))
         } else {
             TargetState::Failed
         };
@@ -379,7 +383,7 @@ impl Rules {
         }
     }
 
-    fn retrying(&self, at: Timestamp) -> TargetState {
+    fn retry_state(&self, at: Timestamp) -> TargetState {
         TargetState::Retrying {
             not_before: at,
             due: at,
@@ -388,11 +392,11 @@ impl Rules {
     }
 
     /// The error of a target that is unfinished at the job's time limit.
-    fn expiry(&self, target: &Target<'_>) -> TargetError {
+    fn time_limit_error(&self, target: &Target<'_>) -> TargetError {
         let is_method = matches!(self.spec.action, JobAction::InvokeMethod { .. });
         let is_online = target
             .session
-            .is_some_and(|one| !is_method || one.channels.contains(Channel::Methods));
+            .is_some_and(|session| !is_method || session.channels.contains(Channel::Methods));
         let was_offline = target.record.attempts == 0 && self.spec.needs_connection() && !is_online;
         target.record.failure().unwrap_or_else(|| {
             if was_offline {
@@ -415,7 +419,9 @@ pub(super) fn link_expiry(spec: &JobSpec, now: Timestamp) -> Timestamp {
     let seconds = spec
         .rollout
         .as_ref()
-        .map_or(Rollout::default().link_seconds, |one| one.link_seconds);
+        .map_or(Rollout::default().link_seconds, |rollout| {
+            rollout.link_seconds
+        });
     now.saturating_add(Duration::from_secs(seconds.into()))
 }
 
@@ -438,7 +444,7 @@ fn patch(json: Option<&str>, limits: &Limits) -> Result<Option<Patch>, TargetErr
         .map_err(|error| TargetError::new(TargetFault::TwinUpdateRefused, error.0))
 }
 
-fn end(state: TargetState, error: Option<TargetError>) -> Decision {
+fn finish_target(state: TargetState, error: Option<TargetError>) -> Decision {
     Decision::Step(StepAction::Set {
         state,
         response: None,

@@ -20,7 +20,7 @@ pub(super) async fn propose_or_fail<F: Future<Output = Result<Vec<bool>, Refused
     for step in steps {
         match propose(vec![step.clone()]).await {
             Err(refused) if is_permanent(&refused) => {
-                let action = failure(kind, refused);
+                let action = failure_action(kind, refused);
                 propose(vec![TargetStep { action, ..step }]).await?;
                 applied.push(false);
             }
@@ -40,7 +40,7 @@ fn is_permanent(refused: &Refused) -> bool {
     !code.is_transient() && code != ErrorCode::GenericConflict
 }
 
-fn failure(kind: JobKind, refused: Refused) -> StepAction {
+fn failure_action(kind: JobKind, refused: Refused) -> StepAction {
     let fault = if kind == JobKind::InvokeMethod {
         TargetFault::MethodFailed
     } else {
@@ -90,7 +90,11 @@ mod tests {
         assert_eq!(run(permanent.clone()), Ok(vec![true, false, true]));
         assert_eq!(
             log.take(),
-            [StepAction::Call, failure(kind, permanent), StepAction::Call]
+            [
+                StepAction::Call,
+                failure_action(kind, permanent),
+                StepAction::Call
+            ]
         );
     }
 }

@@ -140,7 +140,7 @@ impl UnconfirmedSessions {
                 .reader()
                 .has_sessions_before(edge, incarnation)
         {
-            self.check_where(edge, move |session| session.incarnation < incarnation);
+            self.check_matching_sessions(edge, move |session| session.incarnation < incarnation);
         }
         for round in self.rounds.iter_mut().filter(|round| round.edge == edge) {
             for (_, epoch) in &request.sessions {
@@ -179,7 +179,9 @@ impl UnconfirmedSessions {
         for round in Vec::from_iter(self.rounds.extract_if(.., |round| round.deadline <= now)) {
             let reader = self.leadership.reader();
             if reader.with_session_summary(round.edge, |summary| round.has_pending(summary)) {
-                self.check_where(round.edge, move |session| round.is_pending(session.epoch));
+                self.check_matching_sessions(round.edge, move |session| {
+                    round.is_pending(session.epoch)
+                });
             }
         }
         for (edge, sessions) in take_due(&mut self.to_recheck, now) {
@@ -201,7 +203,7 @@ impl UnconfirmedSessions {
     }
 
     /// Detaches the sessions of an edge that meet a condition, unless the edge holds them.
-    fn check_where(
+    fn check_matching_sessions(
         &mut self,
         edge: NodeId,
         predicate: impl Fn(&SessionState) -> bool + Send + 'static,
@@ -245,7 +247,7 @@ async fn check_granted(leadership: Leadership, edge: NodeId, granted: Vec<EndedS
         let missing = missing_at_edge(&leadership, edge, batch).await;
         if let Some(session) = missing.iter().flatten().next() {
             let identity = &session.identity;
-            tracing::info!(%identity, %edge, "an edge does not know of a session that it was granted");
+            tracing::info!(%identity, %edge, "a granted session is missing at its edge");
         }
         leadership.cast(PartitionMessage::MarkUnconfirmed(
             missing.unwrap_or_else(|| batch.to_vec()),

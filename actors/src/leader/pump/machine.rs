@@ -276,8 +276,8 @@ impl DeliveryPump {
     }
 
     fn is_locked_for_receiver(&self, state: &QueuedMessage) -> bool {
-        let both = state.lock.zip(self.receiver);
-        both.is_some_and(|(lock, receiver)| lock.receiver == receiver.epoch)
+        let lock_and_receiver = state.lock.zip(self.receiver);
+        lock_and_receiver.is_some_and(|(lock, receiver)| lock.receiver == receiver.epoch)
     }
 
     fn may_lock(&self) -> bool {

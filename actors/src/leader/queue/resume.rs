@@ -15,6 +15,6 @@ pub(crate) async fn wake_receivers(leadership: Leadership) {
                 leadership.wake_device(identity);
             }
         }
-        Err(refused) => tracing::error!(?refused, "cannot list the devices that wait for messages"),
+        Err(refused) => tracing::error!(?refused, "cannot list the devices subscribed to messages"),
     }
 }

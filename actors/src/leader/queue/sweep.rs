@@ -22,7 +22,7 @@ pub(crate) async fn sweep_expired(leadership: Leadership) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         if let Err(refused) = sweep_once(&leadership, &mut swept_until).await {
-            tracing::debug!(?refused, "nothing was swept by this leader");
+            tracing::debug!(?refused, "cannot remove expired messages");
         }
         // Locking and enqueueing also dead-letter expired messages.
         let total = leadership.reader().expired_messages();

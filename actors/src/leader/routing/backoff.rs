@@ -48,7 +48,7 @@ impl RouteWorker {
             if is_urgent {
                 tracing::error!(
                     reason,
-                    "the endpoint fails, and its oldest message has used up half of its retention"
+                    "the endpoint is failing, and its oldest pending message is past half of its retention period"
                 )
             } else {
                 tracing::warn!(reason, "the endpoint is failing; its messages stay queued")

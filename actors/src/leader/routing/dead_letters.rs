@@ -104,7 +104,7 @@ impl ServeAtLeader for SkipEvent {
                 let sequence = self.sequence;
                 let next = record.next;
                 let reason = format!(
-                    "event {partition}-{sequence} does not wait for the endpoint, which is at {partition}-{next}"
+                    "event {partition}-{sequence} is not pending for the endpoint, whose cursor is at {partition}-{next}"
                 );
                 return Err(Refused::rejected(ErrorCode::ArgumentInvalid, reason));
             }
@@ -143,7 +143,7 @@ impl ServeAtLeader for ResendLaneDeadLetters {
                     .await?
                     .is_empty()
             {
-                let reason = "earlier messages still wait for the endpoint: resend it when they are delivered";
+                let reason = "earlier messages are still pending for the endpoint: resend this one after they are delivered";
                 return Err(Refused::rejected(ErrorCode::GenericConflict, reason));
             }
             return Ok(false);

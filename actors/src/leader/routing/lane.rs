@@ -189,15 +189,15 @@ impl RouteWorker {
             tracing::info!(
                 route,
                 event,
-                "a condition is undefined for a message, so this route does not take it; `roost route test --event` shows it"
+                "a condition is undefined for a message, so this route skips it; run `roost route test --event` for details"
             );
         }
         // Exclude events skipped by the operator or dead-lettered by an earlier leader.
-        let dead: Vec<_> = self.inspect(|record| {
-            let all = record.set_aside.iter().map(|one| one.sequence);
+        let dead_lettered: Vec<_> = self.inspect(|record| {
+            let all = record.set_aside.iter().map(|letter| letter.sequence);
             all.filter(|sequence| *sequence >= record.next).collect()
         });
-        self.settled.extend(dead);
+        self.settled.extend(dead_lettered);
         page.messages.retain(|message| {
             predicate(message.sequence) && !self.settled.contains(&message.sequence)
         });
@@ -229,7 +229,7 @@ impl RouteWorker {
         match self.destination.endpoint.max_message_size_in_bytes {
             Some(limit) if message.size() > limit as usize => {
                 let reason = format!(
-                    "it has {} bytes, and maxMessageSizeInBytes is {limit}",
+                    "the message has {} bytes, and maxMessageSizeInBytes is {limit}",
                     message.size()
                 );
                 self.dead_letter(message, &reason);
@@ -264,7 +264,7 @@ impl RouteWorker {
         let Some(connector) = &context.node.connector else {
             return Err(Failure::new(
                 FailureKind::InternalError,
-                "this node delivers no routes",
+                "message routing is not available on this node",
             ));
         };
         let Some(confinement) = &mut self.confinement else {

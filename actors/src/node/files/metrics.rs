@@ -44,7 +44,7 @@ pub(crate) fn describe_metrics() {
     describe_gauge!(
         NOTIFICATIONS,
         Unit::Count,
-        "file notifications that wait, at the leader"
+        "pending file notifications, at the leader"
     );
     describe_gauge!(
         OPEN_UPLOADS,
@@ -54,7 +54,7 @@ pub(crate) fn describe_metrics() {
     describe_gauge!(
         UNCOPIED,
         Unit::Count,
-        "files that wait for the object store, at the leader"
+        "files not yet copied to the object store, at the leader"
     );
     roost_files::metrics::describe();
 }

@@ -68,11 +68,11 @@ pub(crate) fn is_complete(program: &Program, run: &QueryRun, slice: &QuerySlice)
     match &run.part {
         QueryPart::Groups(_) => at_end,
         QueryPart::Rows { rows, more } => {
-            let enough = rows.len() >= slice.limit as usize;
+            let has_reached_limit = rows.len() >= slice.limit as usize;
             if program.order.is_empty() {
-                at_end || enough
+                at_end || has_reached_limit
             } else {
-                at_end && (enough || !more)
+                at_end && (has_reached_limit || !more)
             }
         }
     }

@@ -86,8 +86,8 @@ impl IncidentLog {
         tracking_id: &str,
     ) {
         let entries = self.by_identity.get_mut(identity).into_iter().flatten();
-        let of_code = entries.filter(|entry| entry.trouble.code == code.number());
-        if let Some(entry) = of_code.max_by_key(|entry| entry.last_at()) {
+        let matching = entries.filter(|entry| entry.trouble.code == code.number());
+        if let Some(entry) = matching.max_by_key(|entry| entry.last_at()) {
             entry.trouble.tracking_id = Some(sanitize(tracking_id));
         }
     }
@@ -139,7 +139,11 @@ impl IncidentLog {
             return;
         }
         let latest = |entries: &[Entry]| entries.iter().map(Entry::last_at).max();
-        let mut times: Vec<_> = self.by_identity.values().map(|one| latest(one)).collect();
+        let mut times: Vec<_> = self
+            .by_identity
+            .values()
+            .map(|entries| latest(entries))
+            .collect();
         let middle = times.len() / 2;
         let (_, median, _) = times.select_nth_unstable(middle);
         let median = *median;

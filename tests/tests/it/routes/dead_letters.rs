@@ -53,7 +53,7 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
     assert_fails(
         &hub,
         &format!("endpoint skip {name} --event {}-4", pump.partition),
-        "does not wait",
+        "is not pending",
     )
     .await;
     assert_prints(&hub, &skip, "skipped").await;
