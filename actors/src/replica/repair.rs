@@ -192,7 +192,11 @@ impl Repair {
     }
 
     fn publish(&self, replica: &Replica) {
-        let repairable = self.missing.values().filter(|is_held| **is_held).count() as u64;
+        let repairable = self
+            .missing
+            .values()
+            .filter(|is_repairable| **is_repairable)
+            .count() as u64;
         let missing = MissingFiles {
             repairable,
             unavailable: self.missing.len() as u64 - repairable,

@@ -89,7 +89,7 @@ impl ServeAtLeader for RenewLink {
             found.ok_or_else(|| not_found(format!("no job {job} has started for {identity}")))?;
         let entry = (0..)
             .zip(&spec.files)
-            .find_target(|(_, candidate)| candidate.name == file);
+            .find(|(_, candidate)| candidate.name == file);
         let (index, file) =
             entry.ok_or_else(|| not_found(format!("job {job} has no file {file}")))?;
         check_job(&share, &record)?;
