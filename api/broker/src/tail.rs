@@ -94,7 +94,7 @@ impl Tails {
     async fn start_tails(self: &Arc<Self>) -> Result<Cursors, Refusal> {
         let partitions = self.client.partitions();
         let ends: Vec<_> = partitions
-            .map(|partition| end_of(&self.client, partition))
+            .map(|partition| end_offset(&self.client, partition))
             .collect();
         let ends = try_join_all(ends).await?;
         let mut state = self.state.lock();
@@ -213,7 +213,7 @@ pub(crate) fn starts_added_partition(client: &HubClient, cursor: u64) -> bool {
     cursor == 0 && client.former_partitions() != FormerPartitions::default()
 }
 
-async fn end_of(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {
+async fn end_offset(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {
     let info = match timeout(BARRIER_TIMEOUT, client.partition_info(partition)).await {
         Ok(Ok(info)) => info,
         _ => {

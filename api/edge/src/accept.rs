@@ -76,7 +76,7 @@ impl Acceptor {
                         return (socket.into(), permit);
                     }
                 }
-                Err(error) if concerns_one_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept connections");
                     tokio::time::sleep(ERROR_BACKOFF).await;
@@ -86,7 +86,7 @@ impl Acceptor {
     }
 }
 
-fn concerns_one_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
     matches!(
         error.kind(),

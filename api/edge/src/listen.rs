@@ -1,4 +1,4 @@
-//! Sockets of the listeners.
+//! Creates listening sockets.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

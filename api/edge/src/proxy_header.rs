@@ -58,16 +58,16 @@ impl Header {
         if bytes.is_empty() {
             Ok(None)
         } else if matches_prefix(bytes, TEXT) {
-            text(bytes)
+            parse_text(bytes)
         } else if matches_prefix(bytes, BINARY) {
-            binary(bytes)
+            parse_binary(bytes)
         } else {
             Err(InvalidHeader::Missing)
         }
     }
 }
 
-fn text(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
+fn parse_text(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     let window = &bytes[..bytes.len().min(MAX_LINE)];
     let Some(end) = window.windows(2).position(|pair| pair == b"\r\n") else {
         return match window.len() {
@@ -77,13 +77,13 @@ fn text(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     };
     let line = std::str::from_utf8(&window[..end]).map_err(|_| InvalidHeader::Text)?;
     Ok(Some(Header {
-        client: source(line)?,
+        client: parse_source(line)?,
         length: end + 2,
     }))
 }
 
 /// Parses the client address from a version 1 line.
-fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
+fn parse_source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
     let mut words = line.split(' ').skip(1);
     let mut word = || words.next().ok_or(InvalidHeader::Text);
     let is_v4 = match word()? {
@@ -120,7 +120,7 @@ fn source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
     }
 }
 
-fn binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
+fn parse_binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     let Some(&[command, family, high, low]) = bytes.get(BINARY.len()..FIXED) else {
         return Ok(None);
     };
@@ -138,8 +138,8 @@ fn binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     };
     let client = match (is_local, family) {
         (true, _) => None,
-        (false, 0x11) => Some(v4(block).ok_or(InvalidHeader::Binary)?),
-        (false, 0x21) => Some(v6(block).ok_or(InvalidHeader::Binary)?),
+        (false, 0x11) => Some(ipv4_source(block).ok_or(InvalidHeader::Binary)?),
+        (false, 0x21) => Some(ipv6_source(block).ok_or(InvalidHeader::Binary)?),
         // Unspecified, datagram and Unix families: use the connection's own address.
         (false, 0x00 | 0x12 | 0x22 | 0x31 | 0x32) => None,
         _ => return Err(InvalidHeader::Binary),
@@ -151,12 +151,12 @@ fn binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
 }
 
 /// Returns the source of an IPv4 block, which holds both addresses and then both ports.
-fn v4(block: &[u8]) -> Option<SocketAddr> {
+fn ipv4_source(block: &[u8]) -> Option<SocketAddr> {
     let address: [u8; 4] = block.first_chunk().copied()?;
     Some((Ipv4Addr::from(address), port(block, 8)?).into())
 }
 
-fn v6(block: &[u8]) -> Option<SocketAddr> {
+fn ipv6_source(block: &[u8]) -> Option<SocketAddr> {
     let address: [u8; 16] = block.first_chunk().copied()?;
     Some((Ipv6Addr::from(address), port(block, 32)?).into())
 }

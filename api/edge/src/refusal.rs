@@ -72,7 +72,7 @@ impl Refusal {
     }
 
     pub(crate) fn unknown_hub(host: &str) -> Refusal {
-        let reason = format!("there is no hub named {:?} here", shortened(host));
+        let reason = format!("there is no hub named {:?} here", truncate_host(host));
         Refusal::misdirected(ErrorCode::IotHubNotFound, reason)
     }
 
@@ -82,8 +82,8 @@ impl Refusal {
 
     /// Returns the error for a token issued for the host `resource` but presented to the hub `addressed`.
     pub(crate) fn token_of_another_hub(resource: &str, addressed: &str) -> Refusal {
-        let resource = shortened(resource);
-        let addressed = shortened(addressed);
+        let resource = truncate_host(resource);
+        let addressed = truncate_host(addressed);
         let reason = format!(
             "the token is for another hub: its resource names {resource:?}, not {addressed:?}"
         );
@@ -91,7 +91,7 @@ impl Refusal {
     }
 }
 
-fn shortened(host: &str) -> String {
+fn truncate_host(host: &str) -> String {
     host.chars().take(128).collect()
 }
 

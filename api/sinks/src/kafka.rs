@@ -31,7 +31,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
 const BATCH_BYTES: u32 = 128 << 10;
 /// How long the producer waits to fill a batch. It is short because a whole page of messages is enqueued at once.
 const LINGER: Duration = Duration::from_millis(2);
-/// The client's own limit is 100 MiB. The largest response is the metadata of a cluster.
+/// Maximum size of a response; the client's default is 100 MiB. The largest response is the metadata of a cluster.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 pub(crate) struct Settings {

@@ -6,9 +6,10 @@ use roost_model::routing::RoutedMessage;
 use crate::invalid::{InvalidSetting, invalid};
 
 const TOPIC: &str = "{topic}";
-/// With its reply subject, a longer subject exceeds the default `max_control_line` of NATS.
+/// Maximum length after substitution. With its reply subject, a longer subject exceeds the default `max_control_line`
+/// of NATS.
 const MAX_FILLED_BYTES: usize = 3900;
-/// mosquitto closes the connection for a deeper topic.
+/// Maximum depth after substitution. mosquitto closes the connection for a deeper topic.
 const MAX_FILLED_LEVELS: usize = 200;
 
 /// A topic or subject with the placeholders `{deviceId}`, `{moduleId}`, `{source}` and `{topic}`.

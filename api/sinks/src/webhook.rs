@@ -173,10 +173,7 @@ fn signing_key(endpoint: &Endpoint) -> Result<Option<hmac::Key>, InvalidSetting>
 /// Returns the suffix of a batch's `webhook-id`: its length, plus a digest if the events are not consecutive. The
 /// digest distinguishes batches with the same first event and length, which two endpoints can produce.
 pub(crate) fn batch_suffix(sequences: &[SequenceNumber]) -> String {
-    if sequences
-        .windows(2)
-        .hasher(|pair| pair[0].next() == pair[1])
-    {
+    if sequences.windows(2).all(|pair| pair[0].next() == pair[1]) {
         return format!("+{}", sequences.len());
     }
     let mut hasher = digest::Context::new(&digest::SHA256);

@@ -10,7 +10,7 @@ use crate::message::{Message, NORMAL, TRAILER_BYTES};
 const MAX_FRAGMENT_BYTES: usize = 64 * 1024;
 const MAX_HEADER_BYTES: usize = 10;
 const MAX_CONTROL_BYTES: usize = 125;
-/// One TLS record.
+/// The size of one read, which fits a TLS record.
 const READ_BYTES: usize = 16 * 1024;
 
 const FIN: u8 = 0x80;
@@ -96,7 +96,9 @@ impl Decoder {
                     self.frame = header;
                     self.begin_fragment();
                 }
-                Some(header) if is_complete(&header) => return self.control(header).map(Some),
+                Some(header) if is_complete(&header) => {
+                    return self.decode_control(header).map(Some);
+                }
                 _ => return Ok(None),
             }
         }
@@ -135,7 +137,7 @@ impl Decoder {
         Decoded::Frames(Message::encode_frames(frames, payload_bytes))
     }
 
-    fn control(&mut self, header: Header) -> Result<Decoded, Violation> {
+    fn decode_control(&mut self, header: Header) -> Result<Decoded, Violation> {
         let end = header.size + header.length as usize;
         let mut payload = self.input[header.size..end].to_vec();
         self.input.advance(end);

@@ -79,10 +79,10 @@ pub async fn relay(
 ) {
     match stream {
         JoinedStream::Host(stream) => {
-            let (ours, theirs) = StreamPipe::pair();
+            let (socket_pipe, splice_pipe) = StreamPipe::pair();
             tokio::join!(
-                socket::relay_socket(socket, side, ours, pending()),
-                splice::run(hub, stream, side, theirs, stop),
+                socket::relay_socket(socket, side, socket_pipe, pending()),
+                splice::run(hub, stream, side, splice_pipe, stop),
             );
         }
         JoinedStream::Guest(guest) => {

@@ -13,7 +13,7 @@ use roost_model::device_stream::Side;
 
 const FRAMES: u8 = 0;
 const END: u8 = 1;
-/// Bytes after the frames.
+/// The length of the trailer that follows the frames.
 pub(crate) const TRAILER_BYTES: usize = 5;
 
 /// Close codes (RFC 6455, 7.4.1).

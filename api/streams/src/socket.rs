@@ -79,7 +79,7 @@ pub(crate) async fn relay_socket(
     let close = async {
         writer.write(close_frame(end.code, &end.reason)).await?;
         writer.socket.shutdown().await?;
-        // Closing a socket with unread input resets it, and the client may lose what it has not read yet.
+        // Closing a socket with unread input resets it, and the client may lose unread data.
         tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
     };
     let _ = tokio::join!(notify_pipe, tokio::time::timeout(CLOSE_TIMEOUT, close));

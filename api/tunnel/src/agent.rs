@@ -23,7 +23,7 @@ use crate::websocket::WebSocket;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// The hub ends the session when its token expires; open tunnels are not affected.
+/// The lifetime of the agent's token. The hub ends the session when it expires; open tunnels are not affected.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 const KEEP_ALIVE_SECONDS: u16 = 30;
 /// CONNACK's "not authorized".

@@ -16,7 +16,7 @@ use crate::records::{self, Until};
 use crate::websocket::{CloseState, WebSocket};
 use crate::{local, plain};
 
-/// Must exceed the agent's connect timeout.
+/// How long to wait for the agent's greeting. It must exceed the agent's connect timeout.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a device without the agent may take to answer after the client's half-close.
 const HALF_CLOSE_LINGER: Duration = Duration::from_secs(2);

@@ -62,7 +62,7 @@ pub(crate) async fn carry(
                 tokio::select! {
                     sent = sending => sent?,
                     _ = &mut reset => return Ok(()),
-                    () = idle(&read_counter), if until == Until::RemoteClosed => return Ok(()),
+                    () = wait_for_idle_input(&read_counter), if until == Until::RemoteClosed => return Ok(()),
                 }
             }
             // Exiting now would lose queued data. Wait for the agent's reset, which confirms that it has everything.
@@ -80,7 +80,7 @@ pub(crate) async fn carry(
 }
 
 /// Resolves once [`send`] has been blocked in a single read for [`IDLE_INPUT_TIMEOUT`].
-async fn idle(read_counter: &AtomicU64) {
+async fn wait_for_idle_input(read_counter: &AtomicU64) {
     loop {
         let before = read_counter.load(Relaxed);
         tokio::time::sleep(IDLE_INPUT_TIMEOUT).await;

@@ -24,14 +24,16 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use crate::error::TunnelError;
 
-/// With its header, a message fills four TLS records, and stays below the 64 KiB that Azure's clients expect.
+/// Maximum payload size. With its header, a message fills four TLS records, and stays below the 64 KiB that Azure's
+/// clients expect.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 - 8;
-/// Fits one TLS record, the most that a read returns. More would waste time: the library zeroes it before each read.
+/// The read buffer fits one TLS record, the most that a read returns. More would waste time: the library zeroes it
+/// before each read.
 const READ_BUFFER_BYTES: usize = 17 * 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Allows for three missed pings, which the hub sends every 30 seconds.
+/// The idle timeout allows for three missed pings, which the hub sends every 30 seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(95);
-/// RFC 6455, 1.3.
+/// The GUID from which `Sec-WebSocket-Accept` is derived (RFC 6455, 1.3).
 const ACCEPT_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /// Reads the bytes of all messages, and writes binary messages on flush.
@@ -148,7 +150,7 @@ impl WebSocket {
             }
             Some(Ok(_)) => {}
             Some(Err(error)) => {
-                tracing::debug!(%error, "a WebSocket broke");
+                tracing::debug!(%error, "WebSocket read failed");
                 self.close_state.set(Some(CONNECTION_LOST.to_owned()));
             }
             None => self.close_state.set(None),

@@ -87,7 +87,7 @@ impl Group {
                 holder: None,
             });
         }
-        self.touch(member, now);
+        self.mark_online(member, now);
     }
 
     /// Renews a member's leases, stores its cursors, and gives it free partitions up to its share.
@@ -97,10 +97,10 @@ impl Group {
         reports: &[Report],
         now: Timestamp,
     ) -> Vec<Assignment> {
-        if !self.touch(member, now) {
+        if !self.mark_online(member, now) {
             return Vec::new();
         }
-        self.record(member, reports);
+        self.apply_reports(member, reports);
         self.members.retain(|_, member| member.kept_until > now);
         let online = self
             .members
@@ -151,14 +151,14 @@ impl Group {
         existing.online_until = now;
         existing.kept_until = now.saturating_add(member.session_expiry);
         self.members.retain(|_, member| member.kept_until > now);
-        self.record(member, reports);
+        self.apply_reports(member, reports);
         for lease in &mut self.leases {
             lease.holder.take_if(|holder| *holder == member.name);
         }
     }
 
     /// Marks a member as online. Returns `false` if a newer connection has its name.
-    fn touch(&mut self, member: &Member, now: Timestamp) -> bool {
+    fn mark_online(&mut self, member: &Member, now: Timestamp) -> bool {
         let existing = self.members.get(&member.name);
         if existing
             .is_some_and(|existing| existing.epoch > member.epoch && existing.online_until > now)
@@ -175,7 +175,7 @@ impl Group {
         true
     }
 
-    fn record(&mut self, member: &Member, reports: &[Report]) {
+    fn apply_reports(&mut self, member: &Member, reports: &[Report]) {
         for report in reports {
             let lease = self.leases.get_mut(report.partition);
             if let Some(lease) = lease.filter(|lease| lease.is_held_by(member)) {

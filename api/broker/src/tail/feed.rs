@@ -216,8 +216,10 @@ impl FeedState {
 
     /// Returns the partition and offset that the catch-up task should read now, if any.
     pub(super) fn next_read(&self) -> Option<(PartitionId, u64)> {
-        let ahead = self.slowest(&[]).filter(|_| self.has_room());
-        let partition = self.awaited.or(ahead.map(|(_, partition)| partition))?;
+        let read_ahead = self.slowest(&[]).filter(|_| self.has_room());
+        let partition = self
+            .awaited
+            .or(read_ahead.map(|(_, partition)| partition))?;
         Some((partition, *self.lagging.get(&partition)?))
     }
 

@@ -51,7 +51,7 @@ pub(super) fn user(
         .chars()
         .filter(|character| !character.is_control());
     let path = issuer.settings.groups_claim.as_str();
-    let groups = find(claims, path);
+    let groups = find_claim(claims, path);
     let matched: BTreeSet<&str> = strings(groups.unwrap_or(&Value::Null))
         .filter(|group| !issuer.roles_of(Grantee::Group(group)).is_empty())
         .collect();
@@ -70,9 +70,9 @@ pub(super) fn user(
 }
 
 /// Looks up a claim by a path separated by dots. The names in it may contain dots themselves, as URLs do.
-fn find<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
+fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
     claims.get(path).or_else(|| {
         path.match_indices('.')
-            .find_map(|(index, _)| find(claims.get(&path[..index])?, &path[index + 1..]))
+            .find_map(|(index, _)| find_claim(claims.get(&path[..index])?, &path[index + 1..]))
     })
 }

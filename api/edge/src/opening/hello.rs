@@ -47,7 +47,7 @@ impl Hello {
     pub(super) fn read(record: &[u8]) -> Hello {
         let mut hello = Hello::default();
         // `None` only means that the input ended.
-        let _ = hello.fill(Bytes(record));
+        let _ = hello.parse_fields(Bytes(record));
         hello
     }
 
@@ -59,14 +59,14 @@ impl Hello {
         }
     }
 
-    fn fill(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
+    fn parse_fields(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
         // Skip the record and handshake headers, the version and the random.
         bytes.take(5 + 4 + 2 + 32)?;
         let session = bytes.read_u8()?;
         bytes.take(session.into())?;
         let length = bytes.read_u16()?;
         let suites = bytes.take(length.into())?;
-        self.suites = pairs(suites)
+        self.suites = u16_values(suites)
             .map(certificates_for_suite)
             .fold(NONE, BitOr::bitor);
         let compressions = bytes.read_u8()?;
@@ -78,7 +78,7 @@ impl Hello {
             let content = bytes.take(length.into())?;
             if kind == SIGNATURE_ALGORITHMS {
                 let schemes = content.get(2..)?;
-                self.signatures = pairs(schemes)
+                self.signatures = u16_values(schemes)
                     .map(certificates_for_scheme)
                     .fold(NONE, BitOr::bitor);
             } else if let (MAX_FRAGMENT_LENGTH, [code @ 1..=4]) = (kind, content) {
@@ -88,7 +88,7 @@ impl Hello {
     }
 }
 
-fn pairs(bytes: &[u8]) -> impl Iterator<Item = u16> {
+fn u16_values(bytes: &[u8]) -> impl Iterator<Item = u16> {
     bytes
         .chunks_exact(2)
         .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))

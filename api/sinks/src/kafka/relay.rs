@@ -29,7 +29,7 @@ use crate::tls::{self, Tls};
 
 /// The combined timeout for the SOCKS and TLS handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The client has one connection to each broker.
+/// Maximum number of relayed connections. The client opens one per broker.
 const MAX_CONNECTIONS: usize = 256;
 const SOCKS: u8 = 5;
 const PASSWORD_AUTH: u8 = 2;
@@ -51,8 +51,9 @@ struct Shared {
 
 impl Relay {
     pub(super) async fn start(dialer: Dialer, tls: Tls) -> Result<Self, Failure> {
-        let random = generate::<[u8; 24]>(&SystemRandom::new())
-            .map_err(|_| Failure::new(FailureKind::InternalError, "no random numbers"))?;
+        let random = generate::<[u8; 24]>(&SystemRandom::new()).map_err(|_| {
+            Failure::new(FailureKind::InternalError, "cannot generate random bytes")
+        })?;
         let password = URL_SAFE_NO_PAD.encode(random.expose());
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
         let listener = listener.map_err(transient)?;

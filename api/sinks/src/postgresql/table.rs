@@ -95,11 +95,11 @@ impl Table {
                 Type::TEXT_ARRAY,
             ),
             (
-                &column(batch, |message| object(&Properties(message))),
+                &column(batch, |message| properties_json(&Properties(message))),
                 Type::TEXT_ARRAY,
             ),
             (
-                &column(batch, |message| object(&SystemProperties(message))),
+                &column(batch, |message| properties_json(&SystemProperties(message))),
                 Type::TEXT_ARRAY,
             ),
             (&json, Type::TEXT_ARRAY),
@@ -156,7 +156,7 @@ fn has_nul(json: &str) -> bool {
 }
 
 /// Serializes properties as JSON, replacing NUL with U+FFFD.
-fn object(properties: &impl Serialize) -> Option<String> {
+fn properties_json(properties: &impl Serialize) -> Option<String> {
     let json = serde_json::to_string(properties).ok()?;
     if !has_nul(&json) {
         return Some(json);
