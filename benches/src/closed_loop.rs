@@ -26,7 +26,7 @@ pub(crate) async fn run(
     match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
-        Err(_) => recorder.failed("acknowledgements are missing at the end".to_owned()),
+        Err(_) => recorder.failed("timed out waiting for the last acknowledgements".to_owned()),
     }
     Ok(recorder.finish())
 }

@@ -94,7 +94,7 @@ impl Cluster {
 
     pub(crate) fn running(&self, node: usize) -> anyhow::Result<Process> {
         let process = self.process(node);
-        process.with_context(|| format!("node {} does not run", self.id(node)))
+        process.with_context(|| format!("node {} is not running", self.id(node)))
     }
 
     /// Returns each node's resident memory in bytes, or 0 if it is not running.
@@ -211,7 +211,7 @@ impl Cluster {
         let policy: Value = self.owner.call(Method::PUT, &path, Some(&rights)).await?;
         let key = policy["primaryKey"]
             .as_str()
-            .context("a policy without a key")?;
+            .context("the policy has no primary key")?;
         let host = &self.file.hostname;
         Ok(format!(
             "HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}"
@@ -221,7 +221,7 @@ impl Cluster {
     /// Moves the hub to these nodes, and waits until it is there.
     pub(crate) async fn move_hub(&self, nodes: Range<usize>) -> anyhow::Result<()> {
         let hub: Value = self.owner.call(Method::GET, "/admin/hub", None).await?;
-        let name = hub["name"].as_str().context("a hub without a name")?;
+        let name = hub["name"].as_str().context("the hub has no name")?;
         let ids = Vec::from_iter(nodes.map(|node| self.id(node).to_string())).join(",");
         self.command(&["hub", "move", name, "--to", &ids])
             .await
@@ -318,6 +318,6 @@ pub(crate) fn device_name(number: usize) -> String {
 }
 
 fn send(Process(pid): Process, signal: Signal) -> anyhow::Result<()> {
-    let pid = Pid::from_raw(i32::try_from(pid)?).context("process 0")?;
+    let pid = Pid::from_raw(i32::try_from(pid)?).context("invalid process id 0")?;
     Ok(kill_process(pid, signal)?)
 }

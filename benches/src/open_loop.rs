@@ -26,7 +26,8 @@ pub(crate) async fn run(
     match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
-        Err(_) => recorder.failed("the rate is too high: messages are left over".to_owned()),
+        Err(_) => recorder
+            .failed("the rate is too high: messages were still pending at the end".to_owned()),
     }
     Ok(recorder.finish())
 }

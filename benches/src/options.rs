@@ -7,7 +7,7 @@ use crate::fleet::options::Fleet;
 use crate::neighbours::kind::Kind;
 use crate::targets::Targets;
 
-/// Load on MQTT brokers that listen on loopback.
+/// Generate load on MQTT brokers that listen on loopback.
 #[derive(Debug, Parser)]
 #[command(name = "roost-load")]
 pub(crate) struct Options {
@@ -39,7 +39,7 @@ pub(crate) enum Action {
     Refusals(Refusals),
     /// Register enrolled devices over MQTT, each with a full TLS handshake.
     Register(Register),
-    /// Set a rate limit for a hub, shift the load between its nodes, kill one, and measure what is admitted.
+    /// Set a rate limit for a hub, shift the load between its nodes, kill one, and measure the admitted rate.
     Shares(Shares),
     /// Attach a large fleet to the cluster of `roost dev`, apply a failure or overload, and measure the effect on
     /// devices. Exits with 1 if a goal is missed.

@@ -102,7 +102,7 @@ async fn register(options: ConnectOptions) -> anyhow::Result<Duration> {
         match response["status"].as_str() {
             Some("assigned") => break,
             Some("assigning") => tokio::time::sleep(POLL_INTERVAL).await,
-            _ => bail!("it is not assigned: {response}"),
+            _ => bail!("the device was not assigned: {response}"),
         }
     }
     let elapsed = begin.elapsed();

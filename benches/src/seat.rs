@@ -29,7 +29,7 @@ impl ClientSpec {
                 Self::for_hub(broker, &DevFile::read(folder)?).await
             }
             (None, Some(targets)) => Self::for_broker(broker, targets),
-            (None, None) => Err(anyhow!("neither --hub nor --target")),
+            (None, None) => Err(anyhow!("either --hub or --target is required")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Kill the node that leads the most partitions, again and again, under load.
+//! Repeatedly kills the node that leads the most partitions, under load.
 //!
 //! ```text
 //! devices, each at its home node ──► publish QoS 1, note every PUBACK ──────────────┐

@@ -1,4 +1,4 @@
-//! Faults against real clusters, by hand: `roost-chaos kill --rounds 3`.
+//! Injects faults into real clusters from the command line: `roost-chaos kill --rounds 3`.
 
 mod entropy;
 mod simulate;
@@ -24,8 +24,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Scenario {
-    /// Kill the busiest node with SIGKILL under load, start it again, and compare what was
-    /// acknowledged with what is stored.
+    /// Kill the busiest node with SIGKILL under load, start it again, and check that every acknowledged message is
+    /// stored.
     Kill(KillArguments),
     /// Let nodes join, leave, die and be replaced under load, and compare in the same way.
     Membership(MembershipArguments),
@@ -43,8 +43,8 @@ enum Scenario {
     /// Fail a hub's IP address over in every way, and move the hub between six nodes, while devices
     /// send to that address. Requires root.
     Moves(MovesArguments),
-    /// Kill leaders and the endpoints of routes under load, and compare what was acknowledged with what
-    /// has arrived. ROOST_TARGETS names the endpoints' servers, separated by commas or as `all`.
+    /// Kill leaders and the endpoints of routes under load, and check that every acknowledged message is delivered.
+    /// ROOST_TARGETS names the endpoints' servers, separated by commas or as `all`.
     Routes(RoutesArguments),
 }
 
@@ -84,7 +84,7 @@ struct MovesArguments {
     /// Megabytes of events that the hub has beforehand; the disk needs six times as much.
     #[arg(long, default_value_t = 100)]
     megabytes: u64,
-    /// For `roost hub move --rate`.
+    /// Copy rate, passed to `roost hub move --rate`.
     #[arg(long, default_value = "20MB")]
     move_rate: String,
     /// Report client wait times without enforcing the goals.
@@ -344,7 +344,7 @@ impl UpgradeArguments {
     fn plan(self) -> anyhow::Result<upgrade::Plan> {
         let earlier = Release::earlier()?;
         Ok(upgrade::Plan {
-            earlier: earlier.context("ROOST_OLD_BINARY names no binary of an earlier release")?,
+            earlier: earlier.context("set ROOST_OLD_BINARY to an earlier release's binary")?,
             devices: self.devices,
             publishers: self.publishers,
             folder: self.data,

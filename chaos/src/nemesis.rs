@@ -45,7 +45,7 @@ use ground::Environment;
 use history::History;
 use scene::Testbed;
 
-/// Divides evenly among three or five nodes.
+/// The partition count, which divides evenly among three or five nodes.
 const PARTITIONS: u16 = 15;
 const START_TIMEOUT: Patience = Patience::seconds(180);
 /// The days by which certificates are backdated when clocks are shifted.

@@ -149,7 +149,7 @@ impl Scenario {
             .iter()
             .map(|one| sum(one, "nextSequenceNumber") + sum(one, "backlog"))
             .max();
-        until("endpoints that take messages", WAIT_TIMEOUT, async || {
+        until("endpoints to accept messages", WAIT_TIMEOUT, async || {
             let health = health(&self.fleet).await?;
             let lagging: Vec<_> = health
                 .iter()

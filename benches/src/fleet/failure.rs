@@ -92,7 +92,7 @@ fn check_nodes(stage: &Stage<'_>, before: &[NodeBaseline], goals: &mut Goals) {
         Some(peak as f64 / before.resident as f64)
     });
     if let Some(growth) = growth.reduce(f64::max) {
-        let measurement = format!("a survivor's memory peaks at {growth:.2} times what it was");
+        let measurement = format!("a survivor's memory peaks at {growth:.2} times its baseline");
         goals.check(
             growth < MEMORY_GOAL,
             &measurement,
@@ -146,7 +146,7 @@ async fn check_reconnect(
         "all are back".to_owned()
     } else {
         format!(
-            "{} are away and {} were never cut off",
+            "{} are disconnected and {} never lost their connection",
             all - gauges.attached,
             gauges.affected
         )
@@ -214,7 +214,7 @@ async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result
         let stopped = Instant::now();
         stage.cluster.start(node).await?;
         stage.cluster.until_ready(node).await?;
-        let event = format!("node {id} was told to stop");
+        let event = format!("node {id} received SIGTERM");
         check_reconnect(stage, &event, stopped, goals).await?;
     }
     Ok(())
@@ -248,7 +248,7 @@ async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<(
 
 async fn expire_tokens(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     let Some(Temporary::ExpiresAt(expiry)) = stage.assignment.temporary else {
-        bail!("no token expires");
+        bail!("the scenario has no expiring tokens");
     };
     announce(stage, Affected::Temporary).await?;
     let left = expiry.saturating_sub(now().0);

@@ -52,7 +52,7 @@ impl<'a> Stage<'a> {
             devices: 0..options.devices,
             message_size: options.size,
             reads_twins: options.scenario == Scenario::TwinReads,
-            temporary: temporary(options, &cluster).await?,
+            temporary: temporary_credential(options, &cluster).await?,
         };
         let empty = cluster.memory().iter().sum::<u64>();
         let cpu = cluster.cpu_times();
@@ -178,7 +178,7 @@ impl<'a> Stage<'a> {
         );
         goals.check(
             pending == 0,
-            &format!("{pending} messages without an answer in the end"),
+            &format!("{pending} messages still unacknowledged"),
             "none",
         );
         for node in self.cluster.nodes() {
@@ -230,7 +230,10 @@ async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
     cluster.import(options.devices + visitors).await
 }
 
-async fn temporary(options: &Fleet, cluster: &Cluster) -> anyhow::Result<Option<Temporary>> {
+async fn temporary_credential(
+    options: &Fleet,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<Temporary>> {
     Ok(match options.scenario {
         Scenario::DeletedPolicy => Some(Temporary::Policy(cluster.put_policy(POLICY).await?)),
         Scenario::ExpiredTokens => {

@@ -5,7 +5,7 @@ use roost_mqtt::azure;
 
 use super::from_now;
 
-/// Long enough for any run.
+/// The token lifetime, which exceeds any run.
 const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A device's hub, identity and key.

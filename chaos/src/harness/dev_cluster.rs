@@ -41,8 +41,8 @@ impl DevCluster {
     pub fn start(folder: &Path, nodes: usize, first_address: Ipv4Addr) -> anyhow::Result<Self> {
         let address = first_address.to_string();
         let nodes = nodes.to_string();
-        let plan = ["--fresh", "--nodes", &nodes, "--first-address", &address];
-        Self::begin(folder, first_address, &plan)
+        let arguments = ["--fresh", "--nodes", &nodes, "--first-address", &address];
+        Self::launch(folder, first_address, &arguments)
     }
 
     /// Starts the cluster that `folder` holds, with the nodes, the addresses and the data of its last
@@ -51,12 +51,12 @@ impl DevCluster {
     /// # Errors
     /// As for [`DevCluster::start`].
     pub fn open(folder: &Path, first_address: Ipv4Addr) -> anyhow::Result<Self> {
-        Self::begin(folder, first_address, &[])
+        Self::launch(folder, first_address, &[])
     }
 
-    fn begin(folder: &Path, first_address: Ipv4Addr, plan: &[&str]) -> anyhow::Result<Self> {
+    fn launch(folder: &Path, first_address: Ipv4Addr, arguments: &[&str]) -> anyhow::Result<Self> {
         let binary = roost_binary()?;
-        let mut process = DevProcess::start(&binary, folder, first_address, plan)?;
+        let mut process = DevProcess::start(&binary, folder, first_address, arguments)?;
         let file = process.wait_until_ready(folder)?;
         let folder = folder.to_owned();
         Ok(Self {
@@ -159,7 +159,7 @@ impl DevProcess {
         binary: &Path,
         folder: &Path,
         first_address: Ipv4Addr,
-        plan: &[&str],
+        arguments: &[&str],
     ) -> anyhow::Result<Self> {
         let user = rustix::process::getuid().as_raw();
         let log = std::env::temp_dir().join(format!("roost-dev-{first_address}-{user}.log"));
@@ -175,7 +175,7 @@ impl DevProcess {
             // Tests cover several workers on a machine of any size.
             .env("ROOST_MQTT__WORKERS", "2")
             .env("ROOST_HTTPS__WORKERS", "2")
-            .args(plan)
+            .args(arguments)
             .arg("--until-stdin-closes")
             .arg("--data")
             .arg(folder)
@@ -199,7 +199,7 @@ impl DevProcess {
             }
             if Instant::now() > deadline {
                 bail!(
-                    "roost dev does not serve after {START_TIMEOUT:?}:\n{}",
+                    "roost dev is not ready after {START_TIMEOUT:?}:\n{}",
                     self.log_text()
                 );
             }

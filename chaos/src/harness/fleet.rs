@@ -144,7 +144,7 @@ impl Fleet {
         let printed = pki(&["init", "--hub", HUB])?;
         let owner = printed.lines().find_map(|line| line.strip_prefix("owner"));
         let owner = owner
-            .context("roost pki init prints no owner")?
+            .context("roost pki init did not print the owner's connection string")?
             .trim()
             .to_owned();
         let mut server = vec!["issue", "server", "--dns", HUB];
@@ -179,7 +179,7 @@ impl Fleet {
     /// It runs already, or cannot be started.
     pub fn start(&mut self, id: u64, peers: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
         if self.running.contains_key(&id) {
-            bail!("node {id} runs already");
+            bail!("node {id} is already running");
         }
         let file = self.configure(id, peers)?;
         let release = self.releases.get(&id).unwrap_or(&self.release);
@@ -318,7 +318,7 @@ impl Fleet {
     /// It runs, or the folder cannot be deleted.
     pub fn erase(&self, id: u64) -> anyhow::Result<()> {
         if self.running.contains_key(&id) {
-            bail!("node {id} runs");
+            bail!("cannot erase node {id} while it is running");
         }
         Ok(fs::remove_dir_all(self.data(id))?)
     }

@@ -12,7 +12,7 @@ use super::roost_binary;
 const EARLIER: &str = "ROOST_OLD_BINARY";
 /// The environment variable that names the folder of released binaries, in place of [`RELEASED_BY_DEFAULT`].
 const RELEASED: &str = "ROOST_RELEASED";
-/// Beside the checkout.
+/// The default folder of released binaries, beside the checkout.
 const RELEASED_BY_DEFAULT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/released");
 
 /// Held while unpacking, because the threads of a process share the temporary file's name.

@@ -13,7 +13,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::python;
 
-/// These install and start within seconds.
+/// The servers that install and start within seconds.
 const QUICK: &str = "webhook,webhook-batches,folder,postgresql,influxdb,kafka,nats,mosquitto";
 const SLOW: &str = "minio,azurite,rabbitmq,service-bus";
 

@@ -21,7 +21,7 @@ impl FromStr for Pace {
             "half-peak" => Ok(Self::HalfOfPeak),
             rate => match rate.parse() {
                 Ok(rate) if rate > 0 => Ok(Self::Rate(rate)),
-                _ => Err("write a number from 1, or half-peak".to_owned()),
+                _ => Err("expected a positive integer or `half-peak`".to_owned()),
             },
         }
     }

@@ -27,8 +27,7 @@ impl Stored {
     pub(crate) fn add_event(&mut self, event: &Event) {
         self.events += 1;
         let Some((number, connection)) = parse(event) else {
-            self.unexpected
-                .push(format!("an event that nobody sent: {event:?}"));
+            self.unexpected.push(format!("unexpected event: {event:?}"));
             return;
         };
         if !self.devices.contains_key(event.device()) {

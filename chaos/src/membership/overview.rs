@@ -40,8 +40,8 @@ impl Overview {
                 *held.entry(*reporter).or_default() += 1;
             }
         }
-        even("leads", &led)?;
-        even("holds", &held)
+        check_balanced("leads", &led)?;
+        check_balanced("holds", &held)
     }
 
     /// Checks that every partition has its preferred leader.
@@ -82,7 +82,7 @@ impl Overview {
                     .values()
                     .filter_map(|status| status.replicated.as_ref());
                 return Err(format!(
-                    "node {reporter} has partition {id} up to {:?} and not to {expected}; its leader knows {:?}",
+                    "node {reporter} has partition {id} up to {:?} instead of {expected}; its leader reports {:?}",
                     status.last_log_index,
                     known.collect::<Vec<_>>()
                 ));
@@ -117,7 +117,7 @@ impl Overview {
     /// Counts the partitions whose logs every node except `without` has purged past `ends`.
     pub(super) fn count_purged(&self, ends: &BTreeMap<u16, u64>, without: u64) -> usize {
         let all = self.partitions();
-        let gone = |partition: &u16, end: u64| {
+        let is_purged = |partition: &u16, end: u64| {
             all.get(partition).is_some_and(|reporters| {
                 let mut others = reporters
                     .iter()
@@ -126,7 +126,7 @@ impl Overview {
             })
         };
         ends.iter()
-            .filter(|(partition, end)| gone(partition, **end))
+            .filter(|(partition, end)| is_purged(partition, **end))
             .count()
     }
 
@@ -163,7 +163,7 @@ fn agreed_leader(id: u16, reporters: &BTreeMap<u64, &PartitionStatus>) -> Result
     }
 }
 
-fn even(what: &str, counts: &BTreeMap<u64, usize>) -> Result<(), String> {
+fn check_balanced(what: &str, counts: &BTreeMap<u64, usize>) -> Result<(), String> {
     let most = counts.values().max();
     let least = counts.values().min();
     match (most, least) {
@@ -196,14 +196,14 @@ mod tests {
     #[test]
     fn it_is_settled_when_all_vote_and_lead_their_share() {
         let all = [1, 2, 3];
-        let even = [1, 2, 3, 1].map(|leader| (leader, &all[..]));
+        let check_balanced = [1, 2, 3, 1].map(|leader| (leader, &all[..]));
         let check = |leaders: &[(u64, &[u64])]| {
             let partitions = (0..).zip(leaders);
             let partitions =
                 partitions.map(|(id, (leader, voters))| partition(id, *leader, voters, 0));
             overview(&partitions.collect::<Vec<_>>()).settled()
         };
-        check(&even).unwrap();
+        check(&check_balanced).unwrap();
         let uneven = check(&[(1, &all), (1, &all), (2, &all)]).unwrap_err();
         assert!(uneven.contains("leads"), "{uneven}");
         let short = check(&[(1, &all), (2, &[1, 2]), (3, &all)]).unwrap_err();

@@ -130,11 +130,11 @@ impl Scenario {
         self.fleet.kill(4)?;
         self.members.remove(&4);
         self.wait_until_purged(&ends, 4).await?;
-        let back = Instant::now();
+        let restarted_at = Instant::now();
         self.fleet.start(4, self.members.clone())?;
         self.members.insert(4);
         self.settled().await?;
-        let caught_up = back.elapsed().as_secs_f64();
+        let caught_up = restarted_at.elapsed().as_secs_f64();
         let snapshots = self.snapshots_at(4).await?;
         let note = format!("{snapshots}; the cluster recovered {caught_up:.1} s after its restart");
         self.finish_phase("a replica lags too far", Some(4), begin, note)
@@ -183,7 +183,7 @@ impl Scenario {
                 Err(error) => Ok(Err(error)),
             })
         };
-        let status = until("the end of the removed node", WAIT_TIMEOUT, poll).await??;
+        let status = until("the removed node to exit", WAIT_TIMEOUT, poll).await??;
         let log = self.fleet.log(id);
         ensure!(
             status.code() == REFUSED,
@@ -211,15 +211,15 @@ impl Scenario {
         ends: &BTreeMap<u16, u64>,
         without: u64,
     ) -> anyhow::Result<()> {
-        ensure!(!ends.is_empty(), "node {without} holds nothing");
+        ensure!(!ends.is_empty(), "node {without} has no replicas");
         until("the logs to be purged", WAIT_TIMEOUT, async || {
             let overview = self
                 .overview()
                 .await
                 .map_err(|error| format!("{error:#}"))?;
             match overview.count_purged(ends, without) {
-                gone if gone == ends.len() => Ok(()),
-                gone => Err(format!("{gone} of {} are purged", ends.len())),
+                purged if purged == ends.len() => Ok(()),
+                purged => Err(format!("{purged} of {} are purged", ends.len())),
             }
         })
         .await
@@ -229,7 +229,7 @@ impl Scenario {
     async fn snapshots_at(&self, id: u64) -> anyhow::Result<String> {
         let count = self.fleet.probes(id)?.metric(SNAPSHOTS).await?;
         ensure!(count >= 1.0, "node {id} got no snapshot");
-        Ok(format!("{count} snapshots came to node {id}"))
+        Ok(format!("node {id} installed {count} snapshots"))
     }
 
     /// Waits until every device is served, and notes the phase.

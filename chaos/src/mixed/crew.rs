@@ -230,7 +230,7 @@ impl Clients {
             if stuck.is_empty() && now.iter().zip(&all).all(|(now, wanted)| now >= wanted) {
                 Ok(())
             } else {
-                Err(format!("devices that wait: {stuck:?}; {now:?} of {all:?}"))
+                Err(format!("stalled devices: {stuck:?}; {now:?} of {all:?}"))
             }
         })
         .await
@@ -306,7 +306,7 @@ impl Clients {
             Ok(())
         } else {
             Err(format!(
-                "{device} knows desired version {latest_version:?} of {newest:?}"
+                "{device} has desired version {latest_version:?}, expected {newest:?}"
             ))
         }
     }

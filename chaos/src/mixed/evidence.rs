@@ -93,7 +93,7 @@ impl fmt::Display for Evidence {
         } = self;
         writeln!(
             f,
-            "{changes} changes of twins: {writes} acknowledged, {unknown_done} done without"
+            "{changes} changes of twins: {writes} acknowledged, {unknown_done} applied but unacknowledged"
         )?;
         writeln!(
             f,

@@ -42,7 +42,7 @@ impl Ledger {
             breaks
                 .connections
                 .iter()
-                .filter_map(|one| broke(device, one)),
+                .filter_map(|one| disconnect_operation(device, one)),
         );
         all
     }
@@ -66,7 +66,7 @@ fn add<Q, A>(device: &str, kind: &'static str, journal: &Journal<Q, A>, all: &mu
     }
 }
 
-fn broke(device: &str, connection: &Connection) -> Option<Operation> {
+fn disconnect_operation(device: &str, connection: &Connection) -> Option<Operation> {
     let (at, why) = connection.broken.as_ref()?;
     Some(Operation {
         device: device.to_owned(),

@@ -95,7 +95,7 @@ impl Work {
             Pace::HalfOfPeak => Some(load.run_at_half_peak().await),
         };
         if let Some(peak) = peak {
-            println!("{peak:.0} messages per second at the peak; from now on half of them");
+            println!("{peak:.0} messages per second at the peak; continuing at half that rate");
         }
         Ok(Self {
             crew,

@@ -158,7 +158,7 @@ impl FromStr for Fault {
         let found = Self::ALL.into_iter().find(|fault| fault.name() == text);
         found.ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|fault| fault.name()).collect();
-            format!("no such fault; there are {}", names.join(", "))
+            format!("unknown fault; expected one of {}", names.join(", "))
         })
     }
 }

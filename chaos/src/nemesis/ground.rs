@@ -138,13 +138,13 @@ impl Environment {
 
     /// The disks, or why there are none.
     pub(super) fn disks(&self) -> Result<&Disks, String> {
-        let why = |why: &String| format!("no disks of its own: {why}");
+        let why = |why: &String| format!("per-node disks are unavailable: {why}");
         self.disks.as_ref().map_err(why)
     }
 
     /// The clocks, or why there are none.
     pub(super) fn clocks(&self) -> Result<&Clocks, String> {
-        let why = |why: &String| format!("no clocks of its own: {why}");
+        let why = |why: &String| format!("per-node clocks are unavailable: {why}");
         self.clocks.as_ref().map_err(why)
     }
 }

@@ -162,7 +162,7 @@ impl Testbed {
         let fleet = &mut self.fleet;
         let poll = || std::future::ready(ended(fleet, id));
         let exit = until(
-            "the end of a node that cannot write",
+            "the node to exit after a write error",
             TAKEOVER_TIMEOUT,
             poll,
         )
@@ -197,7 +197,7 @@ impl Testbed {
             let probes = probes.clone();
             async move { serves(ended, &probes).await }
         };
-        let serves = until("a node that serves or ends", RECOVERY_TIMEOUT, poll);
+        let serves = until("the node to become ready or exit", RECOVERY_TIMEOUT, poll);
         let what = match serves.await {
             Ok(Ok(true)) => return Ok("it serves again".to_owned()),
             Ok(Ok(false)) => format!("it refused: {}", self.exit_reason(id)),
@@ -221,7 +221,7 @@ impl Testbed {
             Some(status) => format!("it ended with {status}: {}", self.exit_reason(id)),
             None => {
                 self.fleet.kill(id)?;
-                "it worked on".to_owned()
+                "it kept running".to_owned()
             }
         };
         self.wait_for_progress_without(place).await?;
@@ -247,7 +247,7 @@ impl Testbed {
         let operator = self.fleet.operator(via);
         let address = self.fleet.peer_address(new);
         let join = async || operator.join(new, address).await;
-        until("a node that joins", RECOVERY_TIMEOUT, async || {
+        until("the node to join", RECOVERY_TIMEOUT, async || {
             join().await.map_err(|error| format!("{error:#}"))
         })
         .await?;

@@ -94,7 +94,7 @@ impl Delivery {
             );
         }
         if once && repeats > 0 {
-            broken.push(format!("{target}: {repeats} events are there twice"));
+            broken.push(format!("{target}: {repeats} events are duplicated"));
         }
         Ok(Self {
             target: target.to_owned(),

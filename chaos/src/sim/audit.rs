@@ -21,7 +21,7 @@ use super::workload::{DEVICES, GUESTS, number};
 pub(super) use routed::Routed;
 
 const PAGE: usize = 500;
-/// Longer than any simulated pause.
+/// An upper bound on simulated pauses.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// A hub's final client-visible state, plus the events that have expired.
@@ -70,7 +70,7 @@ pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
                         *result_slot.lock() = Some(audit);
                         return;
                     }
-                    Err(error) => tracing::info!(%error, "the audit begins again"),
+                    Err(error) => tracing::info!(%error, "retrying the audit"),
                 }
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }

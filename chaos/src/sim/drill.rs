@@ -22,9 +22,12 @@ const MAX_SKEW: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 /// As [`World::step`].
 pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<String>> {
     let mut violations = Vec::new();
-    let stay: Vec<NodeId> = world.nodes.keys().copied().collect();
-    let stay: Vec<NodeId> = stay.into_iter().filter(|node| world.stays(*node)).collect();
-    let node = *random.pick(&stay);
+    let members: Vec<NodeId> = world.nodes.keys().copied().collect();
+    let members: Vec<NodeId> = members
+        .into_iter()
+        .filter(|node| world.stays(*node))
+        .collect();
+    let node = *random.pick(&members);
     let by = random.magnitude(MIN_SKEW, MAX_SKEW) as i64;
     let ahead = if random.chance(50) { by } else { -by };
     if !world.run_until(DETECTION_TIMEOUT, |world| all_report_offset(world, node, 0))? {
@@ -51,13 +54,13 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
 
 /// Whether every node has measured that this one's clock is ahead by this many milliseconds, and no other one's.
 fn all_report_offset(world: &World, wrong: NodeId, ahead: i64) -> bool {
-    let stay = || world.nodes.values().filter(|node| world.stays(node.id()));
-    stay().all(|node| {
+    let members = || world.nodes.values().filter(|node| world.stays(node.id()));
+    members().all(|node| {
         let Some(services) = node.services() else {
             return false;
         };
         let offsets = services.system.cluster().clocks().offsets;
-        stay().all(|other| {
+        members().all(|other| {
             let expected = if other.id() == wrong { ahead } else { 0 };
             let measured = offsets.get(&other.id());
             measured.is_some_and(|measured| measured.abs_diff(expected) <= TOLERANCE)

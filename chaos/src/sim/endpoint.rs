@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::event::EventPosition;
 
-/// Its name in the routing.
+/// The endpoint's name in the routing document.
 pub(super) const ENDPOINT: &str = "e";
 const ROUND_TRIP: Duration = Duration::from_millis(5);
 
@@ -73,7 +73,7 @@ impl SimEndpoint {
     /// `index` is the message's place in its batch.
     fn judge(&self, behaviour: Behaviour, index: usize, message: &RoutedMessage) -> Verdict {
         let Some(number) = message.text().and_then(|text| text.parse().ok()) else {
-            return Verdict::Unfit("the body is no number".into());
+            return Verdict::Unfit("the body is not a number".into());
         };
         let is_refused = match behaviour {
             Behaviour::Down => return Verdict::Failed(broken()),

@@ -180,8 +180,9 @@ pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<
 pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
     let mut violations: Vec<String> = hubs.violations.iter().cloned().collect();
     if !world.run_until(RECOVERY_TIMEOUT, |world| world.is_move_complete())? {
-        violations
-            .push("a move does not end, or the address is not at its holder alone".to_owned());
+        violations.push(
+            "a move did not finish, or the address is not exclusive to its holder".to_owned(),
+        );
     }
     violations.extend(world.lan.violation());
     for hub in hubs.all() {

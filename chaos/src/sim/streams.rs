@@ -91,7 +91,7 @@ impl Stream {
                     let base = header.base_sequence;
                     let earlier = self.last_enqueued_at.since(header.enqueued_at);
                     self.violations.push(format!(
-                        "event {base} of partition {partition} is dated {earlier:?} before the one before it"
+                        "event {base} of partition {partition} is dated {earlier:?} before its predecessor"
                     ));
                 }
                 self.next = header.next_sequence();

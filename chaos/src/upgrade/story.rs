@@ -347,7 +347,7 @@ impl Scenario {
                 Err(error) => Ok(Err(error)),
             })
         };
-        until("the end of a node", WAIT_TIMEOUT, poll).await?
+        until("the node to exit", WAIT_TIMEOUT, poll).await?
     }
 
     /// `roost cluster verify` compares replicas at the same entry of their log. A busy machine may not get them there

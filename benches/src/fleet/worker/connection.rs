@@ -85,7 +85,7 @@ impl<'a> Connection<'a> {
             _ => self.shared.policy.clone(),
         };
         let ConnectionSubject::Policy(name) = text.subject else {
-            bail!("the connection string is not a policy's");
+            bail!("the connection string does not name a policy");
         };
         Ok(Policy {
             name,

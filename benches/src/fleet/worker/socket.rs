@@ -116,7 +116,7 @@ async fn read_twin(client: &Client) -> anyhow::Result<()> {
     let response = client
         .next_message()
         .await
-        .context("the connection has ended before the twin came")?;
+        .context("the connection closed before the twin response")?;
     ensure!(
         response.topic.starts_with("$iothub/twin/res/200/"),
         "the twin read is refused"

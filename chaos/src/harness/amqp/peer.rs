@@ -148,7 +148,8 @@ impl Peer {
     ) -> anyhow::Result<Said> {
         loop {
             let frame = self.hear()?;
-            let frame = frame.with_context(|| format!("closed instead of {what}"))?;
+            let frame =
+                frame.with_context(|| format!("connection closed while waiting for {what}"))?;
             if predicate(&frame) {
                 return Ok(frame);
             }
@@ -181,7 +182,9 @@ impl Peer {
     pub fn attach(&mut self, attach: &Attach) -> anyhow::Result<Result<(), Farewell>> {
         self.say(attach)?;
         loop {
-            let frame = self.hear()?.context("closed instead of an attach")?;
+            let frame = self
+                .hear()?
+                .context("connection closed while waiting for an attach")?;
             match &frame.performative {
                 Performative::Attach(_) if attach.role == Role::Receiver && !is_refusal(&frame) => {
                     return Ok(Ok(()));
@@ -256,7 +259,7 @@ impl Peer {
         })?;
         match frame.performative {
             Performative::Disposition(found) => found.state.context("settled without a state"),
-            other => bail!("{other:?} is no outcome"),
+            other => bail!("expected a disposition, found {other:?}"),
         }
     }
 
@@ -339,7 +342,7 @@ impl Peer {
         let _ = self.say(&Close { error: None });
         match self.wire.receive()? {
             None => Ok(()),
-            Some(other) => bail!("{other:?} after the end"),
+            Some(other) => bail!("unexpected {other:?} after close"),
         }
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let newest = contents.keys().next_back().copied();
     let latest_version = sent.connections.last().and_then(Connection::latest_version);
     if newest.is_some() && latest_version != newest {
-        let what = format!("the device knows desired version {latest_version:?}, not {newest:?}");
+        let what = format!("the device has desired version {latest_version:?}, not {newest:?}");
         findings.broken.push(what);
     }
 }

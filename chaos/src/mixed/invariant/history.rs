@@ -8,14 +8,14 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let history = facts.history;
     let broken = &mut findings.broken;
     let versions = history.changes.iter().map(|change| change.version);
-    consecutive("the twin", 3, versions, broken);
-    consecutive(
+    check_consecutive("the twin", 3, versions, broken);
+    check_consecutive(
         "desired",
         2,
         history.desired().map(|one| one.version),
         broken,
     );
-    consecutive(
+    check_consecutive(
         "reported",
         2,
         history.reported().map(|one| one.version),
@@ -31,14 +31,14 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         }
         let desired = history.desired().last();
         let reported = history.reported().last();
-        same(node, "desired", twin, desired, broken);
-        same(node, "reported", twin, reported, broken);
+        check_section(node, "desired", twin, desired, broken);
+        check_section(node, "reported", twin, reported, broken);
     }
     findings.evidence.changes += history.changes.len() as u64;
 }
 
 /// `first` is the version to which the first change of a new twin leads.
-fn consecutive(
+fn check_consecutive(
     what: &str,
     first: u64,
     versions: impl Iterator<Item = u64>,
@@ -47,14 +47,20 @@ fn consecutive(
     for (expected, found) in (first..).zip(versions) {
         if expected != found {
             broken.push(format!(
-                "{what} came to version {found} instead of {expected}"
+                "{what} reached version {found} instead of {expected}"
             ));
             return;
         }
     }
 }
 
-fn same(node: u64, name: &str, twin: &Value, last: Option<&Section>, broken: &mut Vec<String>) {
+fn check_section(
+    node: u64,
+    name: &str,
+    twin: &Value,
+    last: Option<&Section>,
+    broken: &mut Vec<String>,
+) {
     let found = properties(&twin["properties"][name]);
     let expected = last.map_or_else(Map::new, |section| section.after.clone());
     if found != expected {

@@ -29,7 +29,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     }
     for (id, count) in runs {
         findings.broken.push(format!(
-            "method {id} ran {count} times, and nobody called it"
+            "method {id} ran {count} times but was never called"
         ));
     }
 }

@@ -29,8 +29,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
                 write: write.is_some(),
             });
             if let Some(etag) = write {
-                let once = tags.insert(etag.clone()) & counts.insert(*count);
-                if !once {
+                let is_unique = tags.insert(etag.clone()) & counts.insert(*count);
+                if !is_unique {
                     let what = format!("tag {etag} of the registry entry, or count {count}");
                     findings
                         .broken
@@ -39,8 +39,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             }
         }
     }
-    let back = first_regression("the registry entry", observed);
-    findings.broken.extend(back);
+    let regression = first_regression("the registry entry", observed);
+    findings.broken.extend(regression);
     let acked = counts.len() as u64;
     for (node, entry) in (1..).zip(facts.entries) {
         let done = count(entry);

@@ -20,7 +20,7 @@ fn first_missing(acked: &[bool], stored: &[Run]) -> Option<String> {
         let first = number(run.first);
         let end = number(run.end);
         if end > acked.len() {
-            return Some(format!("message {} was stored, which nobody sent", end - 1));
+            return Some(format!("message {} was stored but never sent", end - 1));
         }
         if let Some(passed) = (next..first).find(|number| acked[*number]) {
             return Some(format!(

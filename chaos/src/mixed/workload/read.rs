@@ -7,7 +7,7 @@ use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::ledger::Ledger;
 use crate::mixed::stage::Ticker;
 
-/// Reads a twin again and again, through all nodes.
+/// Reads a twin repeatedly, through all nodes.
 pub(in crate::mixed) async fn read(ledger: Arc<Ledger>, mut back_end: BackEnd, mut ticker: Ticker) {
     let path = twin_path(&ledger.device);
     while ticker.next().await {

@@ -13,7 +13,7 @@ use crate::mixed::stage::{Stage, Ticker};
 /// The interval between messages of a session.
 const SEND: Duration = Duration::from_millis(100);
 
-/// Connects one identity again and again, to one node after the other, while it is still connected. Each
+/// Connects one identity repeatedly, to one node after the other, while it is still connected. Each
 /// connection sends for as long as the hub lets it.
 pub(in crate::mixed) async fn contend(
     ledger: Arc<Ledger>,

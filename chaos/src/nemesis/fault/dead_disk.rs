@@ -47,7 +47,7 @@ pub(super) async fn inject(scene: &mut Testbed, failure: DiskFailure) -> anyhow:
         ended,
         hold: Hold::seen(
             (failure.seen)(&probe, &end),
-            format!("a write beside the data: {probe:?}"),
+            format!("probe write: {probe:?}"),
         ),
         note: format!("the others resumed after {after} ms; {end}; {recovery}"),
     })

@@ -14,12 +14,12 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
         Err(why) => return Ok(Hit::skipped(why)),
     };
     let started_at = Instant::now();
-    let mut torn = network.tear();
-    torn.lose(place, &format!("numgen random mod 100 < {LOSS_PERCENT}"))?;
+    let mut filter = network.tear();
+    filter.lose(place, &format!("numgen random mod 100 < {LOSS_PERCENT}"))?;
     let progress = scene.wait_for_clients(&[place]).await;
     scene.hold().await;
-    let lost = torn.lost();
-    drop(torn);
+    let lost = filter.lost();
+    drop(filter);
     let ended = Instant::now();
     progress?;
     let lost = lost?;
@@ -28,6 +28,6 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
         started_at,
         ended,
         hold: Hold::seen(lost > 0, "no packet was lost"),
-        note: format!("{lost} packets were lost, {LOSS_PERCENT} in a hundred"),
+        note: format!("{lost} packets were lost ({LOSS_PERCENT} %)"),
     })
 }

@@ -29,9 +29,9 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
 
     scene.fleet.kill(id)?;
     let progress = scene.wait_for_progress_without(place).await;
-    let put_back = fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data));
+    let restored = fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data));
     let ended = Instant::now();
-    put_back.context("cannot put the copy back")?;
+    restored.context("cannot restore the copy")?;
     for _ in 1..STARTS {
         scene.start(place)?;
         let reason = scene.wait_for_exit(place).await?;

@@ -5,23 +5,25 @@ use tokio::time::Instant;
 use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Testbed;
 
-/// Drops all packets from the first node of each pair to the second. If `led`, other nodes must take over the
-/// partitions led by the first of `places`. Clients still reach all nodes.
+/// Drops all packets from the first node of each pair to the second. If `expects_failover`, other nodes must take over
+/// the partitions led by the first of `places`. Clients still reach all nodes.
 pub(super) async fn separate(
     scene: &mut Testbed,
     pairs: &[(u64, u64)],
     places: Vec<u64>,
-    led: bool,
+    expects_failover: bool,
 ) -> anyhow::Result<Hit> {
     let network = match scene.ground.network() {
         Ok(network) => network,
         Err(why) => return Ok(Hit::skipped(why)),
     };
     let started_at = Instant::now();
-    let mut torn = network.tear();
-    let cut = pairs.iter().try_for_each(|(from, to)| torn.cut(*from, *to));
+    let mut packet_filter = network.tear();
+    let cut = pairs
+        .iter()
+        .try_for_each(|(from, to)| packet_filter.cut(*from, *to));
     let progress = match (cut, places.first()) {
-        (Ok(()), Some(first)) if led => scene.wait_for_progress_without(*first).await,
+        (Ok(()), Some(first)) if expects_failover => scene.wait_for_progress_without(*first).await,
         (Ok(()), _) => scene.wait_for_clients(&places).await,
         (failed, _) => failed,
     };
@@ -29,8 +31,8 @@ pub(super) async fn separate(
     if progress.is_ok() {
         scene.hold().await;
     }
-    let lost = torn.lost();
-    drop(torn);
+    let lost = packet_filter.lost();
+    drop(packet_filter);
     let ended = Instant::now();
     progress?;
     let lost = lost?;

@@ -50,7 +50,7 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
         ended,
         hold: Hold::seen(slowest >= FREEZE_DURATION / 2, "no write was held up"),
         note: format!(
-            "{times} times {FREEZE_DURATION:?} without a write; one beside the data took {} ms; then it hung, and the \
+            "frozen {times} times for {FREEZE_DURATION:?}; a probe write took {} ms; then it hung, and the \
              others took over after {takeover} ms",
             slowest.as_millis()
         ),

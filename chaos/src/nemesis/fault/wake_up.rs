@@ -6,7 +6,7 @@ use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Testbed;
 
 /// The clock offset in seconds. It exceeds the default lifetime of cloud-to-device messages.
-const BEHIND: i32 = -3 * 60 * 60;
+const OFFSET_SECONDS: i32 = -3 * 60 * 60;
 
 /// Simulates a suspended virtual machine: the busiest leader resumes with its wall clock hours behind, and the clock is
 /// corrected shortly after.
@@ -24,10 +24,10 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     if progress.is_ok() {
         scene.hold().await;
     }
-    let set = scene.set_clock(place, BEHIND);
+    let set = scene.set_clock(place, OFFSET_SECONDS);
     scene.fleet.signal(id, Signal::CONT)?;
-    let seen = wait_for_offset(scene, place, BEHIND).await;
-    let reported = stays_behind(scene, place, &stored).await;
+    let seen = wait_for_offset(scene, place, OFFSET_SECONDS).await;
+    let reported = hold_and_check(scene, place, &stored).await;
     scene.set_clock(place, 0)?;
     let ended = Instant::now();
     progress.and(set).and(reported)?;
@@ -41,14 +41,14 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
         hold: Hold::seen(seen.is_ok(), "its Date header was correct"),
         note: format!(
             "it led {led} partitions; the others resumed after {elected} ms; it woke up {} hours behind",
-            -BEHIND / 3600
+            -OFFSET_SECONDS / 3600
         ),
     })
 }
 
 /// Checks that clients make progress while the clock is behind, and that no timestamp comes from it.
-async fn stays_behind(scene: &Testbed, place: u64, stored: &Stored) -> anyhow::Result<()> {
-    wait_for_peer_offset(scene, place, BEHIND).await?;
+async fn hold_and_check(scene: &Testbed, place: u64, stored: &Stored) -> anyhow::Result<()> {
+    wait_for_peer_offset(scene, place, OFFSET_SECONDS).await?;
     scene.hold().await;
     stored.check_unchanged(scene).await
 }

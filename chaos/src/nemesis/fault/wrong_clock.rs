@@ -94,7 +94,7 @@ impl Stored {
             let allowed = begin.saturating_sub(DATED_WITHIN)..=end.saturating_add(DATED_WITHIN);
             ensure!(
                 allowed.contains(&dated),
-                "partition {partition} dates an event {}, and stored it between {begin:?} and {end:?}",
+                "partition {partition} timestamped an event {}, but stored it between {begin:?} and {end:?}",
                 event.enqueued_time_utc
             );
             seen += 1;

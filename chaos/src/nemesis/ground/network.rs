@@ -126,7 +126,9 @@ impl Network {
         let rules = self.filter(place, &format!("list table inet {TABLE}"))?;
         let counts = rules.split("counter packets ").skip(1);
         let counts = counts.map(|rest| rest.split(' ').next().unwrap_or_default().parse::<u64>());
-        counts.sum::<Result<u64, _>>().context("a counter of nft")
+        counts
+            .sum::<Result<u64, _>>()
+            .context("invalid nft counter")
     }
 
     /// Removes all filter rules of a place.

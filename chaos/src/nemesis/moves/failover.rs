@@ -104,8 +104,8 @@ pub(super) async fn hung_disk(site: &mut Site) -> anyhow::Result<()> {
 }
 
 async fn until_unserved(prober: &Prober) -> anyhow::Result<()> {
-    until("an address that is gone", WAIT_TIMEOUT, || {
-        ready(prober.is_unserved().then_some(()).ok_or("it serves"))
+    until("the address's removal", WAIT_TIMEOUT, || {
+        ready(prober.is_unserved().then_some(()).ok_or("still served"))
     })
     .await
 }
@@ -128,7 +128,7 @@ async fn measure(
     sleep(CONNECTION_SYNC_DELAY).await;
     let prober = Prober::start(ip).await?;
     let begin = Instant::now();
-    strike(site, step, &victims, ip).await?;
+    inject(site, step, &victims, ip).await?;
     let keeps_connections = matches!(step, Step::MetaLeader | Step::CableBriefly);
     let idle_closed_after = if keeps_connections {
         None
@@ -190,7 +190,7 @@ async fn choose_victims(site: &Site, step: Step, ip: IpAddr) -> anyhow::Result<V
     })
 }
 
-async fn strike(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> anyhow::Result<()> {
+async fn inject(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> anyhow::Result<()> {
     let victim = victims[0];
     match step {
         Step::Planned => drop(
@@ -232,7 +232,7 @@ async fn strike(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> any
             site.network
                 .filter(victim, &["inet", "arp"].map(table).join("; "))?;
         }
-        _ => bail!("{step:?} does nothing to a holder"),
+        _ => bail!("{step:?} is not a failover step"),
     }
     Ok(())
 }
@@ -242,7 +242,7 @@ async fn heal(site: &mut Site, step: Step, victims: &[u64]) -> anyhow::Result<()
     match step {
         Step::Stop => {
             let ended = || ready(site.fleet.ended(victim).transpose().ok_or("still running"));
-            let status = until("the end of the node", WAIT_TIMEOUT, ended).await??;
+            let status = until("the node to exit", WAIT_TIMEOUT, ended).await??;
             ensure!(status.success(), "node {victim} ended with {status}");
             site.restart(victim)
         }

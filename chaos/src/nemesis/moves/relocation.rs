@@ -26,7 +26,7 @@ const MOVE_TIMEOUT: Patience = Patience {
 /// The maximum size of a node's state database without any hub.
 const EMPTY_BYTES: u64 = 4 << 20;
 
-async fn begin(site: &Site, rate: &str) -> anyhow::Result<()> {
+async fn start_move(site: &Site, rate: &str) -> anyhow::Result<()> {
     let to = site.elsewhere().map(|id| id.to_string()).join(",");
     site.operator()
         .run(&["hub", "move", HUB, "--to", &to, "--rate", rate, "--no-wait"])
@@ -61,7 +61,7 @@ fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
         .parse()?)
 }
 
-/// Waits until the nodes on which the hub does not live have freed its disk space.
+/// Waits until the nodes outside the hub's home have freed its disk space.
 async fn until_dropped(site: &Site) -> anyhow::Result<()> {
     until("nodes without the hub's data", WAIT_TIMEOUT, async || {
         for id in site.elsewhere() {
@@ -75,7 +75,7 @@ async fn until_dropped(site: &Site) -> anyhow::Result<()> {
     .await
 }
 
-async fn until_arrived(site: &mut Site) -> anyhow::Result<()> {
+async fn until_moved(site: &mut Site) -> anyhow::Result<()> {
     until_progress(site, |_| false).await?;
     site.home = site.elsewhere();
     site.wait_until_healthy().await?;
@@ -88,7 +88,7 @@ async fn until_arrived(site: &mut Site) -> anyhow::Result<()> {
 }
 
 pub(super) async fn abort(site: &Site) -> anyhow::Result<()> {
-    begin(site, "256KiB").await?;
+    start_move(site, "256KiB").await?;
     assert_refused(
         site,
         &["hub", "move", HUB, "--to", "2,3,4"],
@@ -120,7 +120,7 @@ pub(super) async fn undisturbed(
     .await;
     let bytes = bytes_in(&site.fleet.data(site.home[0]).join("state"))?;
     let started_at = Instant::now();
-    begin(site, &plan.move_rate).await?;
+    start_move(site, &plan.move_rate).await?;
     until_progress(site, |progress| progress.phase != MovePhase::Copying).await?;
     let switched = Instant::now();
     let sniffer = Sniffer::start(&site.network.bridge(), ip)?;
@@ -133,7 +133,7 @@ pub(super) async fn undisturbed(
         .saturating_duration_since(ended);
     let gap = prober.longest_gap();
     drop(prober);
-    until_arrived(site).await?;
+    until_moved(site).await?;
     let freed = ended.elapsed();
     clients.wait_for_acks().await?;
     // Before a large move the disks are still busy with the initial data.
@@ -169,7 +169,7 @@ pub(super) async fn undisturbed(
 
 /// Kills a new node and an old one during the copy, the meta leader during the switch, and the address's holder after it.
 pub(super) async fn with_kills(site: &mut Site, plan: &Plan) -> anyhow::Result<()> {
-    begin(site, &plan.move_rate).await?;
+    start_move(site, &plan.move_rate).await?;
     until_progress(site, |progress| {
         progress.bytes_done > 0 || progress.phase != MovePhase::Copying
     })
@@ -186,7 +186,7 @@ pub(super) async fn with_kills(site: &mut Site, plan: &Plan) -> anyhow::Result<(
     })
     .await?;
     kill_and_restart(site, holder)?;
-    until_arrived(site).await
+    until_moved(site).await
 }
 
 fn kill_and_restart(site: &mut Site, victim: u64) -> anyhow::Result<()> {

@@ -32,7 +32,7 @@ pub(super) struct Site {
     daemons: BTreeMap<u64, Child>,
     pub(super) network: Network,
     pub(super) ground: Environment,
-    /// The nodes on which the hub lives.
+    /// The nodes that host the hub.
     pub(super) home: [u64; 3],
     /// The node that commands are given to.
     pub(super) via: u64,
@@ -159,7 +159,7 @@ impl Site {
         self.fleet.operator(self.via)
     }
 
-    /// The nodes on which the hub does not live.
+    /// The nodes outside the hub's home.
     pub(super) fn elsewhere(&self) -> [u64; 3] {
         self.home.map(|id| (id + 2) % NODES + 1)
     }
@@ -174,7 +174,7 @@ impl Site {
             .iter()
             .find(|status| status.address == ip && status.held);
         Ok(status
-            .with_context(|| format!("nobody holds {ip}: {listed:?}"))?
+            .with_context(|| format!("no node holds {ip}: {listed:?}"))?
             .node)
     }
 

@@ -33,7 +33,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             .is_some_and(|read| read.precedes(operation))
         {
             violations.push(format!(
-                "the end of message {message} was redelivered after it had been read"
+                "feedback for message {message} was redelivered after it had been read"
             ));
         }
     }

@@ -59,7 +59,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         }
         if kept(message) && facts.completed.contains_key(message) {
             violations.push(format!(
-                "message {message} was completed and is still there"
+                "message {message} was completed but is still queued"
             ));
         }
     }
@@ -126,7 +126,7 @@ impl<'a> Facts<'a> {
             deleted.value().is_some() && sent.precedes(deleted) && deleted.precedes(request)
         };
         let is_another = sent.value().is_some() && deleted.any(|(_, deleted)| between(deleted));
-        is_another.then_some("although it was for the one that had been deleted")
+        is_another.then_some("although it was for a deleted device of that id")
     }
 
     /// Whether a message may have reached `status` by the world's time `by`, in milliseconds.

@@ -108,7 +108,7 @@ impl<'a> Operations<'a> {
                 violations.push(format!("value {value} has another version than {version}"));
             }
             if !attempted.contains(&value) {
-                violations.push(format!("value {value} was written by nobody"));
+                violations.push(format!("value {value} was never written"));
             }
             if let Call::Write { value: written, .. } = operation.call
                 && written != value
@@ -172,7 +172,7 @@ impl<'a> Operations<'a> {
                     || self.is_seen_later(operation, expected))
             {
                 violations.push(format!(
-                    "the write of {value} was refused although version {expected} was there"
+                    "the write of {value} was refused although version {expected} was current"
                 ));
             }
         }

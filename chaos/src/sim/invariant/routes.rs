@@ -18,7 +18,7 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         let stored = audit.events.get(place);
         if stored.is_some_and(|event| event.number != *number) {
             violations.push(format!(
-                "event {number} has arrived as {partition}-{sequence}, which is another's id"
+                "event {number} has arrived as {partition}-{sequence}, the id of another event"
             ));
         }
         let is_kept = stored.is_some_and(|event| event.gone_at.is_none());
@@ -41,7 +41,7 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
         let is_exempt = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
         if !is_dead && !is_exempt && !arrived.contains(&event.place) {
             violations.push(format!(
-                "event {number} has not arrived, and is no dead letter"
+                "event {number} was neither delivered nor dead-lettered"
             ));
         }
     }

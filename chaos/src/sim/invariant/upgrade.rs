@@ -21,7 +21,7 @@ pub(super) fn check(operations: &[Operation], _audit: &Audit) -> Vec<String> {
         });
         if let Some(old) = served {
             violations.push(format!(
-                "it was finished at {} while node {} ran the release before",
+                "the upgrade finished at {} while node {} ran the previous release",
                 finished.answered_at, old.node
             ));
         }

@@ -192,7 +192,7 @@ async fn rows(hub: &HubClient, query: &str) -> anyhow::Result<Vec<Value>> {
     let rows = page
         .rows
         .iter()
-        .map(|row| serde_json::from_slice(row).context("a row is no JSON"));
+        .map(|row| serde_json::from_slice(row).context("a row is not JSON"));
     rows.collect()
 }
 

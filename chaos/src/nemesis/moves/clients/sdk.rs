@@ -63,7 +63,7 @@ impl SdkDevice {
         let has_more = async || {
             (self.acked.lock().len() > before)
                 .then_some(())
-                .ok_or("it waits")
+                .ok_or("none yet")
         };
         until(
             "an acknowledgement for the SDK's device",
