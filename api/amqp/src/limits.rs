@@ -20,10 +20,10 @@ pub const MAX_FRAME_SIZE: u32 = 65_536;
 /// harmless.
 pub const MAX_SASL_FRAME_SIZE: u32 = 4_096;
 
-/// Highest channel that we accept: 8,192 sessions. A multiplexing client opens one for each device.
+/// Highest accepted channel number: 8,192 sessions. A multiplexing client opens one for each device.
 pub const CHANNEL_MAX: u16 = 8_191;
 
-/// Highest handle of a link that we accept.
+/// Highest accepted link handle.
 pub const HANDLE_MAX: u32 = 65_535;
 
 /// Maximum length of a link name, in bytes. The name is kept until the host accepts or refuses the link.

@@ -27,8 +27,8 @@ impl ReplyTo {
             session,
             address: properties.and_then(|properties| properties.reply_to.clone()),
             correlation: properties.and_then(|properties| {
-                let given = properties.message_id.clone();
-                given.or_else(|| properties.correlation_id.clone())
+                let message_id = properties.message_id.clone();
+                message_id.or_else(|| properties.correlation_id.clone())
             }),
             request,
         }

@@ -241,7 +241,7 @@ fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
             },
         },
         Ok(_) => Verdict::Failed(failure(
-            "the server releases messages; no queue may be bound to the address".into(),
+            "the server releases messages; check that a queue is bound to the address".into(),
         )),
         Err(error @ SendError::MessageSizeExceeded(_)) => Verdict::Unfit(describe(&error)),
         Err(error) => Verdict::Failed(failure(describe(&error))),

@@ -6,7 +6,8 @@ use std::time::Duration;
 use roost_model::routing::{Failure, FailureKind};
 use tokio::time::{Instant, timeout_at};
 
-/// Shorter than the route worker's timeout, which would discard the verdicts received so far.
+/// The timeout for one batch. It is shorter than the route worker's timeout, which would discard the verdicts received
+/// so far.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The messages of rustls for a server without TLS, and their explanations. They are matched as text, because several

@@ -15,7 +15,7 @@ use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::tls::Tls;
 
-/// The size that InfluxDB's manual recommends.
+/// Maximum number of lines per batch, as recommended by InfluxDB's manual.
 const BATCH_LINES: usize = 5000;
 /// A batch is closed once it reaches this size.
 const BATCH_BYTES: usize = 1 << 20;
@@ -46,7 +46,7 @@ impl Settings {
         if parameter(&url, "precision").is_some_and(|unit| !unit.starts_with('n')) {
             return Err(invalid(
                 "url",
-                "times are written in nanoseconds, so leave precision out",
+                "times are written in nanoseconds, so omit the precision parameter",
             ));
         }
         let measurement = endpoint.measurement.as_deref().unwrap_or("telemetry");

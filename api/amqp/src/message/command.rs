@@ -69,7 +69,7 @@ pub(crate) fn command(
     }
     let id = content.system_property(SystemProperty::MessageId);
     if id.is_some_and(|id| id.chars().count() > MAX_MESSAGE_ID_CHARS) {
-        let reason = format!("message-id has at most {MAX_MESSAGE_ID_CHARS} characters");
+        let reason = format!("message-id must have at most {MAX_MESSAGE_ID_CHARS} characters");
         return Err(invalid(reason));
     }
     let expires_at = content

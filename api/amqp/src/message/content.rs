@@ -16,7 +16,7 @@ pub(crate) enum InvalidContent {
     #[error("the message cannot be read: {0}")]
     Malformed(#[from] DecodeError),
     /// The batch has too many messages.
-    #[error("a batch has at most {0} messages")]
+    #[error("a batch must have at most {0} messages")]
     TooMany(usize),
     /// The body is a list, a map or the like.
     #[error("the body must be data, or a string or binary as amqp-value")]
@@ -28,7 +28,7 @@ pub(crate) enum InvalidContent {
     #[error("the name of a property must be a string")]
     Name,
     /// A timestamp is out of range.
-    #[error("{0} is not a time")]
+    #[error("{0} is not a valid timestamp")]
     Time(&'static str),
 }
 
@@ -97,7 +97,7 @@ fn copy_standard_properties(
     );
     set(
         SystemProperty::UserId,
-        properties.user_id.as_ref().map(binary),
+        properties.user_id.as_ref().map(binary_to_string),
     );
     set(SystemProperty::To, properties.to.clone());
     let symbol = |symbol: &crate::codec::Symbol| symbol.as_str().to_owned();
@@ -113,13 +113,15 @@ fn copy_standard_properties(
     set(
         SystemProperty::AbsoluteExpiryTime,
         expiry
-            .map(|at| time(at.0, "absolute-expiry-time"))
+            .map(|at| format_timestamp(at.0, "absolute-expiry-time"))
             .transpose()?,
     );
     let created = properties.creation_time;
     set(
         SystemProperty::CreationTimeUtc,
-        created.map(|at| time(at.0, "creation-time")).transpose()?,
+        created
+            .map(|at| format_timestamp(at.0, "creation-time"))
+            .transpose()?,
     );
     Ok(())
 }
@@ -171,18 +173,18 @@ pub(super) fn id(id: &MessageId) -> String {
         MessageId::String(text) => text.clone(),
         MessageId::Ulong(number) => number.to_string(),
         MessageId::Uuid(bytes) => Uuid::from_bytes(*bytes).to_string(),
-        MessageId::Binary(bytes) => binary(bytes),
+        MessageId::Binary(bytes) => binary_to_string(bytes),
     }
 }
 
-fn binary(bytes: &Bytes) -> String {
+fn binary_to_string(bytes: &Bytes) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
         Err(_) => STANDARD.encode(bytes),
     }
 }
 
-fn time(milliseconds: i64, name: &'static str) -> Result<String, InvalidContent> {
+fn format_timestamp(milliseconds: i64, name: &'static str) -> Result<String, InvalidContent> {
     let milliseconds = u64::try_from(milliseconds).map_err(|_| InvalidContent::Time(name))?;
     let text = Timestamp(milliseconds).to_iso();
     Timestamp::parse_iso(&text).map_err(|_| InvalidContent::Time(name))?;
@@ -199,8 +201,8 @@ pub(crate) fn text(value: &Value) -> Option<String> {
         Value::Double(number) => number.to_string(),
         Value::Char(single) => single.to_string(),
         Value::Uuid(bytes) => Uuid::from_bytes(*bytes).to_string(),
-        Value::Binary(bytes) => binary(bytes),
-        Value::Timestamp(at) => time(*at, "timestamp").ok()?,
+        Value::Binary(bytes) => binary_to_string(bytes),
+        Value::Timestamp(at) => format_timestamp(*at, "timestamp").ok()?,
         other => other.as_integer()?.to_string(),
     })
 }

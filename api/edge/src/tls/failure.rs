@@ -111,7 +111,7 @@ fn explain_alert(alert: AlertDescription) -> Option<String> {
         }
         AlertDescription::DecryptError => {
             "the client does not trust the CA that signed this node's certificate, but another one of the \
-             same name (alert decrypt_error), such as that of an earlier `roost dev`; give it this one's certificate"
+             same name (alert decrypt_error), such as that of an earlier `roost dev`; give it the current CA's certificate"
         }
         AlertDescription::CertificateExpired => {
             "the client considers this node's certificate expired or not yet valid (alert certificate_expired); check \

@@ -38,7 +38,7 @@ pub(crate) enum InvalidHubCertificate {
     #[error("the key does not belong to the certificate")]
     OtherKey,
     #[error(
-        "the certificate would never be presented: {0} is an address of the nodes, and keeps their certificate"
+        "the certificate would never be presented: {0} is a node address, which uses the node's certificate"
     )]
     SharedHost(HubName),
     #[error(

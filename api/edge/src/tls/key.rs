@@ -69,7 +69,7 @@ pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidK
         if contains(bytes.get(..12).unwrap_or(bytes), &[2, 1, 3, 0x30]) {
             return Err(InvalidKey::KeyStore);
         }
-        return PrivateKeyDer::try_from(bytes.to_vec()).map_err(|_| not_a_key(bytes));
+        return PrivateKeyDer::try_from(bytes.to_vec()).map_err(|_| classify_invalid_der(bytes));
     }
     let text = text::decode(bytes)?;
     // `Proc-Type: 4,ENCRYPTED` is the older form.
@@ -91,7 +91,7 @@ pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidK
 }
 
 /// Classifies DER that could not be parsed as a key.
-fn not_a_key(der: &[u8]) -> InvalidKey {
+fn classify_invalid_der(der: &[u8]) -> InvalidKey {
     if CertificateFacts::read(der).is_ok() {
         InvalidKey::Certificate
     } else if ENCRYPTIONS.iter().any(|name| contains(der, name)) {

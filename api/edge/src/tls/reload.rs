@@ -23,17 +23,17 @@ use crate::metrics;
 pub struct ServerTls {
     files: TlsSettings,
     config: Arc<ServerConfig>,
-    current: Arc<Current>,
+    current: Arc<CertificateResolver>,
 }
 
 #[derive(Debug)]
-struct Current {
-    node: ArcSwap<Presented>,
+struct CertificateResolver {
+    node: ArcSwap<NodeCertificates>,
     hubs: ArcSwap<HubIdentities>,
 }
 
 #[derive(Debug)]
-struct Presented {
+struct NodeCertificates {
     /// The node's certificates. Never empty.
     identities: Vec<Identity>,
     /// The files' modification times just before they were read.
@@ -44,14 +44,14 @@ struct Presented {
 
 impl ServerTls {
     pub(super) fn load(files: TlsSettings) -> Result<ServerTls, TlsError> {
-        let presented = Presented::read(&files)?;
+        let presented = NodeCertificates::read(&files)?;
         presented.report("serving with the certificate");
         let path = files.certificate.clone();
-        let current = Arc::new(Current {
+        let current = Arc::new(CertificateResolver {
             node: ArcSwap::from_pointee(presented),
             hubs: ArcSwap::default(),
         });
-        let resolver: Arc<dyn ResolvesServerCert> = Arc::<Current>::clone(&current);
+        let resolver: Arc<dyn ResolvesServerCert> = Arc::<CertificateResolver>::clone(&current);
         let config = server_config(resolver).map_err(|error| TlsError::Use {
             path,
             reason: error.to_string(),
@@ -73,7 +73,7 @@ impl ServerTls {
     /// # Errors
     /// [`TlsError`], in which case the previous certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let read = Presented::read(&self.files);
+        let read = NodeCertificates::read(&self.files);
         let presented = read.inspect_err(|_| metrics::certificate_reload_failed())?;
         presented.report("serving with the reloaded certificate");
         metrics::certificate_reloaded();
@@ -140,7 +140,7 @@ impl ServerTls {
     }
 }
 
-impl ResolvesServerCert for Current {
+impl ResolvesServerCert for CertificateResolver {
     /// Picks the first certificate that the client supports. If there is none, falls back to the node's first, so that
     /// the handshake fails with the right alert.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
@@ -160,8 +160,8 @@ impl ResolvesServerCert for Current {
     }
 }
 
-impl Presented {
-    fn read(files: &TlsSettings) -> Result<Presented, TlsError> {
+impl NodeCertificates {
+    fn read(files: &TlsSettings) -> Result<NodeCertificates, TlsError> {
         // Take the modification times first, so that a concurrent change triggers another reload.
         let mtimes = modified(files);
         let mut identities = Vec::new();
@@ -170,7 +170,7 @@ impl Presented {
                 identities.push(Identity::read(&files)?);
             }
         }
-        Ok(Presented { identities, mtimes })
+        Ok(NodeCertificates { identities, mtimes })
     }
 
     fn report(&self, message: &str) {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use rustls::server::{ServerSessionMemoryCache, StoresServerSessions};
 
 const MAX_SESSIONS: usize = 10_000;
-/// A session includes the client's certificates, whose size an unauthenticated client controls.
+/// Maximum size of a cached session. A session includes the client's certificates, whose size an unauthenticated client
+/// controls.
 const MAX_SESSION_BYTES: usize = 4096;
 
 /// A session cache that skips oversized sessions. Their clients do a full handshake instead.

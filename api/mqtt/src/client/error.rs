@@ -12,7 +12,7 @@ use super::codec::{DecodeError, EncodeError};
 #[derive(Debug, Error)]
 pub enum ConnectError {
     /// CONNACK with this code, 1 to 5 (MQTT 3.1.1, 3.2.2.3).
-    #[error("the broker refused the connection with code {0} ({text})", text = connack(*.0))]
+    #[error("the broker refused the connection with code {0} ({text})", text = connack_text(*.0))]
     Refused(u8),
     #[error("no connection within {0:?}")]
     Timeout(Duration),
@@ -26,7 +26,7 @@ pub enum ConnectError {
     Encode(#[from] EncodeError),
 }
 
-fn connack(code: u8) -> &'static str {
+fn connack_text(code: u8) -> &'static str {
     match code {
         1 => "unacceptable protocol version",
         2 => "identifier rejected",

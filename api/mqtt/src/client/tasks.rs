@@ -148,7 +148,7 @@ impl<S: AsyncWrite + Send> Writer<S> {
                 WriterStep::Finish => return Ended::Disconnected,
                 WriterStep::Wait => tokio::select! {
                     () = self.link.wait_for_work() => {}
-                    () = idle(self.keep_alive) => {
+                    () = wait_for_keep_alive(self.keep_alive) => {
                         if !self.link.ping() {
                             return Ended::NoPing;
                         }
@@ -164,7 +164,7 @@ impl<S: AsyncWrite + Send> Writer<S> {
     }
 }
 
-async fn idle(keep_alive: Duration) {
+async fn wait_for_keep_alive(keep_alive: Duration) {
     if keep_alive.is_zero() {
         pending::<()>().await;
     }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The size of a protocol header, and of a frame without a body [2.3.1].
 const HEADER_BYTES: usize = 8;
-/// A sending link receives only performatives, which are small.
+/// Maximum size of an incoming frame. A sending link receives only performatives, which are small.
 const MAX_FRAME_BYTES: usize = 64 << 10;
 
 #[derive(Debug, thiserror::Error)]

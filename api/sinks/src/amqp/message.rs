@@ -9,8 +9,8 @@ use roost_model::{HubName, SystemProperty};
 
 use crate::forms::{authentication, global_id, headers};
 
-/// Source: Azure documentation, "Service Bus quotas". Checked here, because a rejection by Service Bus looks like a
-/// transient error.
+/// Maximum size of a property. Source: Azure documentation, "Service Bus quotas". Checked here, because a rejection by
+/// Service Bus looks like a transient error.
 const MAX_PROPERTY_BYTES: usize = 32 << 10;
 const MAX_PROPERTIES_BYTES: usize = 64 << 10;
 

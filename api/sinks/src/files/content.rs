@@ -47,7 +47,7 @@ impl Encoder {
                 }
             }
         }
-        self.count(out)
+        self.update_digest(out)
     }
 
     /// Returns the last bytes of the file.
@@ -56,7 +56,7 @@ impl Encoder {
         if let Some(avro) = &mut self.avro {
             avro.end_block(&mut out);
         }
-        self.count(out)
+        self.update_digest(out)
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -70,7 +70,7 @@ impl Encoder {
         }
     }
 
-    fn count(&mut self, out: Vec<u8>) -> Vec<u8> {
+    fn update_digest(&mut self, out: Vec<u8>) -> Vec<u8> {
         self.digest.update(&out);
         self.bytes += out.len() as u64;
         out

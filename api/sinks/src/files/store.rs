@@ -95,10 +95,13 @@ impl Location {
             .filter(|part| !part.is_empty())
             .collect();
         let store = match url.scheme() {
-            "s3" => remote(host, s3(endpoint, validate_name("bucket in url", host)?)?)?,
+            "s3" => remote(
+                host,
+                s3_builder(endpoint, validate_name("bucket in url", host)?)?,
+            )?,
             "gs" => remote(
                 host,
-                google(endpoint, validate_name("bucket in url", host)?)?,
+                google_builder(endpoint, validate_name("bucket in url", host)?)?,
             )?,
             "hub" => {
                 folders.insert(0, host);
@@ -136,17 +139,17 @@ impl Remote {
                 .with_http_connector(client)
                 .with_retry(no_retries)
                 .build()
-                .map(shared),
+                .map(into_shared),
             Builder::Google(store) => store
                 .with_http_connector(client)
                 .with_retry(no_retries)
                 .build()
-                .map(shared),
+                .map(into_shared),
             Builder::Azure(store) => store
                 .with_http_connector(client)
                 .with_retry(no_retries)
                 .build()
-                .map(shared),
+                .map(into_shared),
         };
         Ok(OpenStore {
             objects: opened.map_err(failure)?,
@@ -164,11 +167,11 @@ impl OpenStore {
     }
 }
 
-fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
+fn into_shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
     Arc::new(store)
 }
 
-fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
+fn s3_builder(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
     let (Some(key_id), Some(key)) = (&endpoint.username, &endpoint.password) else {
         return Err(InvalidSetting::Needs(
             "s3://",
@@ -201,7 +204,7 @@ fn s3(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSettin
     Ok((service, Builder::S3(Box::new(builder))))
 }
 
-fn google(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
+fn google_builder(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
     let key = endpoint.credentials.as_ref().map(|key| key.expose());
     let has_private_key = |key: &&str| {
         serde_json::from_str::<serde_json::Value>(key)
@@ -309,7 +312,7 @@ mod tests {
     fn only_amazon_gets_the_checksum_that_object_lock_demands() {
         let has_checksum = |service: Option<&str>| {
             let fields = json!({"serviceUrl": service, "username": "u", "password": "p"});
-            let Ok((_, Builder::S3(builder))) = s3(&endpoint(fields), "b") else {
+            let Ok((_, Builder::S3(builder))) = s3_builder(&endpoint(fields), "b") else {
                 panic!("the settings are refused");
             };
             builder

@@ -83,7 +83,9 @@ impl Connection {
         let total: usize = events.iter().map(Event::size).sum();
         if events.len() > 1 && total > limits.max_batch_bytes {
             let limit = limits.max_batch_bytes;
-            return Err(too_large(format!("a batch has at most {limit} bytes")));
+            return Err(too_large(format!(
+                "a batch must have at most {limit} bytes"
+            )));
         }
         Ok(())
     }

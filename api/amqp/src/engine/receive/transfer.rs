@@ -150,7 +150,7 @@ fn start_delivery(
         return Err(Fault::link(handle, condition::INVALID_FIELD, description));
     };
     if tag.len() > limits::MAX_DELIVERY_TAG {
-        let description = "a delivery tag has at most 32 bytes";
+        let description = "a delivery tag must have at most 32 bytes";
         return Err(Fault::link(handle, condition::INVALID_FIELD, description));
     }
     if !receiving.use_credit() {

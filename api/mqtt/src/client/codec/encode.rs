@@ -46,7 +46,7 @@ pub fn connect(
         flags |= 0x40;
         length += 2 + password.len();
     }
-    header(out, 0x10, length)?;
+    put_fixed_header(out, 0x10, length)?;
     text(out, b"MQTT")?;
     out.put_u8(version as u8);
     out.put_u8(flags);
@@ -75,9 +75,9 @@ pub fn publish(
     payload: &[u8],
     id: Option<u16>,
 ) -> Result<(), EncodeError> {
-    check(topic.as_bytes())?;
+    checked_length(topic.as_bytes())?;
     let id_length = if id.is_some() { 2 } else { 0 };
-    header(
+    put_fixed_header(
         out,
         0x30 | u8::from(id.is_some()) << 1,
         2 + topic.len() + id_length + version.no_properties().len() + payload.len(),
@@ -104,12 +104,12 @@ pub(in crate::client) fn subscribe(
 ) -> Result<(), EncodeError> {
     filters
         .iter()
-        .try_for_each(|(filter, _)| check(filter.as_bytes()).map(drop))?;
+        .try_for_each(|(filter, _)| checked_length(filter.as_bytes()).map(drop))?;
     let length = filters
         .iter()
         .map(|(filter, _)| 3 + filter.len())
         .sum::<usize>();
-    header(out, 0x82, 2 + length)?;
+    put_fixed_header(out, 0x82, 2 + length)?;
     out.put_u16(id);
     for (filter, qos) in filters {
         text(out, filter.as_bytes())?;
@@ -126,9 +126,9 @@ pub(in crate::client) fn unsubscribe(
 ) -> Result<(), EncodeError> {
     filters
         .iter()
-        .try_for_each(|filter| check(filter.as_bytes()).map(drop))?;
+        .try_for_each(|filter| checked_length(filter.as_bytes()).map(drop))?;
     let length = filters.iter().map(|filter| 2 + filter.len()).sum::<usize>();
-    header(out, 0xA2, 2 + length)?;
+    put_fixed_header(out, 0xA2, 2 + length)?;
     out.put_u16(id);
     filters
         .iter()
@@ -143,7 +143,7 @@ pub(in crate::client) fn disconnect(out: &mut BytesMut) {
     out.put_slice(&[0xE0, 0]);
 }
 
-fn header(out: &mut BytesMut, first: u8, remaining: usize) -> Result<(), EncodeError> {
+fn put_fixed_header(out: &mut BytesMut, first: u8, remaining: usize) -> Result<(), EncodeError> {
     if remaining > MAX_REMAINING {
         return Err(EncodeError::PacketTooLong);
     }
@@ -160,12 +160,12 @@ fn header(out: &mut BytesMut, first: u8, remaining: usize) -> Result<(), EncodeE
     }
 }
 
-fn check(text: &[u8]) -> Result<u16, EncodeError> {
+fn checked_length(text: &[u8]) -> Result<u16, EncodeError> {
     u16::try_from(text.len()).map_err(|_| EncodeError::TextTooLong)
 }
 
 fn text(out: &mut BytesMut, text: &[u8]) -> Result<(), EncodeError> {
-    out.put_u16(check(text)?);
+    out.put_u16(checked_length(text)?);
     out.put_slice(text);
     Ok(())
 }
