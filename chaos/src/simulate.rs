@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     match (arguments.seed, &arguments.seeds, arguments.minutes) {
-        (Some(seed), _, _) => one(seed, arguments),
+        (Some(seed), _, _) => run_seed(seed, arguments),
         (None, Some(seeds), _) => many::run(seeds.clone(), None, arguments),
         (None, None, minutes) => {
             let time = Duration::from_secs(60 * minutes.unwrap_or(1));
@@ -61,7 +61,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn one(seed: u64, arguments: &Arguments) -> anyhow::Result<ExitCode> {
+fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<ExitCode> {
     if arguments.replay {
         tracing_subscriber::fmt()
             .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
@@ -129,6 +129,6 @@ fn bug(name: &str) -> Result<SeededBug, String> {
     let mut bugs = SeededBug::ALL.into_iter();
     bugs.find(|bug| bug.name() == name).ok_or_else(|| {
         let names = SeededBug::ALL.map(SeededBug::name);
-        format!("there are {}", names.join(", "))
+        format!("expected one of {}", names.join(", "))
     })
 }

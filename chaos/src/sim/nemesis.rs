@@ -204,9 +204,9 @@ impl Nemesis {
                 ahead,
             });
         }
-        let may_be = world.conditions.clocks_together
+        let is_allowed = world.conditions.clocks_together
             || world.timekeeping.all_correct_except(node, world.time.now());
-        may_be.then_some(Fault::WrongClock { node, ahead })
+        is_allowed.then_some(Fault::WrongClock { node, ahead })
     }
 
     /// A node that leads some partition, as it sees it itself.

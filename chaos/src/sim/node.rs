@@ -204,7 +204,7 @@ impl SimNode {
             cache_bytes: CACHE_BYTES,
         };
         let (storage, drive) = Storage::open_driven(&config, self.id)
-            .with_context(|| format!("node {} does not open its databases", self.id))?;
+            .with_context(|| format!("node {} cannot open its databases", self.id))?;
         self.disk.mount(&drive, &config.dir.join("log"))?;
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -404,7 +404,7 @@ impl SimNode {
     pub(super) fn take_image(&self) -> anyhow::Result<()> {
         let storage = self
             .storage()
-            .context("only a running node's disk is imaged")?;
+            .context("cannot image the disk of a stopped node")?;
         Ok(storage.copy_files(&self.folder.join(IMAGE))?)
     }
 

@@ -27,9 +27,9 @@ pub(super) fn join(at: &SimNode, new: NodeId) {
     };
     let cluster = services.system.cluster().clone();
     let address = plan::address(new.get()).to_string();
-    let enter = MetaCommand::Join { node: new, address };
+    let command = MetaCommand::Join { node: new, address };
     // A command that is repeated is refused, which is as good as done.
-    at.spawn(async move { while cluster.propose_meta(enter.clone()).await.is_err() {} });
+    at.spawn(async move { while cluster.propose_meta(command.clone()).await.is_err() {} });
 }
 
 /// Removes a node as soon as there are enough others, and they can do without it.
@@ -39,16 +39,16 @@ pub(super) fn leave(at: &SimNode, old: NodeId) {
     };
     let cluster = services.system.cluster().clone();
     at.spawn(async move {
-        let may_go =
+        let can_remove =
             |meta: &Arc<MetaState>| meta.retired.contains(&old) || meta.nodes.len() as u64 > NODES;
         // The wait fails only when the node stops, which also ends this task.
-        let _ = cluster.meta().wait_for(may_go).await;
+        let _ = cluster.meta().wait_for(can_remove).await;
         tokio::time::sleep(OVERLAP).await;
-        let gone = RemovalError::Rejected(MetaRejection::UnknownNode(old));
+        let already_removed = RemovalError::Rejected(MetaRejection::UnknownNode(old));
         loop {
             match cluster.remove_node(old).await {
                 Ok(()) => return,
-                Err(error) if error == gone => return,
+                Err(error) if error == already_removed => return,
                 Err(_) => {}
             }
         }

@@ -85,7 +85,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     let has_left = world.run_until(STEP_TIMEOUT, |world| {
         // An isolated node cannot detect the divergence until it reaches the others.
         if !is_isolated && violations.is_empty() {
-            violations.extend(serves(world, intact, &forgotten).map(|partition| {
+            violations.extend(served_divergent_partition(world, intact, &forgotten).map(|partition| {
                 format!(
                     "node {intact} serves a history of partition {partition} that the majority contradicts"
                 )
@@ -117,7 +117,7 @@ fn node(world: &mut World, id: NodeId) -> anyhow::Result<&mut SimNode> {
 /// A partition of the first hub in which a node has applied some of `written`, and which it leads or would show to
 /// readers. A replica that crashed before it stored that those entries are committed has not applied them: it serves
 /// what both histories share.
-fn serves(
+fn served_divergent_partition(
     world: &World,
     id: NodeId,
     written: &BTreeMap<PartitionId, Written>,
@@ -223,13 +223,19 @@ mod tests {
         advance_time(&mut world, 1_000);
         // To the check, these nodes look like ones that ignored a rollback of the entries.
         for node in nodes {
-            assert!(serves(&world, node, &written).is_some(), "node {node}");
+            assert!(
+                served_divergent_partition(&world, node, &written).is_some(),
+                "node {node}"
+            );
         }
 
         for entries in written.values_mut() {
             entries.first.index += 1_000;
             entries.last.index += 1_000;
         }
-        assert_eq!(nodes.map(|node| serves(&world, node, &written)), [None; 3]);
+        assert_eq!(
+            nodes.map(|node| served_divergent_partition(&world, node, &written)),
+            [None; 3]
+        );
     }
 }

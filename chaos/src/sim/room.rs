@@ -51,7 +51,7 @@ impl Room {
 impl Drop for Room {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!(%error, "the folder of a simulation is left behind");
+            tracing::warn!(%error, "cannot remove the simulation's folder");
         }
     }
 }

@@ -69,12 +69,12 @@ impl UncertainPeriods {
     /// Returns whether any period overlaps `from..=to`.
     pub(super) fn overlaps(&self, from: u64, to: u64) -> bool {
         let mut uncertain_periods = self.0.iter();
-        uncertain_periods.any(|doubt| doubt.start <= to && from <= doubt.end)
+        uncertain_periods.any(|period| period.start <= to && from <= period.end)
     }
 
     /// Returns the period that is still open.
     fn open(&mut self) -> Option<&mut Range<u64>> {
-        self.0.last_mut().filter(|doubt| doubt.end == u64::MAX)
+        self.0.last_mut().filter(|period| period.end == u64::MAX)
     }
 }
 
@@ -100,17 +100,17 @@ impl Timekeeping {
         let mut off = ahead;
         off.retain(|(node, ahead)| world.nodes[node].is_awake() && !is_within(TOLERANCE, *ahead));
         if !off.is_empty() {
-            return self.doubt(world, &off);
+            return self.record_errors(world, &off);
         }
         self.is_reported = false;
         self.last_correct_at = now;
-        if let Some(doubt) = self.uncertain_periods.open() {
-            doubt.end = now;
+        if let Some(period) = self.uncertain_periods.open() {
+            period.end = now;
         }
     }
 
     /// Handles nodes whose time is wrong: records a violation unless the error is permitted.
-    fn doubt(&mut self, world: &WorldView<'_>, off: &[(NodeId, i64)]) {
+    fn record_errors(&mut self, world: &WorldView<'_>, off: &[(NodeId, i64)]) {
         let exemption = self.exemption;
         let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
         self.largest_error = errors.fold(self.largest_error, u64::max);
@@ -185,7 +185,7 @@ impl Timekeeping {
     }
 }
 
-// === impl Excuse ===
+// === impl Exemption ===
 
 impl Exemption {
     fn why(self) -> &'static str {

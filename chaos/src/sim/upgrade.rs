@@ -5,9 +5,9 @@ use roost_model::Level;
 use super::random::Random;
 
 /// Percent of the restarts of an old node that upgrade it.
-const FORWARD: u64 = 60;
+const UPGRADE_PERCENT: u64 = 60;
 /// Percent of the restarts of an upgraded node that roll it back.
-const BACK: u64 = 20;
+const ROLLBACK_PERCENT: u64 = 20;
 
 /// Draws the release of each node's next process.
 #[derive(Debug)]
@@ -69,9 +69,9 @@ impl Upgrade {
             return Level::NEWEST;
         }
         let (chance, other) = if before == self.old {
-            (FORWARD, Level::NEWEST)
+            (UPGRADE_PERCENT, Level::NEWEST)
         } else {
-            (BACK, self.old)
+            (ROLLBACK_PERCENT, self.old)
         };
         if self.has_begun && self.random.chance(chance) {
             other

@@ -327,7 +327,7 @@ impl Drop for World {
         // Processes first: they have files open.
         self.nodes.clear();
         if let Err(error) = fs::remove_dir_all(&self.folder) {
-            tracing::warn!(%error, "the folder of a simulated world is left behind");
+            tracing::warn!(%error, "cannot remove the simulated world's folder");
         }
     }
 }

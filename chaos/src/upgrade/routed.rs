@@ -138,7 +138,7 @@ impl RoutedHub {
 
     async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
         let before = until("the endpoints' health", WAIT_TIMEOUT, || self.progress()).await?;
-        until("endpoints that catch up", WAIT_TIMEOUT, async || {
+        until("endpoints to catch up", WAIT_TIMEOUT, async || {
             let now = self.progress().await?;
             let mut both = now.iter().zip(&before);
             let has_caught_up = both.all(|((now, _), (then, backlog))| *now >= then + backlog);
@@ -177,7 +177,10 @@ impl RoutedHub {
 fn with_json_body(arrival: Arrival) -> anyhow::Result<Arrival> {
     let encoded: String = serde_json::from_str(&arrival.body)?;
     let text = String::from_utf8(STANDARD.decode(encoded)?)?;
-    let (number, connection) = text.trim_end().split_once(' ').context("no two numbers")?;
+    let (number, connection) = text
+        .trim_end()
+        .split_once(' ')
+        .context("expected two numbers")?;
     let body = audit::body(number.parse()?, connection.parse()?);
     Ok(Arrival { body, ..arrival })
 }

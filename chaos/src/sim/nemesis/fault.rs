@@ -70,9 +70,9 @@ impl Fault {
                 world.join()?;
             }
             Fault::BreakLink { from, to } => world.network.reset_connection(from, to),
-            Fault::Restart { node } => at(world, node, SimNode::stop),
+            Fault::Restart { node } => with_node(world, node, SimNode::stop),
             Fault::FailDisk { node, database } => {
-                at(world, node, |node| node.disk().fail(database));
+                with_node(world, node, |node| node.disk().fail(database));
             }
             Fault::Pause { .. }
             | Fault::Isolate { .. }
@@ -135,34 +135,36 @@ impl Fault {
     }
 
     /// Enables or disables a lasting fault. A no-op for instantaneous ones.
-    fn set(self, world: &mut World, holds: bool) {
+    fn set(self, world: &mut World, is_active: bool) {
         match self {
             Fault::Isolate { node } => {
                 for other in world.nodes.keys().filter(|other| **other != node) {
-                    world.network.block(node, *other, holds);
-                    world.network.block(*other, node, holds);
+                    world.network.block(node, *other, is_active);
+                    world.network.block(*other, node, is_active);
                 }
             }
             Fault::Pause { node, pause } => {
-                at(world, node, |node| node.hold(holds.then_some(pause)));
+                with_node(world, node, |node| node.hold(is_active.then_some(pause)));
             }
-            Fault::OneWay { from, to } => world.network.block(from, to, holds),
+            Fault::OneWay { from, to } => world.network.block(from, to, is_active),
             Fault::SlowPath { from, to, longest } => {
-                let longest = holds.then_some(longest);
+                let longest = is_active.then_some(longest);
                 world.network.slow_down(from, to, longest);
             }
             Fault::SlowDisk { node, longest } => {
-                let longest = holds.then_some(longest);
-                at(world, node, |node| node.disk().slow_down(longest));
+                let longest = is_active.then_some(longest);
+                with_node(world, node, |node| node.disk().slow_down(longest));
             }
-            Fault::HungDisk { node } => at(world, node, |node| node.disk().freeze(holds)),
-            Fault::FullDisk { node } => at(world, node, |node| node.disk().fill(holds)),
+            Fault::HungDisk { node } => {
+                with_node(world, node, |node| node.disk().freeze(is_active))
+            }
+            Fault::FullDisk { node } => with_node(world, node, |node| node.disk().fill(is_active)),
             Fault::WrongClock { node, ahead } => {
-                let ahead = if holds { ahead } else { 0 };
-                at(world, node, |node| node.clock().set_ahead(ahead));
+                let ahead = if is_active { ahead } else { 0 };
+                with_node(world, node, |node| node.clock().set_ahead(ahead));
             }
             Fault::WrongClocks { spared, ahead } => {
-                let ahead = if holds { ahead } else { 0 };
+                let ahead = if is_active { ahead } else { 0 };
                 let wrong = world.nodes.values().filter(|node| node.id() != spared);
                 wrong.for_each(|node| node.clock().set_ahead(ahead));
             }
@@ -171,7 +173,7 @@ impl Fault {
     }
 }
 
-fn at(world: &mut World, node: NodeId, act: impl FnOnce(&mut SimNode)) {
+fn with_node(world: &mut World, node: NodeId, act: impl FnOnce(&mut SimNode)) {
     if let Some(node) = world.nodes.get_mut(&node) {
         act(node);
     }

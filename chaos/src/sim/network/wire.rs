@@ -107,7 +107,7 @@ impl Wire {
                 direction.scheduled.push_back((due.max(last), segment));
             }
             if !direction.silent && !paths.are_blocked(from, to) {
-                direction.land(now);
+                direction.deliver_due(now);
             }
         }
     }
@@ -116,17 +116,17 @@ impl Wire {
 // === impl Direction ===
 
 impl Direction {
-    fn land(&mut self, now: u64) {
-        let mut landed = false;
+    fn deliver_due(&mut self, now: u64) {
+        let mut has_delivered = false;
         while self.scheduled.front().is_some_and(|(due, _)| *due <= now) {
-            landed = true;
+            has_delivered = true;
             match self.scheduled.pop_front() {
                 Some((_, Segment::Bytes(bytes))) => self.arrived.push_back(bytes),
                 Some((_, Segment::End)) => self.ended = true,
                 None => {}
             }
         }
-        if landed && let Some(reader) = self.reader.take() {
+        if has_delivered && let Some(reader) = self.reader.take() {
             reader.wake();
         }
     }

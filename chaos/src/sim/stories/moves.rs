@@ -32,7 +32,7 @@ fn begin_move(world: &World, to: [u64; 3]) {
 }
 
 /// Waits until the hub and its address are on these nodes, and nothing of it is on the others.
-fn assert_arrives(world: &mut World, home: [u64; 3]) {
+fn assert_moved_to(world: &mut World, home: [u64; 3]) {
     let has_rows = |node: &SimNode| {
         invariant::leftovers(node, FIRST_UNIT)
             .iter()
@@ -46,13 +46,13 @@ fn assert_arrives(world: &mut World, home: [u64; 3]) {
             .map(|node| node.id().get())
             .collect()
     };
-    let has_arrived = |world: &mut World| {
+    let is_moved = |world: &mut World| {
         world.time.now().is_multiple_of(100)
             && world.is_move_complete()
             && holders(world) == home.into()
     };
     assert!(
-        world.run_until(LIMIT, has_arrived).unwrap(),
+        world.run_until(LIMIT, is_moved).unwrap(),
         "{:?}",
         holders(world)
     );
@@ -71,7 +71,7 @@ fn at_home(name: &str) -> (World, SimHubs) {
     })
     .unwrap();
     begin_move(&world, OLD);
-    assert_arrives(&mut world, OLD);
+    assert_moved_to(&mut world, OLD);
     hubs.follow(&world);
     (world, hubs)
 }
@@ -108,7 +108,7 @@ fn a_move_outlives_the_death_of_a_node_in_each_phase() {
         start_daemons(&world);
         hubs.follow(&world);
     }
-    assert_arrives(&mut world, NEW);
+    assert_moved_to(&mut world, NEW);
     assert_all_promises_hold(&mut world, &mut hubs);
 }
 
@@ -136,7 +136,7 @@ fn an_aborted_move_leaves_nothing_at_the_new_nodes() {
     })
     .unwrap();
     world.start(NodeId(6)).unwrap();
-    assert_arrives(&mut world, OLD);
+    assert_moved_to(&mut world, OLD);
     assert_all_promises_hold(&mut world, &mut hubs);
 }
 
@@ -224,12 +224,12 @@ fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
     drop(state);
     world.crash(node, Loss::Nothing).unwrap();
     world.start(node).unwrap();
-    let gives_up = |world: &mut World| {
+    let has_failed = |world: &mut World| {
         world.nodes[&node]
             .exit_reason()
             .is_some_and(|why| why.contains("cannot open"))
     };
-    assert!(world.run_until(LIMIT, gives_up).unwrap());
+    assert!(world.run_until(LIMIT, has_failed).unwrap());
     let kept = invariant::leftovers(&world.nodes[&node], FIRST_UNIT);
     assert!(
         kept.iter().any(|kept| kept == "rows in table identity"),
@@ -252,12 +252,12 @@ fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
     });
     // The node is admitted but never starts, so the voters do not change.
     operator::join(&world.nodes[&NodeId(1)], NodeId(4));
-    let is_to_go = |world: &mut World| {
+    let is_unplaced = |world: &mut World| {
         !meta(world, 1)
             .replicas(hub, PartitionId(0))
             .contains(&NodeId(2))
     };
-    assert!(world.run_until(LIMIT, is_to_go).unwrap());
+    assert!(world.run_until(LIMIT, is_unplaced).unwrap());
     world.crash(NodeId(3), Loss::Nothing).unwrap();
     world.start(NodeId(2)).unwrap();
     let has_log = |world: &mut World| {

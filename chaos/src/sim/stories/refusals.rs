@@ -19,11 +19,11 @@ fn an_isolated_node_refuses_unknown_devices_with_a_transient_error() {
     assert!(world.run_until(LIMIT, is_led).unwrap());
 
     let mut names = (0..).map(|number| format!("late-{number}"));
-    let is_there = |name: &String| {
+    let is_in_partition = |name: &String| {
         let id = DeviceId::parse(name).unwrap();
         partition_of(&id, PARTITIONS) == partition
     };
-    let name = names.find(is_there).unwrap();
+    let name = names.find(is_in_partition).unwrap();
     let late = Identity::device(DeviceId::parse(&name).unwrap());
     let number = workload.devices();
     let node = &world.nodes[&edge];

@@ -22,7 +22,7 @@ const DEVICES: [(&str, &[u8], Timestamp); 2] = [
     ),
 ];
 
-/// Connects both again and again.
+/// Connects both devices repeatedly.
 pub(super) async fn run(mut client: Client) {
     let hub = client.services.system.hub();
     while !client.is_stopping() {
@@ -45,7 +45,7 @@ async fn register(
 ) -> anyhow::Result<(Identity, Credential)> {
     let identity = Identity::device(DeviceId::parse(name)?);
     let chain = certificates_from(pem)?;
-    let [sha1, _] = thumbprints(chain.first().context("a certificate")?);
+    let [sha1, _] = thumbprints(chain.first().context("the chain is empty")?);
     let expected = Thumbprints::parse(Some(&sha1), None)?;
     if hub.identity(&identity).await.is_err() {
         let draft = IdentityDraft {

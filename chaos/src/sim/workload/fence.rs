@@ -11,7 +11,7 @@ use crate::sim::history::{Call, Outcome, Value};
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         client.idle(1_000).await;
-        let Some((partition, term)) = led(&mut client) else {
+        let Some((partition, term)) = pick_led_partition(&mut client) else {
             continue;
         };
         let open = client.begin(Call::Propose {
@@ -30,7 +30,7 @@ pub(super) async fn run(mut client: Client) {
 }
 
 /// Picks a partition, and returns it with its term if this node leads it.
-fn led(client: &mut Client) -> Option<(PartitionHandle, u64)> {
+fn pick_led_partition(client: &mut Client) -> Option<(PartitionHandle, u64)> {
     let partitions = client.services.system.hub().partition_count();
     let number = client
         .random

@@ -17,7 +17,7 @@ use crate::sim::world::World;
 pub(in crate::sim) struct Probes {
     shared: Arc<Shared>,
     /// The processes with a started probe: a node that restarts is probed again.
-    begun: BTreeMap<NodeId, Incarnation>,
+    started: BTreeMap<NodeId, Incarnation>,
     /// The step that each unfinished node is at.
     missing: Arc<Mutex<BTreeMap<NodeId, String>>>,
 }
@@ -28,7 +28,7 @@ impl Probes {
     pub(super) fn new(shared: Arc<Shared>) -> Probes {
         Probes {
             shared,
-            begun: BTreeMap::new(),
+            started: BTreeMap::new(),
             missing: Arc::default(),
         }
     }
@@ -36,19 +36,19 @@ impl Probes {
     /// Starts probes on newly started nodes, and returns whether all probes have succeeded.
     pub(in crate::sim) fn have_succeeded(&mut self, world: &World) -> bool {
         // A node that was removed needs no probe.
-        let there = |node: &NodeId| world.nodes.contains_key(node);
-        self.missing.lock().retain(|node, _| there(node));
+        let is_member = |node: &NodeId| world.nodes.contains_key(node);
+        self.missing.lock().retain(|node, _| is_member(node));
         for node in world.nodes.values() {
             let services = node.services_of(self.shared.hub);
             let services = services.as_ref();
             let incarnation = services.map(|services| services.system.cluster().incarnation());
-            if incarnation.is_some() && self.begun.get(&node.id()).copied() == incarnation {
+            if incarnation.is_some() && self.started.get(&node.id()).copied() == incarnation {
                 continue;
             }
             let to_do = "to start".to_owned();
             self.missing.lock().insert(node.id(), to_do);
             if let (Some(services), Some(incarnation)) = (services, incarnation) {
-                self.begun.insert(node.id(), incarnation);
+                self.started.insert(node.id(), incarnation);
                 let client = Client::new(services.clone(), Arc::clone(&self.shared));
                 node.spawn(probe_devices(client, Arc::clone(&self.missing)));
             }

@@ -5,7 +5,7 @@ use crate::sim::endpoint::{Behaviour, SimEndpoint, save_routing};
 
 /// The longest time between two changes by one client, in milliseconds.
 const LONGEST_INTERVAL: u64 = 4_000;
-/// Percent of the changes that come with a save of a routing that is there.
+/// The percentage of behaviour changes that also save the existing routing again.
 const SAVE_AGAIN: u64 = 10;
 
 pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
