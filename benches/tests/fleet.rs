@@ -34,7 +34,7 @@ fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
     for goal in [
         "all are back",
         "bystanders thrown out",
-        "without an answer",
+        "still unacknowledged",
         "messages stored",
     ] {
         let is_met = |line: &str| line.starts_with("met") && line.contains(goal);
