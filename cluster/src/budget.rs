@@ -96,7 +96,7 @@ impl BackgroundBudget {
         if self.share() == FULL_SHARE {
             limit
         } else {
-            limit.div_ceil(roost_model::experiment!("DIVISOR", BATCH_DIVISOR as u64) as usize)
+            limit.div_ceil(BATCH_DIVISOR)
         }
     }
 
@@ -175,9 +175,7 @@ impl BackgroundBudget {
         let now = Instant::now();
         let started = now.checked_sub(cost).unwrap_or(now);
         let from = state.due.map_or(started, |due| due.max(started));
-        let due = (from
-            + cost * roost_model::experiment!("SERIAL", SERIAL_SHARE as u64) as u32 / share)
-            .min(now + MAX_DELAY);
+        let due = (from + cost * SERIAL_SHARE / share).min(now + MAX_DELAY);
         state.due = Some(due);
         (due > now).then_some(due)
     }

@@ -72,8 +72,7 @@ impl Context {
         if let Some(windows) = self.admission.windows.get(&partition) {
             return windows.clone();
         }
-        let hub_window = roost_model::experiment!("CONNECT_WINDOW", HUB_WINDOW as u64) as usize;
-        let size = (hub_window / usize::from(self.partition_count().max(1))).max(MIN_WINDOW);
+        let size = (HUB_WINDOW / usize::from(self.partition_count().max(1))).max(MIN_WINDOW);
         let window = |size| Arc::new(Semaphore::new(size));
         let windows = self.admission.windows.entry(partition).or_insert(Windows {
             attached: window(ATTACHED_FACTOR * size),

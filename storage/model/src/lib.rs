@@ -137,6 +137,3 @@ pub use x509::{
     AuthorityGrant, CertificateAuthority, CertificateChain, CertificateError, CertificateFacts,
     RevocationList, TrustStore,
 };
-
-#[doc(hidden)]
-pub mod experiment;

@@ -41,7 +41,7 @@ pub(super) async fn detach_if_lost(
         };
         if batch.len() == BATCH {
             sleep((SLEEP_FACTOR * started_at.elapsed()).min(RETRY_BACKOFF)).await;
-            for _ in 0..roost_model::experiment!("CLEANUP_DELAYS", MAX_BUSY_DELAYS).max(1) {
+            for _ in 0..MAX_BUSY_DELAYS {
                 if leadership.context.admission.waiting.count() == 0 {
                     break;
                 }
