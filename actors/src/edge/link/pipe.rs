@@ -46,7 +46,7 @@ impl Pipe {
         partition: PartitionId,
         leader: NodeId,
     ) -> Option<Pipe> {
-        if leader == context.cluster.node() {
+        if leader == context.cluster.me() {
             let (replica, term) = context.leader_replica(partition)?;
             let role = replica.role();
             let local = Local {
