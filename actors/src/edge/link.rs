@@ -11,7 +11,7 @@
 //! devices' sockets stay open.
 //!
 //! [`LinkMachine`] holds the rules as a pure state machine. The task in this file performs its actions. It exchanges
-//! frames on the consensus runtime, and does everything that reads the session table on the runtime of the actors.
+//! frames on the consensus runtime, and does everything that reads the session table on the actor runtime.
 
 mod confirm;
 mod frames;

@@ -1,4 +1,4 @@
-//! Runs queries over the events of devices at this node's replica.
+//! Runs device history queries on this node's replica.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -51,6 +51,7 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
 
 /// Returns a reader of this node's replica, once it has applied all events that the query covers.
 async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reader> {
+    // A lenient query also accepts a replica that has no contact with a leader.
     let fitness = if request.lenient {
         Fitness::Whole
     } else {

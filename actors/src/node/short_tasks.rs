@@ -14,7 +14,7 @@ use roost_cluster::Handoff;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// The limit on unfinished tasks. Further ones run on the runtime of the actors.
+/// The limit on unfinished tasks. Further ones run on the actor runtime.
 const MAX_SHORT_TASKS: usize = 512;
 
 type Task = BoxFuture<'static, ()>;

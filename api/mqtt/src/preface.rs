@@ -1,5 +1,5 @@
-//! Reads the bytes before MQTT: the preface of a tunnelled connection, or those of a client or load balancer before
-//! TLS begins.
+//! Inspects the start of a connection: the preface of a tunnelled connection, a load balancer's PROXY header, or a
+//! client's first bytes.
 
 use std::convert::Infallible;
 use std::io::ErrorKind;

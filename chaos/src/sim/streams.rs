@@ -8,10 +8,10 @@ use roost_model::{MessageSource, NodeId, PartitionId, SequenceNumber, Timestamp,
 use super::event::StoredEvent;
 use super::node::SimNode;
 
-/// Events that are read at once.
+/// The maximum number of events per read.
 const READ_BATCH: usize = 10_000;
 
-/// Everything that was ever stored.
+/// The event streams of all partitions, including expired events.
 #[derive(Debug, Default)]
 pub(super) struct Streams(BTreeMap<(UnitId, PartitionId), Stream>);
 
@@ -23,9 +23,9 @@ struct Stream {
     next: SequenceNumber,
     /// Telemetry only.
     events: Vec<StoredEvent>,
-    /// How many of them are gone.
-    gone: usize,
-    /// The date of the last event of any kind.
+    /// The number of leading `events` that have expired.
+    expired: usize,
+    /// The enqueue time of the last event of any kind.
     last_enqueued_at: Timestamp,
     violations: Vec<String>,
 }
@@ -54,13 +54,13 @@ impl Streams {
         Ok(())
     }
 
-    /// All telemetry that was seen in a hub, kept or not.
+    /// Returns all telemetry observed in a hub, including expired events.
     pub(super) fn events(&self, hub: UnitId) -> impl Iterator<Item = &StoredEvent> {
-        let streams = self.0.iter().filter(move |((of, _), _)| *of == hub);
+        let streams = self.0.iter().filter(move |((id, _), _)| *id == hub);
         streams.flat_map(|(_, stream)| &stream.events)
     }
 
-    /// Events whose dates are before those of earlier ones.
+    /// Returns a description of each event whose enqueue time is earlier than its predecessor's.
     pub(super) fn violations(&self) -> impl Iterator<Item = &String> {
         self.0.values().flat_map(|stream| &stream.violations)
     }
@@ -74,7 +74,7 @@ impl Stream {
             partition,
             next: SequenceNumber(0),
             events: Vec::new(),
-            gone: 0,
+            expired: 0,
             last_enqueued_at: Timestamp::NEVER,
             violations: Vec::new(),
         }
@@ -106,10 +106,10 @@ impl Stream {
                 }
             }
         }
-        let kept = self.events[self.gone..].iter_mut();
+        let kept = self.events[self.expired..].iter_mut();
         for event in kept.take_while(|event| event.place.1 < bounds.begin) {
             event.gone_at = Some(now);
-            self.gone += 1;
+            self.expired += 1;
         }
         Ok(())
     }

@@ -18,9 +18,9 @@ use super::order::Order;
 #[derive(Debug, Clone)]
 pub(super) struct Conflicts {
     own: Arc<Writer>,
-    /// The partition's count of started runners at the last refresh.
+    /// How many job runners the leader had started at the last refresh. The set is stale once that count changes.
     pub(super) revision: Option<u64>,
-    /// The numbers of the jobs that have been compared.
+    /// The jobs already checked for conflicts, by job number.
     compared: BTreeSet<u64>,
     newer: Vec<Arc<Writer>>,
     older: Vec<Arc<Writer>>,
@@ -111,7 +111,7 @@ impl Conflicts {
                     return Ok(Precedence::Superseded(job.id.clone()));
                 }
             } else if record.state == TargetState::Pending && self.is_exclusive_with(job) {
-                is_deferred |= job.is_starting_all(reader)?;
+                is_deferred |= job.may_start_all_targets(reader)?;
             }
         }
         Ok(match partial {
@@ -163,7 +163,7 @@ impl Writer {
     }
 
     /// Returns whether no pause, window or wave holds back the job's pending targets.
-    fn is_starting_all(&self, reader: &Reader) -> Result<bool, PartitionError> {
+    fn may_start_all_targets(&self, reader: &Reader) -> Result<bool, PartitionError> {
         Ok(reader.job_share(&self.id)?.is_some_and(|share| {
             share.directive.mode == ShareMode::Run
                 && self.rollout.window.is_none()

@@ -44,16 +44,17 @@ pub(super) struct RouteWorker {
     pub(super) probe: Option<ProbeState>,
     /// Refusals of events before this offset are final: the endpoint has accepted others since it first refused them.
     pub(super) final_refusals_before: SequenceNumber,
-    /// Backoffs since the last success.
+    /// The number of backoff delays since the last success.
     pub(super) failures: u32,
     /// Restrictions on the sink's connections. `None` for the first hub.
     confinement: Option<Confinement>,
     has_short_ids: bool,
     legacy_format: Option<LegacyFormat>,
     selector: Arc<Selector>,
-    /// Undefined conditions before this offset are already counted. Pages are read again after each failure.
+    /// The offset up to which conditions that evaluated to undefined have been counted. Prevents double counting when
+    /// a page is read again after a failure.
     counted_to: SequenceNumber,
-    /// When each kind of [`LogKind`] was last logged.
+    /// When each [`LogKind`] was last logged.
     logged_at: [Option<Instant>; 4],
 }
 
@@ -168,7 +169,7 @@ impl RouteWorker {
         self.select_among(range, |_| true).await
     }
 
-    /// As [`RouteWorker::select`], for some of the range's events.
+    /// Like [`RouteWorker::select`], but returns only the messages that satisfy `predicate`.
     pub(super) async fn select_among(
         &mut self,
         range: Range<SequenceNumber>,
@@ -311,7 +312,7 @@ impl RouteWorker {
         self.probe = None;
     }
 
-    /// Adds an operation of the endpoint to the feed; with a reason it is an error.
+    /// Adds a record about the endpoint to the operations feed, with error severity if `reason` is given.
     pub(super) fn record_operation(&self, name: &str, reason: Option<&str>) {
         let operation = Operation::new(Category::Routes, name)
             .with("endpoint", &self.destination.endpoint.name);

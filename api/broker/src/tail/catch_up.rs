@@ -1,5 +1,5 @@
-//! Reads the log for a subscriber that has fallen behind, until it can rejoin the tails. The partition that is
-//! furthest behind in time is read first.
+//! Reads the log for a subscriber that has fallen behind, until it can receive new events from [`Tails`] again.
+//! The partition that is furthest behind in time is read first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::filter::any_matches;
 use crate::message::Message;
 use crate::metrics;
 
-/// Starts the catch-up task for a feed that has just fallen behind. It ends when no partition is behind.
+/// Starts the catch-up task for a subscriber's queue that has just fallen behind. It ends when no partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
     let permit = if feed.is_durable {
         None
@@ -61,7 +61,7 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         let is_empty = page.events.is_empty();
         drop((page, permit));
         if is_empty && feed.state.lock().lagging.contains_key(&partition) {
-            // The replica that answered is behind the tail or the barrier.
+            // The replica that answered has not yet applied the events that the subscriber still needs.
             sleep(Duration::from_millis(5)).await;
         }
         tokio::task::yield_now().await;

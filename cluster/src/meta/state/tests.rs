@@ -94,7 +94,7 @@ fn a_repeated_incarnation_is_stale() {
 }
 
 #[test]
-fn an_older_copy_is_refused_however_often_it_was_started() {
+fn a_stale_copy_of_a_data_folder_is_rejected_even_after_many_restarts() {
     let mut state = formed(&[1, 2, 3]);
     let mut restart = |incarnation, mark, after| {
         let start = Start {
@@ -195,7 +195,7 @@ fn a_concurrent_removal_is_rejected() {
 }
 
 #[test]
-fn joining_twice_under_the_same_address_is_joining_once() {
+fn joining_with_the_same_address_is_idempotent() {
     let mut state = formed(&[1, 2, 3]);
     let join = MetaCommand::Join {
         node: NodeId(4),

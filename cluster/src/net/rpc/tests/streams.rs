@@ -96,7 +96,7 @@ async fn messages_larger_than_the_window_pass_in_order() {
 }
 
 #[tokio::test]
-async fn both_directions_work_at_once_and_end_on_their_own() {
+async fn both_directions_work_concurrently_and_close_independently() {
     let (_net, a, mut b) = pair(small_windows(), small_windows()).await;
     let (local, remote) = open(&a, &mut b).await;
     let echo = tokio::spawn(async move {
@@ -213,7 +213,7 @@ async fn the_number_of_open_streams_is_bounded_and_ended_ones_do_not_count() {
 }
 
 #[tokio::test]
-async fn a_peer_with_a_lower_bound_resets_further_streams() {
+async fn a_peer_with_a_lower_stream_limit_resets_excess_streams() {
     let options_b = NetworkOptions {
         max_streams: 1,
         ..options()

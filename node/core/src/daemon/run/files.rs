@@ -1,4 +1,4 @@
-//! The division of the process's open files between clients' connections and everything else.
+//! Divides the process's file descriptors between client connections and everything else.
 //!
 //! ```text
 //!  limit = connections of clients + other files, as counted + headroom
@@ -7,8 +7,8 @@
 //!                                   └ listeners, links, routes, databases, the address daemon
 //! ```
 //!
-//! Counting makes the budget follow the number of nodes and routes; the headroom covers files that they open once
-//! connections have exhausted the budget.
+//! The other files are counted periodically, so the budget adapts to the number of nodes and routes. The headroom covers
+//! files opened after connections have exhausted the budget.
 
 use std::time::{Duration, Instant};
 
@@ -64,7 +64,7 @@ impl FileLimit {
         (self.0 / 32).clamp(32, 1024)
     }
 
-    /// Returns the files for clients' connections while `others` are open for other purposes.
+    /// Returns the maximum number of client connections while `others` files are open for other purposes.
     fn connection_limit(self, others: usize) -> usize {
         let databases = roost_engine::max_open_files(Some(self.0 as u64));
         let headroom = databases + self.growth_reserve() + self.spare_connections() + self.probes();
