@@ -229,7 +229,7 @@ async fn a_failed_restore_reports_its_cause_and_leaves_no_data() -> anyhow::Resu
     let operator = hub.fleet.operator(1);
     operator.run(&["backup", &file, "--no-events"]).await?;
     let public = hub.roost(&["backup", "key", &key]).await?;
-    hub.assert_fails(&["backup", "key", &key], "there already")
+    hub.assert_fails(&["backup", "key", &key], "already exists")
         .await?;
     hub.roost(&["backup", "key", &other]).await?;
     operator

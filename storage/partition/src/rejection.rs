@@ -3,6 +3,8 @@
 use roost_model::{ErrorCode, TwinSection};
 
 /// A deterministic refusal of a command. Nothing was changed.
+// Applying a job's step stores the message of a refused twin update. Rewording one that `UpdateTwin` returns makes the
+// replicas of different releases diverge.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error, bincode::Encode, bincode::Decode,
 )]

@@ -95,7 +95,7 @@ def a_publish_outside_the_rights_is_refused(hub):
         equal(Raw(hub, name, 3).publish("other/c", qos).read(), None)
     hub.trouble(name, "other/c", "no template")
     app = Raw(hub, hub.device("outside-app", "backend"), 5)
-    app.publish("devices/d/messages/events", 1).expect(PUBACK, 0x87, "only the hub")
+    app.publish("devices/d/messages/events", 1).expect(PUBACK, 0x87, "reserved for the hub")
 
 
 def qos_2_is_stored_once_on_a_connection(hub):
