@@ -37,7 +37,7 @@ pub(crate) async fn node<R: Request<Address = ()>>(
 /// Sends a request to a partition's leader, following leader changes until `timeout` has passed.
 ///
 /// A request that a node refused because it is not the leader was not started, so it is sent again.
-/// After a timeout or a broken link, the request's retry rule decides.
+/// After a timeout or a broken link, it is sent again only if `Request::may_repeat` allows that.
 pub(crate) async fn leader<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
@@ -128,7 +128,7 @@ fn check_level(node: NodeId, supported: Option<Level>, required: Level) -> Resul
     }
 }
 
-/// Turns a failed call into a refusal, by the request's retry rule.
+/// Converts a failed call into a refusal. `NotLeader` means that the caller may send the request again.
 fn refusal_for(error: &CallError, may_repeat: bool) -> Refused {
     match error {
         // A retry would be just as large.

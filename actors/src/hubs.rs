@@ -96,7 +96,7 @@ impl Hubs {
         if let Some(system) = inner.additional.read().get(&id) {
             return Some(system.clone());
         }
-        // The caller may be on a thread of an edge.
+        // The caller may be on a thread that serves client connections, outside the actor runtime.
         let _entered = inner.runtime.enter();
         let mut additional = inner.additional.write();
         let system = additional.entry(id).or_insert_with(|| {

@@ -169,7 +169,8 @@ impl Leadership {
         barrier.map_err(|not_leading| Refused::NotLeader(not_leading.leader))
     }
 
-    /// Sends a message to the partition actor. After the term it is dropped, and its reply port responds on drop.
+    /// Sends a message to the partition actor. Once the term has ended the message is dropped, which sends an error to
+    /// its reply port.
     pub(crate) fn cast(&self, message: PartitionMessage) {
         if let Some(actor) = self.state.actor.get() {
             let _ = actor.cast(message);

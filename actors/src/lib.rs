@@ -12,7 +12,7 @@
 //! | module | content |
 //! |---|---|
 //! | `edge` | the device side, at the node that holds the socket |
-//! | `leader` | a partition's leader: actors, proposals, duties |
+//! | `leader` | a partition's leader: actors, proposals, background tasks |
 //! | `replica` | the files of every replica: repair and garbage collection |
 //! | `client` | the service side, at any node |
 //! | `ask` | sends a request to a node or to a leader |

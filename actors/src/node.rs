@@ -82,7 +82,7 @@ pub(crate) struct Context {
     pub(crate) node: Arc<NodeResources>,
     pub(crate) device_actors: InstanceCounter,
     pub(crate) pumps: InstanceCounter,
-    /// The runtime for all tasks; callers may be on an edge's threads.
+    /// The runtime on which all tasks are spawned. Callers may be on other threads, which serve client connections.
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) handoff: Handoff,
     pub(crate) meta: watch::Receiver<Arc<MetaState>>,
@@ -95,7 +95,7 @@ pub(crate) struct Context {
     pub(crate) links: DashMap<PartitionId, LinkHandle>,
     pub(crate) invocations: Invocations,
     pub(crate) streams: DeviceStreams,
-    /// Readers of the event stream whose links this node holds.
+    /// The event stream readers that are connected to this node.
     pub(crate) readers: ReaderTable,
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_cursor: AtomicU16,
@@ -126,11 +126,11 @@ pub(crate) struct NodeResources {
     short_tasks: OnceLock<ShortTasks>,
     pub(crate) drain: DrainPacer,
     pub(crate) passwords: passwords::PasswordHasher,
-    /// Sessions of all hubs, counted once a second.
+    /// The number of sessions in all hubs, updated once a second.
     pub(crate) sessions: AtomicUsize,
     /// Opens routing endpoints. If `None`, routes are refused.
     pub(crate) connector: Option<Arc<dyn Connector>>,
-    /// If `None`, uploads are refused.
+    /// Where file contents are stored. If `None`, uploads are refused.
     pub(crate) file_storage: Option<FileStorage>,
 }
 
@@ -202,7 +202,7 @@ impl Context {
         dispatcher: Arc<dyn Dispatch>,
     ) -> Context {
         let cluster = hub.cluster().clone();
-        // Start from the incarnation, so that ids are not reused across restarts of this node.
+        // Derive the first id from the incarnation, which rises with each restart, so that ids are never reused.
         let first_number = cluster.incarnation().get() << 40;
         Context {
             meta: cluster.meta(),
@@ -255,7 +255,7 @@ impl Context {
         fixed.chain(floating).collect()
     }
 
-    /// Whether a node is this one, or has a link to it.
+    /// Returns whether `node` is this node or is connected to it.
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         node == self.cluster.me() || self.cluster.network().is_up(node)
     }

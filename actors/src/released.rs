@@ -1,4 +1,4 @@
-//! Names of earlier releases, kept for the programs that use them.
+//! Item names from earlier releases, kept for the programs that use them.
 
 use std::time::Duration;
 

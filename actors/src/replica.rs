@@ -5,7 +5,7 @@
 //! | `repair` | fetches missing files, and detects corruption |
 //! | `check` | reports whether a replica has all files |
 //! | `health` | reports the replicas that lack files |
-//! | `folder` | keeps the claim on the hub's folder, without which nothing is freed |
+//! | `folder` | keeps this node registered as the owner of the hub's folder, which deleting requires |
 //! | `collect` | frees unreferenced content |
 //! | `hand_off` | frees a partition that has left this node, once its replicas have everything |
 //! | `erase` | frees the folders of deleted hubs |

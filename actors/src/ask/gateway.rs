@@ -1,4 +1,5 @@
-//! Resolves the chain of parents from a device to a gateway. A client's chain is compared with it, never trusted.
+//! Resolves the chain of parents from a device to a gateway. The chain that a client claims is never trusted; it is
+//! compared with the resolved one.
 
 use std::collections::HashMap;
 use std::sync::Arc;

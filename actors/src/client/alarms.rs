@@ -41,8 +41,8 @@ impl HubClient {
     /// Creates or replaces an alarm rule.
     ///
     /// # Errors
-    /// 400004 for an invalid rule, 403002 past `alarms.max_rules`. 409000 if it exists and may not be replaced, and
-    /// before the cluster's upgrade is finished.
+    /// 400004 for an invalid rule, 403002 past `alarms.max_rules`. 409000 if the rule exists and `may_replace` is
+    /// false, or before the cluster's upgrade is finished.
     pub async fn put_alarm_rule(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Certificate authorities of devices.
+//! The certificate authorities (CAs) that sign device certificates.
 
 use roost_cluster::{AccessCommand, blocking};
 use roost_model::x509::{certificate_from, certificates_from, crl_from};

@@ -1,4 +1,4 @@
-//! The hub's configuration, and its ceilings.
+//! The hub's configuration, and its ceilings: the upper bounds that the cluster's operator puts on its settings.
 
 use std::future::ready;
 

@@ -21,14 +21,14 @@ impl HubClient {
         self.context.revalidate_service(credential, needed)
     }
 
-    /// Returns whether the restrictions of `access.least_privilege` apply to an action. They always do if only a role
-    /// grants it.
+    /// Returns whether the restrictions of `access.least_privilege` apply to an action. They always apply to an action
+    /// that is granted only through a role.
     pub fn enforces_least_privilege(&self, permissions: Permissions, action: Action) -> bool {
         self.context.access().least_privilege || !permissions.rights().allows(action)
     }
 
     /// Binds an upload to the device's credential, so that revoking the credential also revokes the upload. Call it
-    /// before handing out the URL. Does nothing below level 7.
+    /// before handing out the URL. Does nothing until the cluster is upgraded to level 7.
     ///
     /// # Errors
     /// 401003 if the credential is no longer valid.

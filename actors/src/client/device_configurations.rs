@@ -1,4 +1,5 @@
-//! Automatic configurations, for back ends. They are documents of the hub; each partition's leader applies them.
+//! Automatic configurations, for back ends. They are stored as hub documents in the meta group; each partition's leader
+//! applies them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -207,7 +208,7 @@ impl HubClient {
         Ok(sums)
     }
 
-    /// Evaluates a custom metric to its row count, or to the count that it selects. Results are cached for ten seconds.
+    /// Evaluates a custom metric by counting the rows that its query matches. Results are cached for ten seconds.
     ///
     /// # Errors
     /// As [`HubClient::query`].
@@ -283,7 +284,8 @@ impl HubClient {
             .map_err(|_| HubError::unavailable("the node is stopping"))
     }
 
-    /// Returns the configurations that a twin lists: its own and, for a module, its device's deployments that set it.
+    /// Returns the configurations that a twin lists: those that target it and, for a module, those deployments to its
+    /// device that include the module.
     ///
     /// # Errors
     /// 404001 or 404010 for an unknown identity, unless the hub has no configurations.

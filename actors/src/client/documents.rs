@@ -66,8 +66,9 @@ impl HubClient {
     /// conflicting write. Every reachable node has applied the result when this returns.
     ///
     /// # Errors
-    /// Those of `change`; 412001 when the precondition fails, 400004 past the hub's budget, 409000 before the cluster's
-    /// upgrade is finished. 503001 when the change was made, or may have been, and a partition has no leader.
+    /// Those of `change`; 412001 when the precondition fails, 400004 if the hub's documents would exceed their limits,
+    /// 409000 before the cluster's upgrade is finished. 503001 when the change was made, or may have been, and a
+    /// partition has no leader.
     pub async fn update_document<D: Document>(
         &self,
         id: &str,

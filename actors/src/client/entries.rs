@@ -12,7 +12,7 @@ use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, WriteEntries}
 use crate::wire::error::HubError;
 
 impl HubClient {
-    /// Returns the cluster's level, which decides the layouts that may be stored.
+    /// Returns the cluster's level, which determines the data formats that may be stored.
     pub fn level(&self) -> Level {
         self.context.meta.borrow().level
     }
@@ -86,8 +86,8 @@ impl HubClient {
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.
     ///
     /// # Errors
-    /// 412001 when a condition fails, 409000 before the cluster's upgrade is finished. After 503001 it may have run.
-    /// 413001 and 403002 past the size limit and the quota of a keyspace.
+    /// 412001 when a condition fails, 409000 before the cluster's upgrade is finished. 413001 if a value is too large,
+    /// 403002 if a keyspace's quota is exceeded. After 503001 the transaction may have run.
     pub async fn commit(
         &self,
         partition: PartitionId,

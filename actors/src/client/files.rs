@@ -91,7 +91,7 @@ impl HubClient {
     /// Streams a byte range of a file from the nodes or the object store. An interrupted stream ends with an error.
     ///
     /// # Errors
-    /// The first bytes cannot be read.
+    /// Fails if the first bytes cannot be read.
     pub async fn read_file(
         &self,
         file: &StoredFile,
@@ -112,7 +112,7 @@ impl HubClient {
     /// Removes a file from the hub. Its copy in an object store stays there.
     ///
     /// # Errors
-    /// There is no such file, or the condition fails.
+    /// Fails if there is no such file, or `condition` is not met.
     pub async fn delete_file(
         &self,
         name: &FileName,

@@ -16,7 +16,7 @@ use crate::wire::error::{HubError, Refused};
 use crate::wire::history::{Collector, ScanEvents, Scanned};
 use crate::wire::registry::ReadIdentity;
 
-/// The timeout for one replica, which may have to read the whole budget from disk.
+/// The timeout for one replica, which may have to read as many bytes from disk as a query is allowed.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl HubClient {
@@ -25,13 +25,13 @@ impl HubClient {
         self.context.meta.borrow().level >= Level::V0_4
     }
 
-    /// Returns the partitions that the hub had before it was restored with more.
+    /// Returns how the hub was partitioned before it was restored from a backup with a higher partition count.
     pub fn former_partitions(&self) -> FormerPartitions {
         self.context.stored()
     }
 
     /// Returns queries for all telemetry of an identity that was acknowledged before the call, newest first: one for its
-    /// partition, and one for each former partition that retains events from before the move.
+    /// partition, and one for each former partition that retains events from before a restore moved the identity.
     ///
     /// # Errors
     /// 404001 or 404010 if it is not registered.
@@ -59,8 +59,8 @@ impl HubClient {
         Ok(queries)
     }
 
-    /// Returns up to `limit` events. The page ends early at 1 MiB, or when the hub's budget is exhausted. `max_read`
-    /// lowers that budget.
+    /// Returns up to `limit` events. The page ends early at 1 MiB, or at the hub's per-query read limit. `max_read`
+    /// lowers that limit.
     ///
     /// # Errors
     /// 503001 if no replica responds.
@@ -117,7 +117,8 @@ impl HubClient {
     /// Fills an empty series from all messages that were enqueued within `times`.
     ///
     /// # Errors
-    /// As [`HubClient::history_latest`], and 400004 if the series exceeds the hub's budget or has too many points.
+    /// As [`HubClient::history_latest`], and 400004 if the series exceeds the per-query read limit or has too many
+    /// points.
     pub async fn history_series(
         &self,
         identity: &Identity,
@@ -148,7 +149,7 @@ impl HubClient {
         Ok((series, scanned.summary))
     }
 
-    /// Fills one collector from each query in turn, until a scan ends early. Each has the whole budget.
+    /// Fills one collector from each query in turn, until a scan ends early. `budget` applies to each query separately.
     async fn scan_all(
         &self,
         queries: &[EventQuery],

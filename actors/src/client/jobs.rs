@@ -128,10 +128,11 @@ impl HubClient {
         Ok(views)
     }
 
-    /// Returns the jobs that are paused, or were aborted since a time. Their counts may be stale.
+    /// Returns the jobs that are paused, or were aborted since `aborted_since`. Their counts may be stale.
     ///
     /// # Errors
-    /// 503001 when the catalog has no leader, 409000 when its leader runs an older release.
+    /// 503001 when the partition that stores the job catalog has no leader, 409000 when its leader runs an older
+    /// release.
     pub async fn halted_jobs(&self, aborted_since: Timestamp) -> Result<Vec<Job>, HubError> {
         if !self.context.has_documents() {
             return Ok(Vec::new());
@@ -142,7 +143,7 @@ impl HubClient {
     /// Pauses a job. It starts on no more devices after this returns; work in progress continues.
     ///
     /// # Errors
-    /// 404002 for an unknown job, 409000 for one that has ended, 503001 unless every partition has logged it.
+    /// 404002 for an unknown job, 409000 for one that has ended, 503001 if a partition has not recorded the change.
     pub async fn pause_job(&self, id: &JobId) -> Result<JobView, HubError> {
         self.control_job(id, |_| JobRequest::Pause).await
     }
@@ -159,7 +160,7 @@ impl HubClient {
     /// Cancels a job. It starts on no more devices after this returns. Has no effect on a job that has ended.
     ///
     /// # Errors
-    /// 404002 for an unknown job, 503001 unless every partition has logged it.
+    /// 404002 for an unknown job, 503001 if a partition has not recorded the cancellation.
     pub async fn cancel_job(&self, id: &JobId) -> Result<JobView, HubError> {
         self.control_job(id, |_| JobRequest::Cancel).await
     }

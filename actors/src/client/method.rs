@@ -19,9 +19,9 @@ pub struct MethodCall {
     pub name: String,
     /// The request body, as JSON.
     pub payload: Vec<u8>,
-    /// How long to wait for a device that is not online; whole milliseconds.
+    /// How long to wait for a device that is not online, rounded down to milliseconds.
     pub connect_timeout: Duration,
-    /// How long the device may take to answer; whole milliseconds.
+    /// How long the device may take to answer, rounded down to milliseconds.
     pub response_timeout: Duration,
 }
 
@@ -30,7 +30,7 @@ pub struct MethodCall {
 pub struct MethodAnswer {
     /// The status that the device chose.
     pub status: i32,
-    /// JSON, or empty for `null`.
+    /// The response body as JSON. An empty body means `null`.
     pub payload: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! The hub's OpenID Connect issuers, grants and blocks.
+//! The hub's OpenID Connect issuers, the permissions granted to their users, and blocked users.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl HubClient {
         settings: IssuerSettings,
     ) -> Result<Provider, HubError> {
         let mut issuer = Issuer::new(settings, Provider::default(), random::symmetric_key()?);
-        // Validate before anything is dialed.
+        // Validate the settings before connecting to the provider.
         UserDirectory::clone(&self.user_directory())
             .with_issuer(name, issuer.clone())
             .map_err(invalid)?;

@@ -28,7 +28,7 @@ use continuation::{Continuation, Position};
 
 /// Timeout for one page over all partitions. The Java SDK waits 24 seconds for a response.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Bytes of JSON that fill a page.
+/// A page is full once it holds this many bytes of JSON.
 const PAGE_BYTES: u32 = 4 << 20;
 
 /// The rows or groups of one page.
@@ -55,7 +55,7 @@ pub struct QueryPage {
 /// The plans by which the leaders found the rows.
 #[derive(Debug, Clone, Default)]
 pub struct QueryExplanation {
-    /// The number of slices that used each plan.
+    /// The number of slices that used each plan. A slice is one time-limited step of a query in one partition.
     pub plans: BTreeMap<String, u32>,
     /// The number of rows scanned.
     pub looked_at: u64,

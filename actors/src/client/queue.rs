@@ -122,7 +122,7 @@ impl HubClient {
         Ok(None)
     }
 
-    /// Settles a batch of feedback.
+    /// Completes, abandons or rejects a locked feedback batch.
     ///
     /// # Errors
     /// 412002 if no batch is locked with this token.

@@ -12,10 +12,10 @@
 //! blocks new ones with a lower or no level. A limited number of readers without a level may read concurrently. Source:
 //! `owner_level` of `EventHubConsumerClient` in the Azure SDK for Python.
 //!
-//! The leader keeps leases in memory only, and recovers them from the edges: each renews its leases
-//! when a term begins, when a link comes back, and every few seconds. Between two owners of a
-//! partition the higher level wins, then the later lease. Reading needs no leader, so readers go on
-//! while there is none.
+//! The leader keeps leases in memory only, and recovers them from the edges (the nodes that readers connect to). Each
+//! edge renews its leases when a term begins, when a link comes back, and every few seconds. Between two owners of a
+//! partition the higher level wins, then the later lease. Reading needs no leader, so readers go on while there is
+//! none.
 
 pub(crate) mod renewal;
 

@@ -19,7 +19,7 @@ use crate::wire::report::{
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 const MINUTE_MS: u64 = 60_000;
 const SAMPLE_RETENTION_MS: u64 = 24 * 60 * MINUTE_MS;
-/// Samples up to this age are kept at [`RECENT_STEP_MS`], and older ones at one per minute.
+/// Samples up to this age are kept at one per [`RECENT_STEP_MS`], and older ones at one per minute.
 const RECENT_MS: u64 = 10 * MINUTE_MS;
 const RECENT_STEP_MS: u64 = 10_000;
 
@@ -81,7 +81,7 @@ impl HubClient {
     }
 
     /// Registers a live reader of a consumer group. `from` comes from [`HubClient::resolve_start`]; a reader that
-    /// begins at a time counts from the oldest event until its first [`ReaderProgress::advance`].
+    /// starts from a timestamp is assumed to be at the oldest event until its first [`ReaderProgress::advance`].
     pub fn track_reader(
         &self,
         group: &str,

@@ -46,7 +46,8 @@ impl HubClient {
         try_join_all(revalidated).await.map(drop)
     }
 
-    /// Revalidates a partition's sessions. Closing many can outlast one request, so retries while the leader responds.
+    /// Revalidates a partition's sessions. Closing many sessions can outlast the request timeout, so this retries as
+    /// long as the leader responds.
     async fn revalidate(&self, partition: PartitionId, revision: u64) -> Result<(), HubError> {
         let deadline = Instant::now() + REVALIDATION_TIMEOUT;
         while Instant::now() < deadline {
@@ -95,8 +96,8 @@ impl HubClient {
         join_all(nodes.map(|node| self.await_revision_at(node, revision))).await;
     }
 
-    /// An unreachable node is skipped: it applies the change before any later entry of the log, and
-    /// the partitions' leaders do not depend on it.
+    /// Waits until `node` has applied `revision`. An unreachable node is skipped: it applies the change before any
+    /// later entry of the log, and the partitions' leaders do not depend on it.
     async fn await_revision_at(&self, node: NodeId, revision: u64) {
         let request = AwaitRevision { revision };
         if let Err(error) = ask::node(&self.context, node, request, APPLY_TIMEOUT).await {

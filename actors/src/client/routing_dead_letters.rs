@@ -12,8 +12,8 @@ impl HubClient {
     /// Dead-letters a pending event, so that the endpoint continues with the next one.
     ///
     /// # Errors
-    /// 400004 without such an endpoint or waiting event, 409000 before the cluster's upgrade is finished, 503001 when
-    /// the partition has no leader.
+    /// 400004 if there is no such endpoint or pending event, 409000 before the cluster's upgrade is finished, 503001
+    /// when the partition has no leader.
     pub async fn skip_routed_event(
         &self,
         endpoint: &str,

@@ -1,4 +1,4 @@
-//! All settings of a hub as one JSON object: its configuration, and the sections that are documents.
+//! All settings of a hub as one JSON object: its configuration, and the sections stored as separate documents.
 
 use std::marker::PhantomData;
 
@@ -15,7 +15,7 @@ use super::HubClient;
 use super::documents::check_precondition;
 use crate::wire::error::HubError;
 
-/// The sections that are documents.
+/// The sections that are stored as separate documents.
 const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<TunnelSettings>(PhantomData),
     &SectionOf::<JobSettings>(PhantomData),
@@ -183,8 +183,8 @@ impl HubClient {
         self.settings()
     }
 
-    /// Removes and returns the changes for `SECTIONS[index]`. Of the documents that share a name, the last one gets the
-    /// unknown settings, and refuses them.
+    /// Removes and returns the changes for `SECTIONS[index]`. If several documents share a section name, the last one
+    /// gets the unknown settings, and refuses them.
     fn split_off_section(
         &self,
         index: usize,

@@ -18,7 +18,7 @@ impl HubClient {
     /// Counts one operation against the hub's limit for its class. It does not block.
     ///
     /// # Errors
-    /// 429001 above the limit.
+    /// 429001 if the rate limit is exceeded.
     pub fn throttle(&self, class: OperationClass) -> Result<(), HubError> {
         Ok(self.context.try_throttle(Demand::one(class, None))?)
     }
@@ -26,7 +26,7 @@ impl HubClient {
     /// Like [`Self::throttle`], for a device. Devices share the capacity that back ends do not use.
     ///
     /// # Errors
-    /// 429001 above the limit.
+    /// 429001 if the rate limit is exceeded.
     pub fn throttle_device(
         &self,
         class: OperationClass,
@@ -49,7 +49,7 @@ impl HubClient {
     }
 }
 
-/// Reports this node's demand to the others, for as long as the hub has a limit.
+/// Reports this node's demand to the other nodes, for as long as the hub has a rate limit.
 pub(crate) async fn share_limits(context: Arc<Context>) {
     let mut meta = context.meta.clone();
     loop {

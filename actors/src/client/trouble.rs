@@ -16,8 +16,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl HubClient {
     /// Returns an identity's errors of the last day, newest first: refused connections, messages and requests, and
-    /// other clients using the identity. Each node reports those since its start. Nodes that are unreachable or run the
-    /// first release are skipped.
+    /// other clients using the identity. Each node reports only the errors since it started. Nodes that are unreachable
+    /// or run the first release are skipped.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.

@@ -11,7 +11,7 @@ use crate::wire::twin::{ChangeTwin, ReadTwin, TwinChange, TwinRecord, decode_twi
 #[derive(Debug, Clone, PartialEq)]
 pub struct TwinView {
     pub record: IdentityRecord,
-    /// The device's status, also in a module's twin.
+    /// The device's status. For a module, this is the status of its device.
     pub status: Status,
     /// Whether the identity has a session.
     pub connected: bool,

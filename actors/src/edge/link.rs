@@ -1,4 +1,5 @@
-//! An edge's connection to the leader of a partition: one link for all of the partition's sessions.
+//! The link that carries telemetry from an edge (a node that holds device connections) to a partition's leader. All of
+//! the edge's sessions in that partition share one link. A pipe is the link's connection to one particular leader.
 //!
 //! ```text
 //!  sessions ──► bounded queue ──► frames (unanswered ones are kept) ──► pipe ──► leader

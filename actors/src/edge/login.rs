@@ -21,8 +21,8 @@ impl DeviceClient {
     ///
     /// # Errors
     /// 401003 for both an unknown device and a wrong secret. With a valid secret, 403012 if the device is disabled and
-    /// 401002 if it has no profile. 503001 if the hub is busy. A password counts against the rate of connections
-    /// before it is hashed: 429001 above it.
+    /// 401002 if it has no profile. 503001 if the hub is busy. 429001 if a password login exceeds the connection rate
+    /// limit, which is checked before the password is hashed.
     pub async fn authenticate(
         &self,
         device: &DeviceId,

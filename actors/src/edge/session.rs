@@ -83,7 +83,7 @@ impl DeviceClient {
     /// Waits until the hub's limits and the leader's load let a device connect. Cancelling the wait costs nothing.
     ///
     /// # Errors
-    /// 429001 above a limit, 503001 when the leader is busy.
+    /// 429001 if a rate limit or quota is exceeded, 503001 when the leader is busy.
     pub async fn wait_for_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
         self.context
@@ -94,7 +94,7 @@ impl DeviceClient {
     /// Like [`DeviceClient::wait_for_turn`], for a device on a multiplexed connection. A busy leader is not an error.
     ///
     /// # Errors
-    /// 429001 above a limit.
+    /// 429001 if a rate limit or quota is exceeded.
     pub async fn wait_for_multiplexed_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
         let partition = self.context.home(identity)?;
@@ -190,7 +190,7 @@ impl DeviceClient {
         session.has_will = has_will;
         let session = Arc::new(session);
         context.sessions.insert(Arc::clone(&session));
-        // A deletion or a new IP filter closes only the sessions that are in the table by then.
+        // Deleting the hub or changing its IP filter closes only the sessions already in the table, so check both now.
         close_if_excluded(&session, &context.access().device_networks);
         context.check_not_deleted()?;
         LinkHandle::of(context, partition).connect();

@@ -54,8 +54,8 @@ impl DeviceClient {
             .map_or(Ok(()), Err)
     }
 
-    /// Returns whether a publish that grows by `extra_bytes` fits the device's limits on retained messages, after the
-    /// session's earlier events. It reserves nothing.
+    /// Returns whether `publish`, plus `extra_bytes`, is within the device's limits on retained messages. Waits for the
+    /// session's earlier events to be stored first. No space is reserved.
     ///
     /// # Errors
     /// 503001 if the partition has no leader.
@@ -94,7 +94,7 @@ impl DeviceClient {
     /// Like [`DeviceClient::send`], for an event that [`DeviceClient::admit_event`] has counted.
     ///
     /// # Errors
-    /// The session is closed.
+    /// Fails if the session is closed.
     pub async fn send_admitted(
         &self,
         session: &Arc<EdgeSession>,
@@ -106,7 +106,7 @@ impl DeviceClient {
     /// Queues an event after the session's earlier ones. Waits for queue capacity and the device and hub rate limits.
     ///
     /// # Errors
-    /// The session is closed, or the wait for a rate limit timed out.
+    /// Fails if the session is closed, or the wait for a rate limit timed out.
     pub async fn send(
         &self,
         session: &Arc<EdgeSession>,

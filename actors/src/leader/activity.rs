@@ -1,4 +1,4 @@
-//! Tracks whether a device's actor has work, so that idle ones can be passivated.
+//! Tracks whether a device's actor has work, so that idle actors can be stopped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// An actor's work in flight; shared with the partition actor, which passivates idle actors.
+/// An actor's work in flight; shared with the partition actor, which stops idle actors.
 #[derive(Debug)]
 pub(crate) struct Activity {
     started: Instant,
@@ -15,7 +15,7 @@ pub(crate) struct Activity {
     last_ended: AtomicU64,
 }
 
-/// One piece of work; counts as in flight until dropped.
+/// A guard that counts one piece of work as in flight until it is dropped.
 #[derive(Debug)]
 pub(crate) struct ActivityGuard(Arc<Activity>);
 

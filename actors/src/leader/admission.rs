@@ -38,10 +38,11 @@ pub(super) async fn admit_to_endpoint(
     admit(leadership, identity, credential, rules).await
 }
 
-/// Authenticates a device and checks that it is enabled. Returns its record and the proof.
+/// Authenticates a device and checks that it is enabled. Returns its record and how it authenticated.
 ///
-/// A failed check is repeated after a read barrier, because a deposed leader has stale tables and a refused device may
-/// never retry. A successful check needs no barrier, because `apply` checks again.
+/// A failed check is repeated after a read barrier, which confirms that this node still leads, because a deposed leader
+/// has stale tables and a refused device may never retry. A successful check needs no barrier, because `apply` checks
+/// again.
 ///
 /// Only a valid credential reveals that an identity is disabled. See [`crate::auth::stranger`] for unknown identities.
 async fn admit(
@@ -157,8 +158,8 @@ async fn verify_with_rules(
     verified.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
 }
 
-/// The keys of a module's device, which may sign for the module. `None` below level 2, whose nodes
-/// do not end such sessions when the keys are replaced.
+/// The keys of a module's device, which may sign for the module. Returns `None` below cluster level 2, because older
+/// nodes do not end such sessions when the keys are replaced.
 fn device_keys(
     leadership: &Leadership,
     identity: &Identity,

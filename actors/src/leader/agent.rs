@@ -10,8 +10,8 @@ use crate::wire::credential::Credential;
 use crate::wire::error::Refused;
 use crate::wire::registry::IdentityDraft;
 
-/// Creates the agent's module if it is missing and the credential is the device's own, which could create it over HTTPS
-/// too. Any other credential is left for the normal admission check to refuse.
+/// Creates the agent's module if it is missing and the credential is the device's own. That credential could also
+/// create the module over HTTPS. Any other credential is left for the normal admission check to refuse.
 pub(super) async fn register_agent(
     leadership: &Leadership,
     identity: &Identity,

@@ -21,7 +21,7 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of alarm changes per log entry.
 const BATCH_ALARMS: usize = 512;
 
-/// The counts of each rule, by its creation time.
+/// The alarm counts of each rule, keyed by the rule's creation time.
 pub(super) type RuleCounts = parking_lot::Mutex<Vec<(Timestamp, AlarmCounts)>>;
 
 struct AlarmDuty {
@@ -158,7 +158,7 @@ impl ServeAtLeader for CountAlarms {
 }
 
 impl ServeAtLeader for ReadLastMessages {
-    /// Takes no read barrier, because it follows a read of the same devices that did.
+    /// Skips the leadership check (read barrier), because the preceding read of the same devices has performed it.
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let reader = leadership.reader().clone();
         let count = self.0.len();

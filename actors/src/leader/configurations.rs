@@ -87,7 +87,8 @@ pub(super) async fn reconcile_configurations(leadership: Leadership) {
     }
 }
 
-/// Applies the current configurations. Returns `true` if they changed, or `false` if idle until they do.
+/// Applies the current configurations. Returns `true` if they changed meanwhile, or `false` if there is nothing to do
+/// until they change.
 async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     let context = &leadership.context;
     let reader = leadership.reader();
@@ -153,7 +154,8 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         if cursor.is_some() {
             leadership.budget().spend(started_at.elapsed()).await;
         } else if updates.is_empty() {
-            // Let changes accumulate. The budget's longer delays could overflow the feed, which causes another scan.
+            // Let changes accumulate. The longer delays of the background work budget could overflow the feed, which
+            // causes another scan.
             sleep(started_at.elapsed()).await;
         }
         conflicts = reconciler

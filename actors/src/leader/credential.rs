@@ -1,4 +1,4 @@
-//! Records the credentials of devices, and revalidates them for streams, uploads and links.
+//! Records the credentials of devices, and revalidates them for streams, uploads and download links.
 
 use roost_model::credential::DeviceCredential;
 use roost_model::file::{Upload, UploadId};
@@ -120,7 +120,7 @@ pub(super) async fn revalidate_device(
         .ok_or_else(|| Refused::rejected(ErrorCode::IotHubUnauthorized, reason))
 }
 
-/// Like [`revalidate_device`], but fails only if the result is unknown.
+/// Returns whether [`revalidate_device`] rejects the credential. Fails only if that cannot be determined.
 pub(super) async fn is_revoked(
     leadership: &Leadership,
     identity: &Identity,
@@ -133,7 +133,8 @@ pub(super) async fn is_revoked(
     }
 }
 
-/// Returns whether an upload's credential is revoked. An upload that was started below level 7 has none.
+/// Returns whether an upload's credential is revoked. An upload that was started below cluster level 7 has no recorded
+/// credential.
 pub(super) async fn is_upload_revoked(
     leadership: &Leadership,
     id: UploadId,

@@ -45,10 +45,11 @@ pub(super) fn is_settled(before: &[AppliedConfiguration], after: &[AppliedConfig
     !after.iter().any(applies) || applying(before) == applying(after)
 }
 
-/// Updates the statuses of settled deployments from the modules' twins. Returns the command that sets the twins of
-/// modules that were created again, if there are any.
+/// Updates the statuses of deployments that are already applied, from the modules' twins. Returns the command that sets
+/// the twins of modules that were created again, if there are any.
 ///
-/// A missing module is not created: the runtime deletes a module before it creates it again, and would get a conflict.
+/// A missing module is not created: the IoT Edge runtime deletes a module before it creates it again, and would get a
+/// conflict.
 pub(super) fn refresh(
     reader: &Reader,
     (device, generation): (&Identity, Generation),
@@ -62,7 +63,7 @@ pub(super) fn refresh(
     let mut modules = Vec::new();
     for module in content.modules() {
         let identity = Identity::module(device.device.clone(), module.clone());
-        // The twin is read first, because that of a deleted module looks new.
+        // The twin is read first, because a deleted module's twin looks like a new one.
         let stored = reader.twin(&identity)?;
         if reader.identity(&identity)?.is_none() {
             continue;

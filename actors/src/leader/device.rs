@@ -122,7 +122,8 @@ impl Device {
         self.wake_pump();
     }
 
-    /// Wakes the pump, or starts one if the device is subscribed and has queued messages.
+    /// Wakes the pump (the task that delivers cloud-to-device messages), or starts one if the device is subscribed and
+    /// has queued messages.
     pub(crate) fn wake_pump(&mut self) {
         if let Some(pump) = &self.pump
             && !matches!(

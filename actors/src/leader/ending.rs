@@ -19,7 +19,7 @@ pub(super) const BATCH: usize = 512;
 const CONCURRENT_REVOCATIONS: usize = 4;
 /// Timeout for notifying an edge that a session has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Retries are needed because a session may end before its edge has learned of the grant.
+/// Retries are needed because a session may end before its edge has learned that it was created.
 const CLOSE_ATTEMPTS: u32 = 4;
 const CLOSE_BACKOFF: Duration = Duration::from_millis(60);
 
@@ -45,7 +45,7 @@ impl Leadership {
             .count())
     }
 
-    /// Notifies edges that sessions have ended. Best effort: the sessions are fenced in the log already, so an
+    /// Notifies edges that sessions have ended. Best effort: the log already rejects their writes, so an
     /// unreachable edge cannot use them, and must confirm its sessions when it reconnects.
     pub(super) async fn close_sessions(&self, sessions: Vec<EndedSession>, reason: CloseReason) {
         let mut by_edge: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
@@ -119,7 +119,7 @@ impl Leadership {
     }
 }
 
-/// Ends sessions in few entries. Returns when their edges have closed them or are unreachable.
+/// Ends sessions in batches, one log entry per batch. Returns when their edges have closed them or are unreachable.
 pub(super) async fn revoke_sessions(
     leadership: &Leadership,
     sessions: &[EndedSession],

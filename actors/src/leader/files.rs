@@ -22,7 +22,7 @@ pub(super) type CopyFailure = parking_lot::Mutex<Option<(Timestamp, String)>>;
 
 impl ServeAtLeader for ChangeFiles {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        // Polling for notifications costs no log entries.
+        // Check the tables first, so that polling writes no log entry when there is no notification.
         if let FileCommand::LockNotification(lock) = &self.0 {
             let now = leadership.now();
             let is_available = |notification: &FileNotification| {
@@ -68,7 +68,7 @@ impl ServeAtLeader for ReadUpload {
         let file = leadership.reader().file(&upload.name).map_err(damaged)?;
         Ok(Some(UploadView {
             refusal,
-            // A device does not see the file of a back end.
+            // Hide a file that a back end stored from the device.
             file: file.filter(|file| file.device.is_some()),
             upload,
         }))

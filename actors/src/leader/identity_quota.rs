@@ -2,8 +2,7 @@
 //!
 //! `apply` can count only its own partition's identities. So a leader counts those of the other
 //! partitions before it proposes new ones, and puts the remaining quota into the command.
-//! Identities that are created in several partitions at the same moment may exceed the limit by
-//! their number.
+//! If several partitions create identities at the same moment, the hub may exceed its limit by that many identities.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::wire::registry::ReadStatistics;
 
 /// The cached counts are used while less than this percentage of the quota is taken.
 const CACHE_THRESHOLD_PERCENT: u64 = 90;
-/// A partition that does not answer within this time keeps its last count.
+/// If a partition does not respond within this time, its last known count is used.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limits for a command that adds identities to this partition.

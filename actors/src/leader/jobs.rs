@@ -2,13 +2,13 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | `coordinator` | in partition 0: starts and ends jobs, and distributes allowances |
+//! | `coordinator` | in partition 0: starts and ends jobs, and decides how many targets each partition may start |
 //! | `runner` | one task for each share with work left |
 //! | `rules` | decides the next step of one target |
 //! | `conditions` | evaluates `succeedWhen` and `failWhen` |
 //! | `conflicts` | lets the newer of two jobs win a twin path |
 //! | `order` | decides which job is newer |
-//! | `failures` | detects reported failures, also between two reports |
+//! | `failures` | detects reported failures, even those that the next report overwrites |
 //! | `soak` | fails targets that regress after their success |
 //! | `selection` | finds a job's targets |
 //! | `steps` | fails targets whose steps can never be committed |
@@ -67,7 +67,7 @@ pub(super) struct JobTable {
     /// The number of targets that are ready to start, by job number.
     demand: Mutex<BTreeMap<u64, u64>>,
     catalog_changed: Notify,
-    /// Changes with every new directive.
+    /// Signalled whenever the coordinator sends a new directive (its instructions for a share).
     directives: watch::Sender<()>,
     /// Allows one job or configuration batch in flight at a time, so that telemetry is not starved.
     batch_lock: tokio::sync::Mutex<()>,
@@ -76,7 +76,7 @@ pub(super) struct JobTable {
     twin_writer: tokio::sync::Mutex<bool>,
     /// How many runners have started. A job writes no twin in this term before it has raised this count.
     runners_started: AtomicU64,
-    /// The watchers of rollouts, by job number.
+    /// The watchers that detect regressions among each rollout's successful targets, by job number.
     watchers: tokio::sync::Mutex<BTreeMap<u64, soak::Watcher>>,
     /// The failure checks of rollouts that evaluate reported properties, by job number.
     failure_checks: Mutex<BTreeMap<u64, Arc<failures::FailureCheck>>>,
@@ -106,7 +106,8 @@ impl Leadership {
         Ok(taken)
     }
 
-    /// Logs why `work` was interrupted, and waits before it restarts. An error that is not transient is a warning.
+    /// Logs why `work` was interrupted, and waits before it restarts. An error that is not transient is logged as a
+    /// warning.
     pub(super) async fn back_off(&self, work: &str, refused: &Refused) {
         let error = HubError::from(refused.clone());
         let hub = self.context.hub.label();

@@ -20,7 +20,7 @@ use crate::wire::request::Answer;
 use crate::wire::session::CloseReason;
 
 /// Checks that the device of an identity still has the login that its edge has read. Returns the device's record, whose
-/// entity tag fences a later change.
+/// ETag lets `apply` detect a later change.
 pub(super) async fn admit_login(
     leadership: &Leadership,
     identity: &Identity,

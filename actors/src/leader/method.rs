@@ -107,8 +107,7 @@ async fn deliver_when_subscribed(
                 Ok(EdgeResponse::Accepted) => return None,
                 Ok(EdgeResponse::Full) => return Some(InvocationResult::TooMany),
                 Err(_) => return Some(InvocationResult::ConnectionLost),
-                // The session has ended and is not yet detached, or its edge has not yet learned of
-                // the grant.
+                // The session has ended and is not yet detached, or its edge has not yet learned that it was created.
                 Ok(EdgeResponse::NoSession) => {
                     missing_session_count += 1;
                     delay = delay.min(RETRY_BACKOFF * missing_session_count);

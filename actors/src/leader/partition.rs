@@ -1,8 +1,9 @@
-//! The leader's partition actor: activates device actors, and ends sessions that no edge holds.
+//! The leader's partition actor: activates device actors, and ends the sessions whose connection no longer exists at
+//! its edge (the node that the device connected to).
 //!
 //! ```text
 //!   PartitionActor (one per led partition and term)
-//!     ├── DeviceActor   activated by the first request, passivated when idle
+//!     ├── DeviceActor   activated by the first request, stopped when idle
 //!     └── DeviceActor
 //! ```
 //!
@@ -38,7 +39,7 @@ pub(crate) enum PartitionMessage {
     ForDevice(Identity, DeviceJob),
     /// An edge lists its sessions.
     Confirm(ConfirmSessions, ReplyPort<Vec<Option<CloseReason>>>),
-    /// An edge holds all of its sessions in these buckets.
+    /// An edge has confirmed all of its sessions in these buckets (groups of sessions that are compared by digest).
     BucketsConfirmed(NodeId, Vec<SessionBucket>),
     /// An edge holds the sessions with these epochs.
     EpochsConfirmed(NodeId, Vec<EpochBlock>),
@@ -199,7 +200,7 @@ impl State {
     }
 }
 
-/// Leader task: lets the actor expire unconfirmed sessions and passivate idle devices.
+/// Leader task: lets the actor expire unconfirmed sessions and stop idle device actors.
 pub(super) async fn tick_actor(leadership: Leadership) {
     loop {
         tokio::time::sleep(TICK_INTERVAL).await;

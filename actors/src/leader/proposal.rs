@@ -1,4 +1,4 @@
-//! Typed proposals: each command has an associated outcome type. Every proposal is fenced by the leader's term.
+//! Typed proposals: each command has an associated outcome type. A proposal fails if the leader's term has ended.
 
 use roost_model::queue::Fate;
 use roost_model::{ETag, FeedbackBatch, Generation, IdentityRecord, LockToken};
@@ -75,7 +75,8 @@ proposals! {
 }
 
 impl Leadership {
-    /// Proposes a command. Its outcome is durable on a majority; a rejection becomes a refusal.
+    /// Proposes a command and returns its outcome once a majority has stored it. A rejection by `apply` is returned as
+    /// an error.
     pub(super) async fn propose<P: Proposal>(&self, command: P) -> Result<P::Outcome, Refused> {
         Ok(self.try_propose(command).await??)
     }

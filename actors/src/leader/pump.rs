@@ -1,4 +1,5 @@
-//! The delivery pump: sends a device's cloud-to-device messages to its session, in order and within a window.
+//! The delivery pump: sends a device's cloud-to-device messages to its session in order, with a limit (the window) on
+//! unsettled messages.
 //!
 //! ```text
 //!  enqueue ─► ┌──────┐  proposals, in order   ┌─────────┐
@@ -185,7 +186,7 @@ impl PumpTask {
             .then_some(Receiver { epoch, node })
     }
 
-    /// Reads messages in the order of their queue. After an error, `loaded` has those before it.
+    /// Reads messages in the order of their queue. On an error, `loaded` holds the messages read so far.
     fn load_messages(&self, load: Load, loaded: &mut Vec<StoredMessage>) -> Result<(), Refused> {
         let reader = self.leadership.reader();
         let mut states = BTreeMap::new();

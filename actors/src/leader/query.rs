@@ -20,7 +20,7 @@ use crate::wire::request::Answer;
 /// The longest wait for a permit; by then the caller has given up.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Runs one slice of a query linearizably.
+/// Runs one slice (a time-limited step) of a query linearizably.
 ///
 /// A short index lookup runs on this thread. Other work runs on a blocking thread, at most one per CPU. It stops when
 /// the request's time budget is spent, or when a caller on this node cancels.
@@ -28,8 +28,7 @@ impl ServeAtLeader for RunQuerySlice {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let query = Query::parse(&self.text)
             .map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string()))?;
-        // The barrier comes before the permit, so that a node's partitions wait for theirs
-        // concurrently.
+        // Confirm leadership before taking a permit, so that a node's partitions can all confirm it concurrently.
         leadership.barrier().await?;
         let program = Program::compile(&query);
         let (run, elapsed) = match run_inline(leadership, &program, &self)? {

@@ -1,4 +1,5 @@
-//! Cloud-to-device requests that involve the delivery pump, and so go through the device's actor.
+//! Cloud-to-device requests that involve the pump (the task that delivers a device's messages), and so go through the
+//! device's actor.
 
 mod admin;
 mod feedback;
@@ -76,7 +77,7 @@ impl ServeAtDevice for SettleReceived {
 
     fn serve(self, device: &mut Device, reply: ReplyPort<Self::Answer>) {
         // A pump that started while the settlement is in flight would find the lock in the tables,
-        // miss its end, and count it against the session's window until it expires.
+        // miss its release, and count it against the session's window until it expires.
         if device.pump.as_ref().is_none_or(|pump| pump.0.is_closed()) {
             device.wake_pump();
         }

@@ -77,7 +77,7 @@ impl ServeAtLeader for RenewLeases {
     }
 }
 
-/// Returns the registry with its limit refreshed, after a read barrier: a deposed leader must not grant leases.
+/// Returns the registry with its limit refreshed, after confirming leadership: a deposed leader must not grant leases.
 async fn confirmed_registry(leadership: &Leadership) -> Result<&Mutex<LeaseRegistry>, Refused> {
     leadership.barrier().await?;
     let registry = &leadership.state.leases.registry;

@@ -73,7 +73,7 @@ async fn start_route_workers(
     hub: &HubName,
     lanes: &mut JoinSet<()>,
 ) -> Result<(), Refused> {
-    // After the barrier, the tables contain the event range of every file that earlier leaders committed.
+    // Once leadership is confirmed, the tables contain the event range of every file that earlier leaders committed.
     leadership.barrier().await?;
     let stored = leadership.reader().lanes().map_err(damaged)?;
     if stored.iter().any(|lane| lane.routing > routing.etag) {

@@ -163,7 +163,8 @@ impl ConnectSession {
     }
 }
 
-/// Refuses requests during a handover: they need a write, and sessions must be confirmed with the next leader.
+/// Refuses requests during a leadership transfer: they need a write, and sessions must be confirmed with the next
+/// leader.
 fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
     if leadership.is_handed_over() {
         Err(Refused::NotLeader(None))

@@ -1,4 +1,4 @@
-//! The leader's end of an edge's append stream.
+//! The leader's end of the append stream, on which another node sends frames (batches) of its devices' telemetry.
 //!
 //! Frames go directly to the partition's proposer, in order and without passing through an actor: the session is
 //! already granted, and the log checks every record against it.
@@ -26,7 +26,7 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 use crate::wire::telemetry::{AppendResponse, SendEvents, parse_append_frame};
 
-/// Frames that may wait for their commit on one stream; beyond it the stream is not read.
+/// The maximum number of uncommitted frames per stream. At this limit, the leader stops reading the stream.
 const MAX_FRAMES_IN_FLIGHT: usize = 64;
 
 type Pending = oneshot::Receiver<Result<Exceptions, ProposeError>>;

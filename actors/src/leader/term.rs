@@ -24,7 +24,7 @@ pub(crate) struct LedPartitions {
     term_started: Notify,
 }
 
-/// A term that is being served. Dropping it stops its actors and duties.
+/// A term that is being served. Dropping it stops its actors and background tasks.
 struct RunningTerm<'a> {
     led: &'a LedPartitions,
     leadership: Leadership,

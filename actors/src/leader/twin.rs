@@ -112,7 +112,7 @@ async fn report_sequentially(
         match outcome.await {
             Ok(outcome) => outcomes.push(outcome),
             Err(refused) if outcomes.is_empty() => return Err(refused),
-            // The edge must not conclude that none was applied.
+            // The edge must not conclude that no report was applied.
             Err(_) => return Err(Refused::Unknown),
         }
     }

@@ -42,7 +42,8 @@ impl Context {
         access
     }
 
-    /// Closes the sessions and streams of excluded addresses. Sessions are visited only after their list has changed.
+    /// Closes the sessions and streams of excluded addresses. Sessions are checked only when the list of allowed device
+    /// networks has changed.
     pub(crate) fn enforce_networks(&self) {
         let mut enforced = self.access_cache.enforced.lock();
         let access = self.access();
@@ -70,7 +71,8 @@ impl Context {
     }
 }
 
-/// Closes the session unless `networks` allows its address. A plain gateway's child has none, and ends with the gateway.
+/// Closes the session unless `networks` allows its address. The session of a plain MQTT gateway's child has no address,
+/// and ends with the gateway's session.
 pub(crate) fn close_if_excluded(session: &EdgeSession, networks: &NetworkList) {
     if session.address.is_some() && !networks.allows(session.address) {
         session.close(CloseReason::Revoked(ErrorCode::IotHubUnauthorizedAccess));

@@ -1,7 +1,8 @@
 //! Admission control: limits the session requests that an edge has in flight to a partition's leader, by priority.
 //!
-//! Each class of request has a window of permits. A response frees a permit, so work is admitted at the rate at which
-//! the leader serves it. Telemetry needs no permit, and waits behind a few windows of requests at most.
+//! Each class of request has a fixed number of permits, called its window. A response frees a permit, so work is
+//! admitted at the rate at which the leader serves it. Telemetry needs no permit, and waits behind a few windows of
+//! requests at most.
 //!
 //! | class | work | when the window is full |
 //! |---|---|---|
@@ -44,7 +45,7 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Returns whether the cause of one more close may be stored.
+    /// Returns whether the rate limit allows storing another close cause.
     pub(crate) fn admit_close_cause(&self) -> bool {
         let now = self.first_close_at.get_or_init(Instant::now).elapsed();
         self.close_causes

@@ -1,11 +1,11 @@
-//! The metric of alarms.
+//! The gauge that counts open alarms.
 
 use metrics::{Gauge, Unit, describe_gauge, gauge};
 use roost_model::PartitionId;
 
 const OPEN: &str = "roost_alarms_open";
 
-/// The number of a rule's open alarms in one partition. Dropping it sets it to zero.
+/// The number of a rule's open alarms in one partition. The gauge is reset to zero on drop.
 #[derive(Debug)]
 pub(crate) struct OpenAlarmsGauge(Gauge);
 

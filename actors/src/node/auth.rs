@@ -123,7 +123,7 @@ pub(crate) struct Proof {
 }
 
 impl Proof {
-    /// `expires_at` of a password, or of a gateway's session.
+    /// The `expires_at` value for credentials that never expire: a password, or a gateway's session.
     pub(crate) const NO_EXPIRY: Timestamp = Timestamp(u64::MAX);
 
     pub(crate) fn expiry(&self) -> Option<Timestamp> {

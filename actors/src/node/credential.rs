@@ -17,7 +17,8 @@ impl Context {
         let is_sufficient = |permissions: &Permissions| permissions.allows_all(needed);
         match credential {
             ServiceCredential::Policy { name, key } => {
-                // Without an action the token is not used for the service API.
+                // If no action is needed, the token is not being used for the service API, so this setting does not
+                // apply.
                 if !needed.is_empty() && !self.access().service_policies.allows(name) {
                     return Err(revoked(format!(
                         "access.service_policies excludes the policy {name}"
@@ -47,7 +48,8 @@ impl Context {
         }
     }
 
-    /// Checks a device's policy, CA and certificate expiry. Only its leader can check the registry.
+    /// Checks a device's policy, CA and certificate expiry. Only the leader of the device's partition can check the
+    /// registry.
     pub(crate) fn revalidate_grant(&self, credential: &DeviceCredential) -> Result<(), HubError> {
         let settings = self.settings().ok_or_else(HubError::deleted)?;
         if !settings.grants(&credential.grant, &self.trust.of(&settings)) {

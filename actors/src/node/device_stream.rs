@@ -6,7 +6,8 @@
 //!  second WebSocket ─► G ─► A: claim         G opens a pipe to H; A is no longer needed
 //! ```
 //!
-//! Each stream is counted once: at A until its first end connects, then at H.
+//! A is the node that received the request. H (host) and G (guest) are the nodes that the first and second WebSocket
+//! connect to. Each stream is counted once: at A until its first end connects, then at H.
 
 pub(crate) mod hosted;
 pub(crate) mod offer;
@@ -53,7 +54,7 @@ pub(crate) fn close_revoked_streams(context: &Context) {
     }
 }
 
-/// Checks a stream's credentials against the hub's settings. The error is the reason.
+/// Checks a stream's credentials against the hub's settings. The error says why the stream is no longer allowed.
 pub(crate) fn check_settings(context: &Context, record: &StreamRecord) -> Result<(), String> {
     context
         .revalidate_service(&record.caller, Action::OpenTunnels.into())

@@ -99,7 +99,7 @@ fn page(reader: &Reader, reached: SequenceNumber, batches: Vec<StoredBatch>) -> 
     }
 }
 
-/// Waits until the replica has applied the watermark and reached the reader's position.
+/// Waits until the replica has applied all events before `request.applied` and reached the reader's position.
 async fn wait_until_caught_up(
     replica: &PartitionHandle,
     appended: &mut watch::Receiver<SequenceNumber>,

@@ -1,4 +1,4 @@
-//! A partition's registry as a stream: a read view at the leader, sent page by page with back-pressure.
+//! Streams a consistent view of a partition's registry from its leader, page by page and with back-pressure.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const PAGE_BYTES: usize = 128 << 10;
 /// Capacity of the page channel when the leader is on this node.
 const CHANNEL_CAPACITY: usize = 2;
 
-/// The receiving end.
+/// The receiving end of an export stream.
 #[derive(Debug)]
 pub(crate) enum ExportPages {
     Local(mpsc::Receiver<Bytes>),
@@ -53,7 +53,7 @@ pub(crate) async fn open_export(
     Some(ExportPages::Remote(receiver))
 }
 
-/// Serves the stream of another node. The stream just ends if this node does not lead.
+/// Serves an export stream that another node has opened. The stream just ends if this node does not lead.
 pub(crate) async fn serve_export(
     context: Arc<Context>,
     partition: PartitionId,

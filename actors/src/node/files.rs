@@ -30,7 +30,7 @@ use crate::wire::reply::ReplyPort;
 
 /// The maximum number of backups that may suspend a hub's garbage collection at once.
 const MAX_HOLDS: usize = 64;
-/// The name of the files in health reports.
+/// The name of the file store in health reports.
 pub(crate) const STORE_NAME: &str = "files";
 /// The maximum number of queued file notifications per partition.
 const MAX_WAITING_NOTIFICATIONS: u64 = 1_000_000;
@@ -49,12 +49,12 @@ pub(crate) struct Files {
     store: Result<FileStore, HubError>,
     pub(crate) folder: Option<HubFolder>,
     min_free_bytes: u64,
-    /// The requests of health checks to the replicas' repair tasks.
+    /// The requests that health checks send to the replicas' repair tasks.
     pub(crate) requests: watch::Sender<RepairRequests>,
     last_stamp: Mutex<u64>,
     /// The repair progress of each hosted replica.
     pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
-    /// When each hold ends.
+    /// The expiry of each hold, by id. A hold suspends garbage collection during a backup.
     holds: Mutex<BTreeMap<u64, Instant>>,
     /// The partition leaders' latest usage reports, and when they were requested.
     pub(crate) usage: tokio::sync::Mutex<Option<(Instant, UsageReports)>>,
@@ -65,7 +65,7 @@ pub(crate) struct Files {
 /// The leaders' reports, by partition.
 pub(crate) type UsageReports = Vec<(FileUsage, FileOverhead)>;
 
-/// How far a replica has compared its disk with its rows.
+/// A replica's progress in checking that every file in its tables is on its disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RepairProgress {
     pub(crate) checked: ETag,
@@ -88,7 +88,7 @@ pub(crate) struct RepairRequests {
 }
 
 impl FileStorage {
-    /// The folder of a hub within a node's folder of files.
+    /// Returns the path of a hub's folder within `dir`, the node's file storage folder.
     pub fn folder_of(dir: &Path, hub: UnitId) -> PathBuf {
         dir.join(hub.0.to_string())
     }
@@ -171,7 +171,8 @@ impl Context {
         self.open_object_store(kind, endpoint, false).await
     }
 
-    /// Opens an object store under the rules for the hub's endpoints. If `is_confined`, the first hub is not exempt.
+    /// Opens an object store with the network restrictions of the hub's endpoints. The first hub is exempt from them
+    /// unless `is_confined` is set.
     pub(crate) async fn open_object_store(
         &self,
         kind: EndpointKind,
@@ -213,7 +214,7 @@ pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationL
     }
 }
 
-/// Serves the stream of another node's store.
+/// Serves a stream that another node's file store has opened.
 pub(crate) async fn serve_stream(context: Arc<Context>, from: NodeId, stream: Stream) {
     if let Ok(store) = context.files.store() {
         store.serve(from, peers::pipe(stream)).await;

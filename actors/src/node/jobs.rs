@@ -61,7 +61,7 @@ pub(crate) fn rollout_halted(hub: &str) {
     counter!(HALTED, "hub" => hub.to_owned()).increment(1);
 }
 
-/// Counts the targets that have ended between two readings of a share.
+/// Counts the targets that have ended between two readings of a job's counts in one partition.
 pub(crate) fn targets_ended(hub: &Hub, before: JobCounts, after: JobCounts) {
     let outcomes = [
         (
@@ -147,7 +147,7 @@ fn compile(meta: &MetaState, hub: UnitId) -> Option<Layering> {
 
 /// Returns the time that decides which of two conflicting jobs is newer.
 ///
-/// A scheduled rollout must not undo a fix that was created while it waited. Other jobs count from their start, so
+/// A scheduled rollout must not undo a fix that was created while it waited. Other jobs are ordered by start time, so
 /// that a schedule of settings can be created in any order.
 pub(crate) fn ordering_time(job: &Job, spec: &JobSpec) -> Timestamp {
     if spec.rollout.is_some() {
@@ -183,12 +183,13 @@ pub(crate) struct Downloads {
 }
 
 impl Context {
-    /// Returns whether all nodes support superseded targets, failures during a soak, and offsets as time zones.
+    /// Returns whether all nodes support superseded targets, failures during the observation period after a wave, and
+    /// UTC offsets as time zones.
     pub(crate) fn has_rollout_rules(&self) -> bool {
         self.meta.borrow().level >= Level::V0_4
     }
 
-    /// The host in links to files.
+    /// Returns the host name to use in download links.
     pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
         let set = roost_model::HubName::parse(&self.stored::<JobSettings>().link_host);
         set.ok().or_else(|| self.hub.name())

@@ -20,7 +20,7 @@ pub enum SendFailure {
     Throttled(Throttled),
 }
 
-/// A record, its session, and the sender of its receipt.
+/// An encoded event, its session, and the channel for its receipt, which reports whether it was stored.
 #[derive(Debug)]
 pub(crate) struct Submission {
     pub(crate) session: InFlightRecord,
@@ -45,7 +45,7 @@ pub(crate) struct LinkHandle {
     pub(crate) queue: mpsc::Sender<LinkMessage>,
     /// Counts the session confirmation passes in progress.
     pub(crate) confirming: InstanceCounter,
-    /// One while the link has an open pipe, otherwise zero.
+    /// The count is one while the link is connected to a leader, and zero otherwise.
     pub(crate) connected: InstanceCounter,
 }
 

@@ -17,7 +17,7 @@ use super::{Context, ServeAtNode};
 use crate::wire::method::{InvocationResult, IsResultAwaited, ReturnMethodResult};
 use crate::wire::reply::ReplyPort;
 
-/// This node's invocations. Their numbers are unique across restarts, so a stale result matches none.
+/// This node's invocations. Their numbers are unique across restarts, so a stale result matches no invocation.
 #[derive(Debug)]
 pub(crate) struct Invocations {
     next: AtomicU64,
@@ -32,7 +32,7 @@ pub(crate) struct Invocations {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InFlight(Arc<Mutex<HashMap<(Identity, u64), u32>>>);
 
-/// One invocation in flight; counts until dropped.
+/// A guard that counts one invocation as in flight until it is dropped.
 #[derive(Debug)]
 pub(crate) struct InFlightPermit {
     counts: InFlight,

@@ -10,7 +10,7 @@ use metrics::{
 use roost_cluster::Hub;
 use roost_partition::{QueryPlan, QueueStatistics};
 
-/// Names, units and meanings, for the endpoint's HELP lines.
+/// Registers each metric's unit and description, which the metrics endpoint shows in its HELP lines.
 pub(super) fn describe_metrics() {
     describe_gauge!(
         "roost_sessions",
@@ -200,7 +200,8 @@ pub(crate) fn desired_sent_in_full(hub: &Hub) {
     counter!("roost_desired_told_whole_total", "hub" => hub.label()).increment(1);
 }
 
-/// Records a query slice. Index paths are not a label, because their number is unbounded.
+/// Records the cost of a query slice (one time-limited step). Index paths are not a label, because their number is
+/// unbounded.
 pub(crate) fn query_slice(hub: &Hub, plan: &QueryPlan, looked_at: u64, elapsed: Duration) {
     let plan = match plan {
         QueryPlan::Scan => "scan",

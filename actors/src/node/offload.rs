@@ -5,7 +5,7 @@ use roost_model::ErrorCode;
 
 use crate::wire::error::HubError;
 
-/// Up to this many items are processed inline, because a thread hop would cost as much.
+/// Up to this many items are processed inline, because switching threads would cost as much as the work.
 const MAX_INLINE_ITEMS: usize = 256;
 
 /// Runs `work`, whose cost is proportional to `count`: inline if it is small, otherwise on a blocking thread.

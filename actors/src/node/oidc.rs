@@ -1,4 +1,4 @@
-//! A node's decoded copy of the hub's issuers, and its requests to their providers.
+//! A node's decoded copy of the hub's OpenID Connect issuers, and its requests to their providers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) struct FailedLookup {
     pub(crate) result: Result<(), HubError>,
 }
 
-/// A lock for each issuer, so that a slow provider delays no other.
+/// A lock for each issuer, so that a slow provider does not delay the others.
 #[derive(Debug, Default)]
 pub(crate) struct IssuerLocks<T>(Mutex<BTreeMap<u64, Arc<AsyncMutex<T>>>>);
 

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use roost_model::PartitionId;
 use roost_partition::IndexPath;
 
-/// A node that serves queries locally sends one per interval to the leader, so that the index counts as used.
+/// A node that serves queries locally still sends one query per interval to the leader, so that the leader does not
+/// evict the index as unused.
 const REPORT_INTERVAL: Duration = Duration::from_secs(120);
 
 /// When this node last reported the use of each index to its leader.

@@ -1,4 +1,4 @@
-//! The readers whose links this node holds.
+//! The event stream readers that are connected to this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::wire::reply::ReplyPort;
 
 /// The most readers of one partition at one node, over all groups, that hold or request a lease.
 const MAX_READERS: usize = 1_024;
-/// Bytes of a reader's name that are kept.
+/// A reader's name is truncated to this many bytes.
 const MAX_NAME_BYTES: usize = 128;
 
 /// All readers of this node.
@@ -127,8 +127,8 @@ impl ReaderTable {
             .sum()
     }
 
-    /// The content of a renewal: the next reader's number, and all readers of the partition below
-    /// it.
+    /// Returns the content of a renewal request: the number that the next reader will get, and the partition's current
+    /// readers.
     pub(crate) fn claims(&self, partition: PartitionId) -> (u64, Vec<ReaderClaim>) {
         let state = self.state.lock();
         let readers = state.partitions.get(&partition);

@@ -27,7 +27,7 @@ pub(crate) struct ReaderPositions(Mutex<BTreeMap<(String, PartitionId), GroupRea
 struct GroupReaders {
     /// The next sequence number of each attached reader.
     attached: Vec<Arc<AtomicU64>>,
-    /// The position of the reader that left last, and when.
+    /// The position of the reader that left last, and the time at which it left.
     departed: Option<(SequenceNumber, Timestamp)>,
 }
 
@@ -83,7 +83,7 @@ impl ServeAtNode for ReadNodeReport {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let context = Arc::clone(context);
         context.runtime.clone().spawn(async move {
-            // Checkpoints are on disk.
+            // Use a blocking thread, because checkpoints are read from disk.
             match blocking::run(move || node_report(&context)).await {
                 Ok(report) => reply.send(report),
                 Err(_) => reply.refuse(Refused::Unknown),

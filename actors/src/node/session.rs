@@ -26,7 +26,7 @@ use inbox::Inbox;
 pub struct EdgeSession {
     /// The attached device or module.
     pub identity: Identity,
-    /// Orders the sessions of an identity.
+    /// The session's number. A later session of the same identity has a higher one.
     pub epoch: ConnectionEpoch,
     /// The identity's generation when it attached.
     pub generation: Generation,
@@ -50,7 +50,7 @@ pub struct EdgeSession {
     pub(crate) telemetry_rate: Gcra,
     pub(crate) twin_rate: Gcra,
     pub(crate) has_will: bool,
-    /// `None` unless it is a plain MQTT session.
+    /// The topic filters that operators see. `None` unless this is a plain MQTT session.
     subscriptions: parking_lot::Mutex<Option<Box<SubscriptionList>>>,
     /// The number of records in flight to the partition.
     records_in_flight: AtomicU32,

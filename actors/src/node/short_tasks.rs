@@ -1,4 +1,4 @@
-//! Runs requests that only pass a write to a proposer or a peer, on the consensus runtime.
+//! Runs short requests on Raft's runtime. Such a request only forwards a write to the log or to another node.
 //!
 //! All of them share one tokio task, so Raft competes with one task however many clients there are.
 

@@ -13,12 +13,13 @@ use roost_model::oidc::IssuerSettings;
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, PartitionId, Timestamp};
 
-/// Opens sinks: real ones in a node, simulated ones in the simulation.
+/// Opens sinks, which are the connections and files that routed messages are written to. The simulation has its own
+/// implementation.
 pub trait Connector: Debug + Send + Sync {
     /// Validates an endpoint against its protocol's rules and this node's configuration, without I/O.
     ///
     /// # Errors
-    /// The cause, without secrets.
+    /// Returns why the endpoint is invalid. The message contains no secrets.
     fn check(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<(), String>;
 
     /// Opens a connection, or begins a file.
@@ -134,7 +135,7 @@ impl Confinement {
     /// Reports a violation of the rules. If they are not enforced, logs a warning once.
     ///
     /// # Errors
-    /// The rules are enforced for this endpoint.
+    /// Fails if the rules are enforced for this endpoint.
     pub fn violate(&self, reason: &str) -> Result<(), Failure> {
         if self.is_enforced {
             return Err(Failure::new(FailureKind::Unauthorized, reason));
@@ -156,13 +157,13 @@ pub struct Destination {
     pub partition: PartitionId,
     pub kind: EndpointKind,
     pub endpoint: Endpoint,
-    /// Empty unless the endpoint writes files.
+    /// The name of the file to write. Empty unless the endpoint writes files.
     pub file_name: String,
 }
 
 /// One connection to an endpoint, or one file. It is dropped after a failure other than throttling.
 pub trait Sink: Send {
-    /// Sends a prefix of `messages`, as long as suits the protocol, and returns a verdict for each message in it.
+    /// Sends as many of the leading `messages` as suits the protocol, and returns a verdict for each of them.
     ///
     /// A message must not reach the endpoint until all earlier ones of its device are delivered or permanently refused.
     /// The result may be empty if the next call will try fewer. A message is passed again until its verdict is final.

@@ -27,7 +27,7 @@ const DEVICE_TELEMETRY: &str = "device_telemetry_per_second";
 const DEVICE_TWINS: &str = "device_twins_per_second";
 const CONNECTIONS: &str = "max_connections";
 const DAILY_MESSAGES: &str = "daily_messages";
-/// Rates change with each round, so a waiting caller rechecks at least this often.
+/// This node's rates change whenever the nodes exchange their demand, so a waiting caller rechecks at least this often.
 const MAX_SLEEP: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -267,7 +267,8 @@ impl Context {
         taken.map_err(|wait| (setting, limit, wait))
     }
 
-    /// Counts the demand, and takes its tokens unless others wait for them and it has no priority.
+    /// Records the demand and tries to take its tokens. While other callers wait, only a demand with priority can
+    /// succeed.
     fn acquire_hub_tokens(&self, demand: &Demand<'_>, has_priority: bool) -> Result<(), Limit> {
         let class = demand.class as usize;
         let Some(bucket) = &mut self.throttle.state.lock().buckets[class] else {

@@ -22,7 +22,7 @@ use ledger::{Incident, IncidentLog};
 
 /// The maximum number of identities whose errors a node keeps.
 const MAX_IDENTITIES: usize = 4096;
-/// The same limit for ids that were refused before the registry was read.
+/// The maximum number of ids that a node keeps for clients that were refused before the registry was read.
 const MAX_CLAIMED_IDS: usize = 256;
 
 /// The device errors that this node has seen.

@@ -23,7 +23,8 @@ pub(super) struct Collector {
     /// Committed uploads that may still have unused blocks.
     untrimmed: BTreeSet<UploadId>,
     last_trim: Option<Instant>,
-    /// Uploads with unreferenced content that a replication slot's subscriber may still fetch.
+    /// Uploads with unreferenced content that a log subscriber may still fetch. Each subscriber's position is stored in
+    /// a replication slot.
     deferred: BTreeMap<UploadId, Deferred>,
     /// How often the hub's folder had been adopted before the last scan.
     adoptions: u64,
@@ -31,14 +32,14 @@ pub(super) struct Collector {
 
 #[derive(Clone, Copy)]
 struct Deferred {
-    /// The entry that all slots must have passed.
+    /// The log index that all replication slots must pass before the content is freed.
     index: u64,
     keep: Option<FileContent>,
 }
 
 #[derive(Clone, Copy)]
 struct Scan {
-    /// The partition's release counter when the scan began.
+    /// The partition's release counter when the scan began. It rises whenever content may have become unreferenced.
     releases: u64,
     ended: Instant,
     elapsed: Duration,
@@ -87,7 +88,7 @@ impl Collector {
         Ok(())
     }
 
-    /// Trims the uploads of these contents, now or when they are finished.
+    /// Frees the unused blocks of the uploads that wrote `contents`, either now or once those uploads are finished.
     pub(super) async fn trim_later(
         &mut self,
         replica: &Replica,
@@ -98,7 +99,8 @@ impl Collector {
         self.trim(replica, uploads).await
     }
 
-    /// Frees unused blocks. Needs no read barrier: each commit is applied here, and a finished upload cannot change.
+    /// Frees unused blocks. The replica need not catch up with the leader first: it has applied each upload's commit,
+    /// and a finished upload cannot change.
     async fn trim(&mut self, replica: &Replica, uploads: Vec<UploadId>) -> io::Result<()> {
         if uploads.is_empty() || replica.context.files.is_held() {
             return Ok(());
@@ -119,7 +121,8 @@ impl Collector {
         Ok(())
     }
 
-    /// Frees all of an upload but `keep`, once every slot has passed the entries that could have committed it.
+    /// Frees an upload's blocks except those of `keep`, once every replication slot has passed the log entries that
+    /// could have committed it.
     async fn free_or_defer(
         &mut self,
         replica: &Replica,
@@ -163,8 +166,9 @@ impl Collector {
         Ok(())
     }
 
-    /// Removes unreferenced uploads. Folders are listed before the read barrier: an upload's start commits before its
-    /// first block is written, so after the barrier the tables contain every listed upload that is still needed.
+    /// Removes unreferenced uploads. Folders are listed before the replica catches up with the leader. An upload's
+    /// start commits before its first block is written, so the tables then contain every listed upload that is still
+    /// needed.
     async fn scan(&mut self, replica: &Replica, releases: u64) -> io::Result<()> {
         let partition = replica.handle.id();
         let started_at = Instant::now();
@@ -226,8 +230,8 @@ async fn free(replica: &Replica, upload: UploadId, keep: Option<FileContent>) ->
     }
 }
 
-/// Takes ownership of the uploads that a row references. Returns those that may be freed, and how many are kept as
-/// inherited.
+/// Takes ownership of the uploads that a row references. Returns the unreferenced uploads that may be freed, and the
+/// number that are kept because they were in the folder before this node adopted it.
 async fn classify(replica: &Replica, uploads: Vec<UploadId>) -> io::Result<(Vec<UploadId>, usize)> {
     let mut referenced = Vec::new();
     let mut unreferenced = Vec::new();

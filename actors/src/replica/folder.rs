@@ -1,4 +1,4 @@
-//! Keeps this node's claim on a hub's folder, which every deletion requires.
+//! Keeps this node recorded as the owner of a hub's folder. Only the owner may delete files from it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,7 +16,8 @@ use crate::node::files::ownership;
 /// The interval between checks that the folder has not been removed or replaced.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Claims the folder for the first time. Returns false if the node has failed, as it does for a foreign folder.
+/// Claims the folder for the first time. Returns `false` if the node has failed, which happens if the folder has
+/// another owner.
 pub(super) async fn claim(context: &Arc<Context>) -> bool {
     let mut meta = context.cluster.meta();
     if meta.wait_for(|meta| meta.is_formed()).await.is_err() {
@@ -36,7 +37,8 @@ pub(super) async fn keep_claim(context: &Arc<Context>) {
     }
 }
 
-/// Returns the uploads of a partition that must not be deleted, given uploads that its rows reference.
+/// Returns the uploads of a partition that must be kept because they were in the folder before this node adopted it.
+/// `referenced` lists uploads that the partition's rows refer to, which no longer count as inherited.
 pub(super) async fn inherited(
     context: &Arc<Context>,
     partition: PartitionId,

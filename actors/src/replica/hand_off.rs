@@ -1,4 +1,4 @@
-//! Keeps the bytes of a partition that has left this node until its replicas have every file.
+//! Keeps the file contents of a partition that has moved off this node, until its current replicas have every file.
 
 use std::sync::Arc;
 use std::time::Duration;

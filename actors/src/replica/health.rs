@@ -14,7 +14,7 @@ use crate::node::files::RepairProgress;
 
 /// How long a check waits for a repair pass. After that it reports the progress so far.
 pub(super) const PASS_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a verification reads files. Of the remaining ones it checks only that they exist.
+/// How long a verification reads files. After that, it checks only that the remaining files exist.
 const READ_BUDGET: Duration = Duration::from_secs(600);
 const FULL_PASS_TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -25,7 +25,7 @@ const RETRY_DELAY_FACTOR: u32 = 10;
 /// How often a replica rechecks that it has all its files.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 const SCRUB_BYTES_PER_SECOND: u64 = 4 << 20;
-/// A small file counts as this many bytes.
+/// A scrub is a rate-limited pass that verifies all files. Each file counts as at least this many bytes.
 const SCRUB_MIN_BYTES: u64 = 128 << 10;
 /// Delay before the first scrub.
 const SCRUB_DELAY: Duration = Duration::from_secs(600);
@@ -148,7 +148,7 @@ impl Repair {
         Ok(())
     }
 
-    /// Drops the missing contents that are no longer files.
+    /// Stops tracking missing content whose file was deleted or replaced.
     async fn prune_deleted(&mut self, replica: &Replica) -> io::Result<()> {
         if self.missing.is_empty() {
             return Ok(());
@@ -224,7 +224,7 @@ impl Repair {
     }
 }
 
-/// Fetches a content if it is missing. The error includes whether a reachable node has it.
+/// Fetches a file's content if it is missing. The error includes whether a reachable node has it.
 async fn fetch_one(
     replica: &Replica,
     content: FileContent,

@@ -103,7 +103,7 @@ impl Dispatch for Dispatcher {
     }
 }
 
-/// Leaves out the led partitions, whose contexts hold this dispatcher.
+/// Omits the partitions that this node leads, because they refer back to this dispatcher.
 impl std::fmt::Debug for Dispatcher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Dispatcher")
@@ -162,8 +162,8 @@ impl Router<'_> {
         message: impl FnOnce(ReplyPort<A>) -> PartitionMessage + Send + 'static,
     ) {
         self.with_leadership(partition, reply, |leadership, reply| {
-            // Refuse during a handover: these requests need a write, and sessions must be confirmed with the next
-            // leader.
+            // Refuse during a leadership transfer: these requests need a write, and sessions must be confirmed with the
+            // next leader.
             if leadership.is_handed_over() {
                 return reply.refuse(Refused::NotLeader(None));
             }

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use roost_model::DeviceId;
 
-/// Reads a partition's counts, by the creation time of each alarm rule.
+/// Reads a partition's alarm counts, keyed by the creation time of each alarm rule.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CountAlarms;
 

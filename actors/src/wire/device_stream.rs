@@ -57,7 +57,7 @@ pub(crate) struct OfferStream {
 pub(crate) struct ClaimStream {
     pub(crate) path: BridgePath,
     pub(crate) token: StreamToken,
-    /// Where this end waits if it is the first.
+    /// Where this end waits for the other one, if it is the first to connect.
     pub(crate) slot: Slot,
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct CloseStream {
     pub(crate) id: StreamId,
 }
 
-/// Asks a node to verify the streams of changed devices, or behind them, and close the revoked ones.
+/// Asks a node to verify the streams to changed devices or their descendants, and close the revoked ones.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RevalidateStreams {
     pub(crate) devices: Vec<DeviceId>,
@@ -85,7 +85,7 @@ pub(crate) struct StreamSession {
     pub(crate) credential: DeviceCredential,
 }
 
-/// A node's share of the counts that the hub's settings limit.
+/// One node's stream counts. Their sums over all nodes are checked against the hub's limits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StreamCounts {
     pub(crate) open: u32,
@@ -116,7 +116,8 @@ pub(crate) struct Claimed {
     pub(crate) host: Option<Slot>,
 }
 
-/// A stream and the credentials that authorized it. It may outlive the device's session, but not these.
+/// A stream and the credentials that authorized it. The stream may outlive the device's session, but ends when a
+/// credential is revoked.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamRecord {
     pub(crate) summary: StreamSummary,
@@ -135,8 +136,8 @@ pub(crate) struct Slot {
 #[derive(Clone, Encode, Decode)]
 pub(crate) struct StreamToken(pub(crate) String);
 
-/// A policy is encoded as its key, because the summary has its name. Other callers exist from level 7, and follow a
-/// key of zeros.
+/// A caller that is a policy is encoded as its key's fingerprint, because the summary has its name. Other kinds of
+/// caller exist from cluster level 7, and are encoded after an all-zero fingerprint.
 impl Encode for StreamRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         self.summary.encode(encoder)?;

@@ -25,7 +25,7 @@ const REFUSAL: u8 = 11;
 /// The transport's refusal code for bytes that were not understood.
 const MALFORMED: u16 = 20;
 
-/// A tag among a request's fields. It distinguishes requests whose rows have the same tags.
+/// A tag among a request's fields. It distinguishes requests that have the same tags in the request table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct InnerTag<const TAG: u8>;
 
@@ -60,7 +60,7 @@ pub(crate) fn has_tags_of<R: Request>(bytes: &[u8]) -> bool {
     tags.is_some_and(|tags| tags.starts_with(R::TAGS))
 }
 
-/// `None` if the bytes are another request, or malformed.
+/// Decodes a request of type `R`. Returns `None` if the bytes are malformed or encode another request.
 pub(super) fn decode_request<R: Request>(bytes: &[u8]) -> Option<Addressed<R>> {
     if !has_tags_of::<R>(bytes) {
         return None;

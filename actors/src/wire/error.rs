@@ -1,4 +1,4 @@
-//! Errors: as nodes send them to each other, and as callers get them.
+//! The errors that nodes send to each other, and the error that callers receive.
 
 use bincode::{Decode, Encode};
 use roost_cluster::ProposeError;

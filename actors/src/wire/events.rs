@@ -1,4 +1,4 @@
-//! Requests of readers of the event stream.
+//! Requests for reading the event stream and managing checkpoints.
 
 use bincode::{Decode, Encode};
 use roost_model::{ErrorCode, PartitionId, SequenceNumber, Timestamp};
@@ -48,7 +48,7 @@ pub(crate) struct EncodedPage {
 /// The events that a reader asks a replica for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct EventRange {
-    /// Never [`ReadFrom::Latest`], which only a leader can resolve.
+    /// The start position. It is never [`ReadFrom::Latest`], which only a leader can resolve.
     pub(crate) from: ReadFrom,
     pub(crate) max_events: u32,
     /// How long to wait for the first event when there is none.

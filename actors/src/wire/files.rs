@@ -52,7 +52,7 @@ pub(crate) struct ReadFileFootprint;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListLostFiles;
 
-/// Asks for the index of the last entry that the leader has applied, after a read barrier.
+/// Asks for the index of the last entry that the leader has applied, after it has confirmed its leadership.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadAppliedIndex;
 
@@ -65,16 +65,16 @@ pub(crate) struct FileUsage {
     pub(crate) copy_failure: Option<(Timestamp, String)>,
 }
 
-/// Asks a node whether its replica has the bytes of all files that were committed before.
+/// Asks a node whether its replica has the bytes of all files committed before this request.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CheckFileReplica(pub(crate) PartitionId);
 
 /// The files that a replica lacks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MissingFiles {
-    /// A reachable node has these.
+    /// The number of missing files that a reachable node has.
     pub repairable: u64,
-    /// No reachable node has these.
+    /// The number of missing files that no reachable node has.
     pub unavailable: u64,
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct ApplyContent {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct GatewayView {
     pub(crate) device: IdentityRecord,
-    /// Its `$edgeHub`.
+    /// The record of the device's `$edgeHub` module.
     pub(crate) hub: Option<IdentityRecord>,
     /// The sessions of the device and its modules.
     pub(crate) sessions: Vec<ConnectionEpoch>,

@@ -46,11 +46,12 @@ pub(crate) struct ListHaltedJobs(pub(crate) Timestamp);
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CheckJobQuota;
 
-/// The files to which unfinished jobs hand out links.
+/// Lists the files to which unfinished jobs hand out links.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListJobFiles;
 
-/// Commits the directives that are newer than the partition's, and returns its reports: `None` where it has no share.
+/// Sends a partition the coordinator's directives (instructions for each job). The partition commits those that are
+/// newer than its own, and returns a report per job, or `None` for a job that it does not have.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SyncShares(pub(crate) Vec<DirectShare>);
 
@@ -67,7 +68,7 @@ pub(crate) struct PreviewTargets {
     pub(crate) after: Vec<u8>,
 }
 
-/// Like [`PreviewTargets`], and also refuses the targets whose time zone tag is invalid.
+/// Like [`PreviewTargets`], and also counts as refused the targets whose time zone tag is invalid.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct PreviewWindow(pub(crate) PreviewTargets, pub(crate) Window);
 
@@ -80,11 +81,11 @@ pub struct Preview {
     pub refused: u64,
     /// Up to twenty of the targets.
     pub sample: Vec<Identity>,
-    /// The running totals of a rollout's waves.
+    /// The cumulative number of targets after each wave of a rollout.
     pub waves: Vec<u64>,
 }
 
-/// Asks for the file that a link names.
+/// Asks for the file that a download link refers to.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct OpenLink(pub(crate) LinkToken);
 

@@ -41,11 +41,11 @@ pub(crate) struct Invocation {
     /// The correlation id, assigned by the caller's node.
     pub(crate) number: u64,
     pub(crate) name: String,
-    /// JSON.
+    /// The request body, as JSON.
     pub(crate) payload: Vec<u8>,
     /// How long to wait for a device that is not online.
     pub(crate) connect_ms: u32,
-    /// How long the device may take to answer, from when it is handed over.
+    /// How long the device may take to answer, from when the call reaches its session.
     pub(crate) response_ms: u32,
 }
 

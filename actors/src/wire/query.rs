@@ -1,4 +1,4 @@
-//! The request of a query's coordinator to a leader.
+//! The request that the node running a query (its coordinator) sends to a partition's leader.
 
 pub(crate) mod wanted;
 
@@ -7,7 +7,7 @@ use roost_partition::{QueryPart, QueryPlan, QuerySlice};
 
 use wanted::Wanted;
 
-/// A slice of a query over one partition.
+/// Runs a slice, which is one time-limited step of a query over one partition.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RunQuerySlice {
     /// The query's text, already validated by the coordinator.

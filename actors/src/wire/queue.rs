@@ -66,7 +66,7 @@ pub(crate) struct ListDeadLetters {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RemoveDeadLetters {
     pub(crate) identity: Identity,
-    /// `None` means all of them.
+    /// The dead letter to delete, or `None` to delete all.
     pub(crate) sequence: Option<u64>,
 }
 
@@ -112,7 +112,7 @@ pub struct MessageDraft {
     pub content: Event,
     /// The outcomes for which feedback is wanted.
     pub acknowledge: Acknowledge,
-    /// When the message expires; after the hub's default time to live when none is given.
+    /// When the message expires. If `None`, the hub's default time to live applies.
     pub expires_at: Option<Timestamp>,
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct AcquireLease {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RenewLeases {
     pub(crate) node: NodeId,
-    /// The node's unlisted readers with lower numbers have left.
+    /// Any reader of the node that has a lower number than this and is not in `claims` has left.
     pub(crate) below: u64,
     pub(crate) claims: Vec<ReaderClaim>,
 }

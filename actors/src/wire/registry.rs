@@ -106,15 +106,15 @@ pub struct IdentityView {
 /// Device and module counts of the registry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RegistryStatistics {
-    /// Devices, modules not counted.
+    /// The number of devices, excluding modules.
     pub total_devices: u64,
-    /// Devices that may connect.
+    /// The number of devices that may connect.
     pub enabled_devices: u64,
-    /// Devices that may not connect.
+    /// The number of devices that may not connect.
     pub disabled_devices: u64,
-    /// Devices with a session.
+    /// The number of devices with a session.
     pub connected_devices: u64,
-    /// Modules of all devices.
+    /// The number of modules across all devices.
     pub total_modules: u64,
 }
 
@@ -123,7 +123,7 @@ pub struct RegistryStatistics {
 pub struct ConnectionView {
     /// When the state last changed; [`Timestamp::NEVER`] if the identity has never connected.
     pub changed_at: Timestamp,
-    /// The last connect or message over MQTT.
+    /// The time of the last connect or message over MQTT.
     pub last_activity_at: Timestamp,
     /// The current session, if any.
     pub session: Option<SessionView>,
@@ -136,7 +136,7 @@ pub struct ConnectionView {
 pub struct SessionView {
     /// The node that holds the socket.
     pub node: NodeId,
-    /// The edge's code for the protocol.
+    /// The numeric code of the connection's protocol.
     pub protocol: u8,
     /// How it was authenticated.
     pub auth: AuthMethod,
@@ -167,7 +167,7 @@ pub enum BulkOperation {
         tags: Option<SectionChange>,
         desired: Option<SectionChange>,
     },
-    /// Removes an identity, a device's modules with it.
+    /// Removes an identity. Removing a device also removes its modules.
     Delete {
         identity: Identity,
         precondition: Precondition,

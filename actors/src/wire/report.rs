@@ -3,11 +3,11 @@
 use bincode::{Decode, Encode};
 use roost_model::{Identity, NodeId, PartitionId, SequenceNumber, Timestamp};
 
-/// The most filters of a session that are listed, and their total size.
+/// Limits on the topic filters listed per session: their number and their total size.
 const MAX_LISTED_FILTERS: usize = 1000;
 const MAX_LISTED_BYTES: usize = 32 << 10;
 
-/// Reads a node's statistics. Needs no leader or read barrier, so it works without a quorum.
+/// Reads a node's statistics. No leader is involved, so it works without a quorum.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadNodeReport;
 
@@ -17,7 +17,7 @@ pub(crate) struct ReadNodeReport;
 pub struct NodeReport {
     /// The node's software version.
     pub version: String,
-    /// The hub's sessions whose sockets it holds.
+    /// The number of the hub's sessions that are connected to the node.
     pub sessions: u64,
     /// The median and the 99th percentile of its recent fsyncs, in microseconds.
     pub sync_micros: Option<(u32, u32)>,
@@ -38,7 +38,8 @@ pub struct ReplicaReport {
     pub leads: bool,
     pub term: u64,
     pub voters: Vec<NodeId>,
-    /// At the leader: the log entries that each replica lacks; none for one that has not answered yet.
+    /// The number of log entries that each replica lacks, or `None` for a replica that has not responded yet. Only the
+    /// leader reports this.
     pub entries_behind: Vec<(NodeId, Option<u64>)>,
     pub devices: u64,
     pub connected_devices: u64,
@@ -75,9 +76,9 @@ pub struct HubSample {
     pub connected_devices: Option<u64>,
     /// The number of events ever stored.
     pub events: Option<u64>,
-    /// The highest 99th percentile of the nodes' fsyncs.
+    /// The highest 99th percentile of fsync latency among the nodes, in microseconds.
     pub sync_micros: Option<u32>,
-    /// The sum over all consumer groups.
+    /// The number of unread events, summed over all consumer groups.
     pub unread_events: Option<u64>,
 }
 

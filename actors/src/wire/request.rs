@@ -43,7 +43,7 @@ pub(crate) enum Retry<R> {
     Always,
     /// Only when the receiver has certainly not begun it.
     IfNotStarted,
-    /// Always if the function finds the request idempotent; otherwise if it was not started.
+    /// Like `Always` if the function returns `true` for the request, and like `IfNotStarted` otherwise.
     If(fn(&R) -> bool),
 }
 
@@ -56,7 +56,7 @@ pub(crate) trait Server {
 pub(crate) enum AtNode {}
 /// A partition's leader, in a task of its own and without an actor. The request may write.
 pub(crate) enum AtLeader {}
-/// The actor of a led partition.
+/// The partition actor at the partition's leader.
 pub(crate) enum AtPartitionActor {}
 /// A device's actor at the partition's leader, in the order of arrival.
 pub(crate) enum AtDeviceActor {}

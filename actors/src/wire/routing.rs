@@ -34,7 +34,7 @@ pub(crate) struct ResendLaneDeadLetters {
 pub struct LaneReport {
     pub id: LaneId,
     pub record: LaneRecord,
-    /// Events at or after the worker's cursor, whether or not a route selects them.
+    /// The number of events at or after the worker's cursor, whether or not a route selects them.
     pub backlog: u64,
     /// When the oldest of these was enqueued.
     pub waiting_since: Option<Timestamp>,

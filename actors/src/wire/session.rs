@@ -42,14 +42,14 @@ pub(crate) struct ConnectSession {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum Claim {
-    /// Its credential. A gateway may name the devices between the identity and itself.
+    /// The identity's credential. A gateway may name the devices between the identity and itself.
     Credential { auth_chain: Option<String> },
-    /// The login of its device: a password that the edge has verified, or else its credential.
+    /// The device's plain MQTT login: a password that the edge has verified, or else the device's credential.
     Login {
         profile: String,
         password: Option<KeyFingerprint>,
     },
-    /// The plain MQTT session of its parent.
+    /// The plain MQTT session of the device's parent gateway.
     Child {
         gateway: DeviceId,
         session: ConnectionEpoch,
@@ -72,7 +72,8 @@ pub(crate) struct ConfirmSessions {
     pub(crate) sessions: Vec<(Identity, ConnectionEpoch)>,
 }
 
-/// Confirms an edge's sessions in the buckets whose digests equal the leader's. The response lists the other buckets.
+/// Confirms an edge's sessions in the buckets (groups of sessions) whose digests equal the leader's. The response lists
+/// the other buckets.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct CompareSessions {
     pub(crate) node: NodeId,
@@ -161,8 +162,8 @@ pub(crate) struct Proved {
 
 /// An edge's answer to a request for one of its sessions. The numbers are the answer's tags.
 ///
-/// Only the partition's leader sends deliveries, and only after a read barrier or a commit of its
-/// own term. The content of one request stays in order; requests may overtake each other.
+/// Only the partition's leader sends deliveries, and only after it has confirmed its leadership or committed an entry
+/// in its own term. The content of one request stays in order; requests may overtake each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EdgeResponse {
     /// The delivery is in the session's inbox, or the session is closed as requested.

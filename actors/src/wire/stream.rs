@@ -45,7 +45,7 @@ impl StreamPurpose {
         header.into()
     }
 
-    /// `None` for a malformed header or an unknown purpose.
+    /// Parses a header. Returns `None` for a malformed header or an unknown purpose.
     pub(crate) fn from_header(header: &[u8]) -> Option<(PartitionId, StreamPurpose)> {
         let (partition, rest) = header.split_first_chunk()?;
         let purpose = match rest {

@@ -8,11 +8,12 @@ use roost_model::{Incarnation, NodeId};
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReportDemand {
     pub(crate) node: NodeId,
-    /// Operations of each class that were asked for in the last second.
+    /// The number of operations of each class requested in the last second.
     pub(crate) demand: [u32; OperationClass::ALL.len()],
     pub(crate) connections: u64,
-    /// Days since 1970.
+    /// The current day, as the number of days since the Unix epoch.
     pub(crate) day: u64,
-    /// That day's message count for each known node incarnation. They are relayed because a restart loses a node's own.
+    /// That day's message count for each known node incarnation. Nodes relay each other's counts, because a node loses
+    /// its own count when it restarts.
     pub(crate) messages: Vec<((NodeId, Incarnation), u64)>,
 }

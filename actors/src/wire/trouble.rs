@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use roost_model::{Identity, Timestamp};
 
 /// The number of takeovers that indicates a shared identity. A few are normal: a device may
-/// reconnect before the hub notices its loss.
+/// reconnect before the hub notices that its previous connection was lost.
 pub(crate) const SHARED_IDENTITY_THRESHOLD: u32 = 5;
 
 /// Reads the errors that one node has recorded for an identity. Needs cluster level 2.

@@ -29,7 +29,7 @@ pub(crate) struct FetchOwnTwin {
     pub(crate) epoch: ConnectionEpoch,
 }
 
-/// Applies patches to the reported properties, in order. The answer has `$version` after each.
+/// Applies patches to the reported properties, in order. The response has the `$version` after each patch.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReportProperties {
     pub(crate) identity: Identity,
@@ -51,7 +51,7 @@ pub(crate) struct DeliverDesired {
     pub(crate) epoch: ConnectionEpoch,
     pub(crate) tag: InnerTag<2>,
     pub(crate) version: u64,
-    /// JSON.
+    /// The patch, as JSON.
     pub(crate) patch: Vec<u8>,
 }
 
@@ -90,10 +90,10 @@ pub(crate) struct MissedChanges {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct TwinRecord {
     pub(crate) record: IdentityRecord,
-    /// The device's status, also in a module's twin.
+    /// The device's status. For a module, this is the status of its device.
     pub(crate) status: Status,
     pub(crate) connected: bool,
-    /// Messages in its queue.
+    /// The number of queued cloud-to-device messages.
     pub(crate) waiting: u32,
     pub(crate) twin: Option<Vec<u8>>,
 }

@@ -46,7 +46,7 @@ pub struct GuestStream {
     pub generation: Generation,
 }
 
-/// Receives the second end; closed on drop.
+/// The slot through which the hosting node receives the stream's second end. Dropping it closes the slot.
 #[derive(Debug)]
 struct OpenSlot {
     context: Arc<Context>,

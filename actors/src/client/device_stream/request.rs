@@ -24,9 +24,10 @@ use crate::wire::error::HubError;
 const TOKEN_LIFETIME: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
 /// The longest wait for a session within one request to the leader.
 const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(4);
-/// The backoff when the edge no longer has the session that the leader returned.
+/// The backoff when the session that the leader returned no longer exists on the device's node.
 const STALE_SESSION_BACKOFF: Duration = Duration::from_millis(50);
-/// The Node SDK gives up at exactly the sum of both timeouts, so the hub responds this much earlier.
+/// The Node SDK gives up at exactly the sum of the connect and response timeouts, so the hub responds this much
+/// earlier.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 
 /// The parameters of a stream request.
@@ -34,12 +35,12 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 pub struct StreamCall {
     pub target: Identity,
     pub name: String,
-    /// The policy that signed the request. The stream ends when it loses this key or `ServiceConnect`.
+    /// The policy that signed the request. The stream ends when the policy loses `policy_key` or `ServiceConnect`.
     pub policy: String,
     pub policy_key: KeyFingerprint,
     /// How long to wait for a device that is not online.
     pub connect_timeout: Duration,
-    /// How long the device may take to answer; the handshake's limit applies too.
+    /// How long the device may take to answer. It is capped at the lifetime of the stream's tokens.
     pub response_timeout: Duration,
     /// The version of multiplexing that the service offers.
     pub multiplex: Option<u8>,
@@ -53,7 +54,7 @@ pub struct StreamTicket {
     pub multiplex: Option<u8>,
 }
 
-/// A request's entry in the rendezvous, which is removed on drop.
+/// A request's entry in this node's table of requested streams. Dropping it removes the entry.
 struct Reservation {
     context: Arc<Context>,
     id: StreamId,

@@ -16,15 +16,17 @@ use crate::node::entry_quota::EntryCredit;
 use crate::wire::entries::CountEntries;
 use crate::wire::error::HubError;
 
-/// A partition that is not counted within this time is left out, so that its outage does not stop the others.
+/// A partition that is not counted within this time is left out, so that its outage does not block writes to other
+/// partitions.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The largest number of entries that is cheap to count, and the maximum credit after an incomplete count.
+/// The largest number of entries that is cheap to count. After an incomplete count, it also caps this node's credit:
+/// the number of entries that the node may add before it counts again.
 const SMALL_COUNT: u64 = 10_000;
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 
 impl HubClient {
-    /// Checks a transaction's sizes and its new entries. After a count it returns a guard to hold until the commit, so
-    /// that the next count includes this transaction.
+    /// Checks a transaction against the size limits and quotas. If the stored entries had to be counted, returns a
+    /// guard to hold until the commit, so that the next count includes this transaction.
     pub(super) async fn check_bounds(
         &self,
         transaction: &Transaction,

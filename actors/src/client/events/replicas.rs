@@ -25,7 +25,7 @@ use crate::node::metrics::ReaderLocation;
 use crate::wire::error::{HubError, Refused};
 use crate::wire::events::{EncodedPage, EventRange, ReadEvents};
 
-/// Added to the reader's own wait, for the timeout of a remote read.
+/// The timeout of a remote read is the reader's wait time plus this margin.
 const READ_TIMEOUT_MARGIN: Duration = Duration::from_secs(3);
 /// Backoff after a round in which no replica responded.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);

@@ -34,7 +34,7 @@ impl HubClient {
     /// Streams a file's content in the backup format.
     ///
     /// # Errors
-    /// This node stores no files. Every other failure is an item of the stream.
+    /// Fails if this node has no file store. The stream yields all other errors.
     pub fn export_file(
         &self,
         partition: PartitionId,

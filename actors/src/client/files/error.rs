@@ -14,10 +14,11 @@ pub enum FileError {
     /// The operation violates a rule or limit of the hub.
     #[error(transparent)]
     Refused(#[from] FileRefusal),
-    /// Never [`WriteError::TooLarge`], which becomes the refusal that names the setting.
+    /// Writing the content failed. [`WriteError::TooLarge`] is reported as `Refused` instead, which names the exceeded
+    /// limit.
     #[error(transparent)]
     Write(#[from] WriteError),
-    /// Never [`ListError::Write`].
+    /// Committing a block list failed. This never holds [`ListError::Write`].
     #[error(transparent)]
     List(ListError),
     #[error(transparent)]

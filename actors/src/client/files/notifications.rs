@@ -54,7 +54,7 @@ impl HubClient {
         self.context.check_not_deleted().and(result)
     }
 
-    /// Settles a notification.
+    /// Completes, abandons or rejects a locked notification.
     ///
     /// # Errors
     /// 412002 if no notification is locked with this token.

@@ -16,7 +16,8 @@ use crate::wire::files::{
 };
 
 const USAGE_LIFETIME: Duration = Duration::from_secs(1);
-/// After this timeout a partition's cached usage is used, so that it does not delay uploads to other partitions.
+/// After this timeout a partition's cached usage is used, so that a slow partition does not delay uploads to other
+/// partitions.
 const USAGE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The state of a hub's files.
@@ -38,7 +39,7 @@ pub struct FileStatus {
 pub struct FileReplicaStatus {
     pub partition: PartitionId,
     pub node: NodeId,
-    /// None if the node is down, or is still catching up.
+    /// The files that the replica lacks, or `None` if its node is down or still catching up.
     pub missing: Option<MissingFiles>,
 }
 

@@ -78,7 +78,7 @@ impl HubClient {
     /// Opens an upload for a device that the caller has authenticated.
     ///
     /// # Errors
-    /// The name is invalid, the device has too many uploads, or the hub is out of space.
+    /// Fails if the name is invalid, the device has too many uploads, or the hub is out of space.
     pub async fn start_upload(
         &self,
         device: &DeviceId,
@@ -102,7 +102,7 @@ impl HubClient {
     /// Records the result that a device reports. A success notifies the back end once, even if reported repeatedly.
     ///
     /// # Errors
-    /// The upload belongs to another device, has expired, or is reported as successful but has no file.
+    /// Fails if the upload belongs to another device, has expired, or is reported as successful but has no file.
     pub async fn finish_upload(
         &self,
         device: &DeviceId,
@@ -131,7 +131,7 @@ impl HubClient {
     /// Looks up the upload for `token`. The token of a finished upload still allows reads.
     ///
     /// # Errors
-    /// The token is unknown or has expired, or its device is disabled or gone.
+    /// Fails if the token is unknown or has expired, or its device is disabled or gone.
     pub async fn upload(&self, token: &UploadToken) -> Result<OpenUpload, FileError> {
         let partition = token.partition;
         if partition.get() >= self.partition_count() || !self.context.has_documents() {
@@ -251,10 +251,10 @@ impl OpenUpload {
         self.file.as_ref()
     }
 
-    /// Stores a block. It is on a majority's disks when this returns.
+    /// Stores a block. A majority of the replicas have it on disk when this returns.
     ///
     /// # Errors
-    /// The upload is finished, the block exceeds a limit or is corrupt, or no majority stores it.
+    /// Fails if the upload is finished, the block exceeds a limit or is corrupt, or no majority stores it.
     pub async fn put_block(
         &self,
         id: BlockId,
@@ -277,7 +277,7 @@ impl OpenUpload {
     /// Commits the listed blocks as the file's content.
     ///
     /// # Errors
-    /// A block is unknown, the file is past a limit, or the condition fails.
+    /// Fails if a block is unknown, the file exceeds a limit, or `condition` is not met.
     pub async fn put_list(
         &self,
         entries: &[ListEntry],
@@ -312,7 +312,7 @@ impl OpenUpload {
     /// Stores `body` and commits it as the file's content.
     ///
     /// # Errors
-    /// As [`OpenUpload::put_block`]; the condition fails.
+    /// As [`OpenUpload::put_block`]. Also fails if `condition` is not met.
     pub async fn put_whole(
         &self,
         body: FileBody<impl Stream<Item = io::Result<Bytes>>>,
@@ -356,7 +356,8 @@ impl OpenUpload {
         Ok((content, reservation))
     }
 
-    /// Runs the commit's checks early, except `If-Match`: an earlier attempt of the request may have changed the tag.
+    /// Runs the commit's checks early, except `If-Match`: an earlier attempt of the request may have changed the file's
+    /// ETag.
     fn check(&self, headers: &FileHeaders, condition: FileCondition) -> Result<(), FileRefusal> {
         if headers.size() > MAX_FILE_HEADER_BYTES {
             return Err(FileRefusal::HeadersTooLarge);

@@ -1,4 +1,4 @@
-//! Runs one partition's groups, one after the other.
+//! Runs one partition's groups of import operations, one after the other.
 
 use std::sync::Arc;
 use std::time::Duration;

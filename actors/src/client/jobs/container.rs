@@ -29,8 +29,8 @@ impl HubClient {
     /// Reads an input file of a job, with the permissions of the job's creator.
     ///
     /// # Errors
-    /// As [`HubClient::read_container`]; the creator's credential is revoked; the file has changed since the job was
-    /// created.
+    /// As [`HubClient::read_container`]. Also fails if the creator's credential is revoked, or the file has changed
+    /// since the job was created.
     pub async fn read_job_input(&self, job: &TransferJob, name: &str) -> io::Result<ContainerFile> {
         let url = job.spec.input_container.as_ref().ok_or_else(no_container)?;
         let origin = job.origin().map_err(io::Error::other)?;
@@ -49,7 +49,7 @@ impl HubClient {
     /// Writes an output file of a job, with the permissions of the job's creator.
     ///
     /// # Errors
-    /// As [`HubClient::write_container`]; the creator's credential is revoked.
+    /// As [`HubClient::write_container`]. Also fails if the creator's credential is revoked.
     pub async fn write_job_output(
         &self,
         job: &TransferJob,
@@ -66,7 +66,7 @@ impl HubClient {
             .requires_confinement(origin.as_ref())
             .map_err(io::Error::other)?;
         let hub = self.clone();
-        // Checked after each chunk is read, so that none contains a change that followed the revocation.
+        // Check the credential after reading each chunk, so that no chunk contains a change made after a revocation.
         let bytes = bytes.map(move |chunk| -> io::Result<Bytes> {
             if let Some(origin) = &origin {
                 hub.revalidate_credential(&origin.credential, origin.actions)
@@ -85,7 +85,7 @@ impl HubClient {
     /// Records the current version of an input file, unless it is in a Blob container that does not report it in time.
     ///
     /// # Errors
-    /// The hub's files cannot be read, or the credential is revoked.
+    /// Fails if the hub's files cannot be read, or the credential is revoked.
     pub async fn pin_job_input(
         &self,
         origin: &mut TransferOrigin,
@@ -122,8 +122,7 @@ impl HubClient {
     /// Opens a file in a container for reading.
     ///
     /// # Errors
-    /// The store's error, with the container's signature
-    /// removed.
+    /// Returns the store's error, with the container's signature removed.
     pub async fn read_container(&self, url: &Secret, name: &str) -> io::Result<ContainerFile> {
         self.open_input(url, name, false).await
     }
@@ -179,7 +178,7 @@ impl HubClient {
     /// Atomically creates or replaces a file.
     ///
     /// # Errors
-    /// As [`HubClient::read_container`]; `bytes` fails.
+    /// As [`HubClient::read_container`]. Also fails if `bytes` yields an error.
     pub async fn write_container(
         &self,
         url: &Secret,

@@ -24,7 +24,7 @@ impl HubClient {
     /// As [`HubClient::read_file`], within `jobs.max_downloads` and `jobs.max_download_bytes_per_second`.
     ///
     /// # Errors
-    /// 503001 past the limit of downloads.
+    /// 503001 if this node has reached `jobs.max_downloads`.
     pub async fn download(
         &self,
         file: &StoredFile,

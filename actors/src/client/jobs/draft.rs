@@ -28,7 +28,8 @@ pub struct JobDraft {
     pub action: JobAction,
     /// Defaults to now. May be in the past.
     pub start_at: Option<Timestamp>,
-    /// None or zero for the default: an hour, 30 days for a rollout, and no limit for a continuous one.
+    /// The job's time limit. `None` or zero selects the default: an hour, 30 days for a rollout, and no limit for a
+    /// continuous one.
     pub max_duration: Option<Duration>,
     pub rollout: Option<Rollout>,
 }

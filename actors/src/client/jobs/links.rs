@@ -55,7 +55,7 @@ impl HubClient {
         self.link(token, &file)
     }
 
-    /// Like [`HubClient::renew_link`], but from level 7 revoking `credential` also revokes the link.
+    /// Like [`HubClient::renew_link`], but once the cluster is at level 7, revoking `credential` also revokes the link.
     ///
     /// # Errors
     /// As [`HubClient::renew_link`]; 401003 if the credential is no longer valid.

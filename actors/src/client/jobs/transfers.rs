@@ -1,4 +1,5 @@
-//! Stored state of import and export jobs. The layer that parses their files runs them on the coordinator's node.
+//! Stored state of import and export jobs. The layer that parses their files runs the jobs on the coordinator, which is
+//! the node that leads partition 0.
 
 use roost_model::Level;
 use roost_model::document::JobSettings;
@@ -14,7 +15,7 @@ impl HubClient {
     /// Enqueues an import or export job under a new id.
     ///
     /// # Errors
-    /// 403003 past the limit of active jobs, 409000 before the cluster's upgrade is finished.
+    /// 403003 if too many jobs are active, 409000 before the cluster's upgrade is finished.
     pub async fn create_transfer(
         &self,
         id: String,
@@ -23,8 +24,8 @@ impl HubClient {
         self.enqueue_transfer(id, spec, Vec::new()).await
     }
 
-    /// Like [`HubClient::create_transfer`], but from level 7 the job records its origin and stops if its creator's
-    /// credential is revoked.
+    /// Like [`HubClient::create_transfer`], but once the cluster is at level 7, the job records its origin and stops if
+    /// its creator's credential is revoked.
     ///
     /// # Errors
     /// As [`HubClient::create_transfer`].
@@ -41,7 +42,8 @@ impl HubClient {
             .await
     }
 
-    /// Waits until the credential of a job's creator is revoked, and returns the cause. Never returns without an origin.
+    /// Waits until the credential of a job's creator is revoked, and returns the cause. If `origin` is `None`, waits
+    /// forever.
     pub async fn transfer_revoked(&self, origin: Option<TransferOrigin>) -> HubError {
         let mut meta = self.context.meta.clone();
         while let Some(origin) = &origin {

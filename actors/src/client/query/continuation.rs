@@ -11,7 +11,7 @@ use roost_partition::SortPlace;
 use crate::wire::error::HubError;
 
 const VERSION: u8 = 1;
-/// Bytes of the checksum over token and query.
+/// The length of the checksum, which covers the token and the query.
 const CHECKSUM_BYTES: usize = 8;
 
 /// The content of `x-ms-continuation`. It is a position and grants no rights, so it has a checksum

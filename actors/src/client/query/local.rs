@@ -28,8 +28,8 @@ pub(super) struct LocalQuery {
 // === impl LocalQuery ===
 
 impl LocalQuery {
-    /// Waits for the local replicas of these partitions. They are used only if an index or a key
-    /// answers the query, and this node has them all.
+    /// Waits for the local replicas of these partitions. They are used only if an index or a key lookup answers the
+    /// query, and this node has a replica of every one of the partitions.
     pub(super) async fn prepare(
         client: &HubClient,
         text: &str,
@@ -49,8 +49,8 @@ impl LocalQuery {
         }
     }
 
-    /// Runs a slice on the local replica; the leader continues at `next`. `None` if the leader must
-    /// run all of it, as after a failure.
+    /// Runs a slice (one step of the query) on the local replica. The leader continues at the result's `next`. Returns
+    /// `None` if the leader must run the whole slice, for example after a local failure.
     pub(super) fn run_slice(
         &self,
         partition: PartitionId,

@@ -92,7 +92,7 @@ struct SortedRows {
 struct Bounds {
     descending: Arc<[bool]>,
     rows: usize,
-    /// Bytes of JSON. One row is always kept.
+    /// The maximum size of the rows' JSON. At least one row is always kept.
     bytes: usize,
 }
 

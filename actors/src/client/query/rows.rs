@@ -29,7 +29,7 @@ struct PartitionRows {
 }
 
 impl RunningQuery<'_> {
-    /// Scans the partitions in order, with growing read-ahead: the first may fill the page.
+    /// Scans the partitions in order, with growing read-ahead: the first partition alone may fill the page.
     pub(super) async fn rows(&self, from: Option<Position>) -> Result<ResultPage, HubError> {
         let is_resumed = from.is_some();
         let (first, mut after) = match from {
@@ -259,7 +259,8 @@ impl Page {
         self.end(next)
     }
 
-    /// Ends a page when no row from `next` on is known: its last row is kept for the next page.
+    /// Ends a page when it is unknown whether any row follows `next`. The page's last row is held back for the next
+    /// page.
     fn unfinished(mut self, next: Position) -> ResultPage {
         if self.rows.len() < 2 {
             return self.end(Some(next));

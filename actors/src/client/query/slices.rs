@@ -11,8 +11,8 @@ use crate::client::HubClient;
 use crate::wire::error::HubError;
 use crate::wire::query::{QueryAnswer, RunQuerySlice};
 
-/// How long a leader works on a slice, in milliseconds. It bounds the work for a remote caller that
-/// has gone, and the wait of other queries.
+/// How long a leader works on a slice, in milliseconds. This bounds the work wasted on a remote caller that has gone
+/// away, and the time that other queries wait.
 const WORK_MS: u32 = 200;
 /// The maximum number of partitions queried concurrently.
 pub(super) const MAX_CONCURRENT_PARTITIONS: usize = 16;
@@ -64,8 +64,8 @@ impl QueryExplanation {
     }
 }
 
-/// The error for groups in place of rows, or the reverse. Each leader compiles the query's text
-/// itself, and may run another release.
+/// Returns the error for a leader that sent groups instead of rows, or the reverse. Each leader compiles the query's
+/// text itself, and may run another release.
 pub(super) fn plan_mismatch() -> HubError {
     HubError::new(
         ErrorCode::ServerError,

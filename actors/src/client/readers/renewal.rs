@@ -28,7 +28,7 @@ struct RenewalSchedule {
     due: BTreeMap<PartitionId, Instant>,
     /// Partitions with a renewal in flight; one at a time, so that the newest arrives last.
     in_flight: BTreeSet<PartitionId>,
-    /// The end of retries for partitions whose last reader has left.
+    /// The retry deadline for each partition whose last reader has left.
     departures: BTreeMap<PartitionId, Instant>,
 }
 

@@ -1,8 +1,8 @@
 //! Confirms an edge's sessions with the leader, and closes those that the leader has ended.
 //!
 //! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed by
-//! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Below level 7
-//! all are listed. Lists are sent in pages, with pauses that grow when the nodes are busy.
+//! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Below cluster
+//! level 7, all sessions are listed. Lists are sent in pages, with pauses that grow when the nodes are busy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -121,7 +121,8 @@ async fn confirm_by_digest(
     sessions.of_epochs(partition, |epoch| unknown.contains(epoch))
 }
 
-/// Returns the sessions of the buckets in which a change of desired properties may be missing.
+/// Returns the sessions that may have missed a change of desired properties. Sessions are grouped into buckets, and
+/// each bucket's digest is compared with the leader's.
 async fn possibly_stale_sessions(
     context: &Arc<Context>,
     partition: PartitionId,

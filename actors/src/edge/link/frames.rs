@@ -68,7 +68,8 @@ impl<R: LinkRecord> Frames<R> {
         }
     }
 
-    /// Passes records of closed sessions to `cancel`. Call only between pipes: responses refer to records by index.
+    /// Passes records of closed sessions to `cancel`. Call this only while no frame is in flight, because responses
+    /// refer to records by index.
     pub(super) fn remove_closed(&mut self, mut cancel: impl FnMut(R)) {
         self.0.retain_mut(|frame| {
             let closed = frame.extract_if(.., |record| record.is_session_closed());

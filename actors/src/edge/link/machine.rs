@@ -61,7 +61,7 @@ pub(super) enum LinkAction {
     FindLeader,
     /// Send `ConfirmSessions`. Produces `Reattached` or `AttachFailed`.
     Reattach { leader: NodeId, timeout: Duration },
-    /// Produces `PipeOpened` or `LeaderUnreachable`.
+    /// Connect to the leader. Produces `PipeOpened` or `LeaderUnreachable`.
     OpenPipe(NodeId),
     /// Send the frames from index `send_from`, then wait. Produces `Answered`, `PipeEnded` or, if `has_capacity`,
     /// `Queued`.

@@ -21,12 +21,12 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a disconnected device's last events may take to be stored: longer than a failover.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The longest cause that is stored.
+/// The maximum length of a stored close reason.
 const MAX_CAUSE_BYTES: usize = 512;
 
 impl DeviceClient {
-    /// Stores why a session was closed in the history of `owner`, in the background. It is dropped without a leader,
-    /// and when hundreds of sessions close in a second.
+    /// Stores why a session was closed in the history of `owner`, in the background. The cause is discarded if there is
+    /// no leader, or if hundreds of sessions close in a second.
     pub fn record_close_cause(&self, session: &EdgeSession, owner: Identity, cause: &str) {
         if self.context.meta.borrow().level < Level::V0_4
             || !self.context.admission.admit_close_cause()
@@ -49,7 +49,7 @@ impl DeviceClient {
         });
     }
 
-    /// Ends a session because its connection has ended; `lost` sends the will. The session's queued
+    /// Ends a session because its connection has ended. If `lost` is set, the will is published. The session's queued
     /// events are stored first.
     pub async fn detach(&self, session: &EdgeSession, lost: bool) {
         self.context.sessions.remove(session);

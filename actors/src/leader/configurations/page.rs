@@ -23,7 +23,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Adds the result of `update`, or defers the twin without calling it.
+    /// Adds the result of `update`, or, if the page is full, defers the twin without calling `update`.
     pub(super) fn add(&mut self, identity: &Identity, update: impl FnOnce() -> Option<Update>) {
         if self.bytes >= PAGE_BYTES {
             self.deferred.push(identity.clone());

@@ -86,7 +86,8 @@ impl Conditions {
         if has_started {
             return is_fresh || self.reports_any(twin, is_version);
         }
-        // A number may be a build or a result code. It counts unless an older job has left other desired values.
+        // A reported number may be a build number or a result code. It counts as success unless an older job has left
+        // other desired values.
         self.reports_any(twin, |value| {
             !self.depends_on_update && (is_version(value) || value.is_number())
         })
@@ -97,8 +98,9 @@ impl Conditions {
         !self.depends_on_update && self.reports_any(twin, is_version)
     }
 
-    /// Returns whether a reported scalar that `succeedWhen` reads is sent by the job or satisfies `predicate`, or
-    /// there is no such scalar. Other values, such as `done`, may be left from another rollout.
+    /// Examines the reported scalars that `succeedWhen` reads. Returns `true` if there are none, or if one of them
+    /// equals a value that the job sends or satisfies `predicate`. Other values, such as `done`, may be left over from
+    /// another rollout.
     fn reports_any(&self, twin: &TwinRow<'_>, predicate: impl Fn(&Value) -> bool) -> bool {
         let values = Vec::from_iter(
             self.lookups()

@@ -18,7 +18,8 @@ use super::order::Order;
 #[derive(Debug, Clone)]
 pub(super) struct Conflicts {
     own: Arc<Writer>,
-    /// How many job runners the leader had started at the last refresh. The set is stale once that count changes.
+    /// How many runners (tasks that each run one job) the leader had started at the last refresh. The set is stale once
+    /// that count changes.
     pub(super) revision: Option<u64>,
     /// The jobs already checked for conflicts, by job number.
     compared: BTreeSet<u64>,

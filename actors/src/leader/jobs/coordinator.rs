@@ -1,4 +1,5 @@
-//! The job coordinator: sends directives to the partitions, and advances each job based on their reports.
+//! The job coordinator: sends each partition directives, which say how far a job may proceed there, and advances each
+//! job based on their reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -67,7 +68,8 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
 }
 
 impl Coordinator {
-    /// Advances all active jobs. Needs no read barrier: stale directives are ignored and stale updates are rejected.
+    /// Advances all active jobs. Leadership need not be confirmed first: stale directives are ignored and stale updates
+    /// are rejected.
     async fn round(&mut self) -> Result<(), Refused> {
         let leadership = self.leadership.clone();
         let jobs = leadership.read(Reader::active_jobs).await?;
@@ -99,7 +101,7 @@ impl Coordinator {
             let all = synced.as_ref().ok().filter(|all| !all.is_empty());
             let reports: Option<Vec<_>> =
                 all.and_then(|all| all.iter().map(|reports| *reports.get(index)?).collect());
-            // Only reports that were requested after the end of a soak cover all of it.
+            // A soak is the observation period after a wave. Only reports requested after its end cover all of it.
             let now = if job.soak_until.is_some() {
                 requested_at
             } else {

@@ -1,7 +1,8 @@
 //! Finds the targets of a rollout whose reported properties show a failure.
 //!
-//! Runners and [soak watchers](super::soak) read a twin some time after it has changed, and would miss a failure that
-//! the next report overwrites. So a watched target is also checked before each of its reports is proposed.
+//! The tasks that run jobs and the [soak watchers](super::soak) read a twin some time after it has changed, and would
+//! miss a failure that the next report overwrites. So a watched target is also checked before each of its reports is
+//! proposed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +48,8 @@ impl FailureCheck {
         })
     }
 
-    /// Returns whether the target has succeeded and its soak has not ended.
+    /// Returns whether the target has succeeded and is still in its soak, the period in which it is watched for
+    /// regressions.
     pub(super) fn is_soaking(
         &self,
         share: &JobShare,
@@ -122,7 +124,7 @@ impl FailureCheck {
         })
     }
 
-    /// Returns the share and the identity's record if it is running or soaking.
+    /// Returns this partition's part of the job and the target's record, if the target is running or soaking.
     fn watched_target(
         &self,
         leadership: &Leadership,

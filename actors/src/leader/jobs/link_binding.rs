@@ -1,8 +1,8 @@
-//! Binds links to credentials.
+//! Binds the download links that jobs issue to device credentials.
 //!
-//! A link must stay short, so it carries only hashes of credentials. One that is sent to a session or requested over
-//! HTTPS is bound to that credential, which is stored with the identity. One in a twin can be read with any credential,
-//! so it is bound to both registered keys or thumbprints, and is valid while either remains.
+//! A link must stay short, so it carries only hashes of credentials. A link that is sent to a session or requested over
+//! HTTPS is bound to the credential in use, which is stored with the identity. A link in a twin can be read with any
+//! credential, so it is bound to both registered keys or thumbprints, and is valid while either remains registered.
 
 use roost_model::credential::DeviceCredential;
 use roost_model::job::{JobAction, JobSpec, LinkToken};

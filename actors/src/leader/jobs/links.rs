@@ -1,4 +1,4 @@
-//! Checks the links that jobs have issued, and renews them.
+//! Checks the download links that jobs have issued, and renews them.
 
 use roost_model::document::FormerPartitions;
 use roost_model::job::{JobId, JobShare, JobSpec, LinkToken, ShareMode, TargetRecord, TargetState};
@@ -47,7 +47,7 @@ async fn open_link(
     identity: &Identity,
 ) -> Answer<OpenLink> {
     let (share, spec, record) = find_target(leadership, id, identity)?.ok_or_else(unknown_link)?;
-    // A link that was issued below level 7 is not bound.
+    // A link that was issued below cluster level 7 is not bound to a credential.
     let is_bound = token.is_bound(&spec.link_key);
     let file = spec
         .files

@@ -16,7 +16,7 @@ const MAX_RETRIABLE_JOBS: usize = 1024;
 pub(super) struct Order(Timestamp, u64);
 
 impl Order {
-    /// Returns the order and spec of a job in a partition's shares.
+    /// Returns the order and spec of a job, as recorded by a partition that runs it.
     pub(super) fn of_share(
         reader: &Reader,
         id: &JobId,
@@ -27,7 +27,7 @@ impl Order {
         })
     }
 
-    /// Returns the order and writes of a job in the catalog.
+    /// Returns the order and twin writes of a job, as recorded in the hub's job catalog.
     fn of_job(reader: &Reader, id: &JobId) -> Result<Option<(Self, TwinWrites)>, PartitionError> {
         let found = Self::resolve(id, |id| {
             let found = reader.job(id)?.zip(reader.job_spec(id)?);
@@ -36,7 +36,7 @@ impl Order {
         Ok(found.map(|(order, spec)| (order, TwinWrites::of(&spec.action))))
     }
 
-    /// Reads a job. A retry that repeats an update is as old as the job that first made it.
+    /// Reads a job's order and spec. A retry job that repeats an update takes the order of the original job.
     fn resolve(
         id: &JobId,
         read: impl Fn(&JobId) -> Result<Option<(Self, JobSpec)>, PartitionError>,

@@ -89,7 +89,7 @@ impl Rules {
         })
     }
 
-    /// Whether the window is closed for every target.
+    /// Returns whether the rollout's time window is closed for every target.
     pub(super) fn is_closed_for_all(&self, now: Timestamp) -> bool {
         let shared = self
             .rollout
@@ -99,7 +99,7 @@ impl Rules {
         shared.is_some_and(|window| window.is_open(now, None) == Some(false))
     }
 
-    /// Decides the next step of an unfinished target. This runner must have no call in flight to it.
+    /// Decides the next step of an unfinished target. The caller must have no method call in flight to the target.
     pub(super) fn decide(&self, round_context: &RoundContext, target: &Target<'_>) -> Decision {
         let record = target.record;
         let mode = round_context.share.directive.mode;

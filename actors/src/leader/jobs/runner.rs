@@ -6,8 +6,9 @@
 //!  scans ─────────┘      └─► ready queue, until the coordinator allows more starts
 //! ```
 //!
-//! A runner keeps at most a few pages of targets in memory. All its state can be rebuilt from the tables, so after an
-//! error or a leader change a new runner starts by scanning the unfinished targets.
+//! A runner is the task that runs one share. It keeps at most a few pages of targets in memory. All its state can be
+//! rebuilt from the tables, so after an error or a leader change a new runner starts by scanning the unfinished
+//! targets.
 
 mod batch;
 
@@ -201,7 +202,7 @@ impl Runner {
     /// Processes one page from each source of work. Returns `false` if there was no work.
     async fn round(&mut self) -> Result<bool, Refused> {
         let mode = self.share.directive.mode;
-        // All targets are selected first, so that the job's own updates cannot change its set.
+        // All targets are selected first, so that the job's own updates cannot change which devices it targets.
         if let Some(after) = self.share.cursor.clone().filter(|_| mode.is_open()) {
             return self.select(after, true).await.map(|_| true);
         }
@@ -312,7 +313,7 @@ impl Runner {
             .read(move |reader| reader.pending_targets(&id, &after, limit))
             .await?;
         let has_committed = self.examine(targets).await?;
-        // Only pages that produced no work count against the duty cycle.
+        // Only pages that produced no work lengthen the delay before the next scan.
         self.pending.advance(
             cursor,
             if has_committed {

@@ -37,7 +37,7 @@ impl Selection {
         Ok(Self { targets, condition })
     }
 
-    /// Returns the page of targets after the cursor, or the first page if it is empty. Performs blocking I/O.
+    /// Returns the page of targets after the cursor, or the first page if the cursor is empty. Performs blocking I/O.
     pub(super) fn page(
         &self,
         reader: &Reader,
@@ -62,7 +62,7 @@ impl Selection {
     }
 }
 
-/// Returns whether the window is open in a target's time zone. Fails if its tag is not a time zone.
+/// Returns whether the window is open in a target's time zone. Fails if the target's time zone tag is invalid.
 pub(super) fn is_window_open(
     window: &Window,
     now: Timestamp,

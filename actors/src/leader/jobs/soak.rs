@@ -1,7 +1,7 @@
-//! Watches the targets that have succeeded until their wave's soak ends.
+//! Watches a rollout's successful targets for regressions during the soak, the observation period after a wave.
 //!
-//! A leader checks them before each report to the coordinator, so no wave begins on counts that miss a committed
-//! failure. A new leader first scans the job's records, a page per report.
+//! A leader checks them before each report to the coordinator, so that the counts that start the next wave include
+//! every committed failure. A new leader first scans the job's records, a page per report.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) struct Watcher {
     checked_at: Instant,
 }
 
-/// Fails the share's soaking targets that have regressed. Returns whether all of them have been checked.
+/// Fails this partition's soaking targets that have regressed. Returns whether all of them have been checked.
 pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bool, Refused> {
     let is_open_rollout = share.directive.wave > 0 && share.directive.mode.is_open();
     if !is_open_rollout || !leadership.context.has_rollout_rules() {

@@ -1,4 +1,5 @@
-//! Proposes steps so that a permanent rejection fails only the target that causes it.
+//! Proposes steps (state changes of a job's targets) in such a way that a permanent rejection fails only the target
+//! that causes it.
 
 use roost_model::ErrorCode;
 use roost_model::job::{JobKind, TargetError, TargetFault, TargetState};

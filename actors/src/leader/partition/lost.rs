@@ -1,4 +1,4 @@
-//! Ends the sessions that no edge holds any more.
+//! Ends the sessions whose connection no longer exists at its edge, the node that the device connected to.
 //!
 //! A session is lost if its edge reports it missing or is unreachable. An edge that is only slow is asked again.
 

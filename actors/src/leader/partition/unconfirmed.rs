@@ -1,14 +1,15 @@
 //! Tracks stored sessions that their edges have not yet confirmed.
 //!
-//! A new leader knows sessions only from the tables. For each edge it records the newest epoch and then the buckets and
-//! epochs that the edge confirms, so it need not list sessions. If any are left after the grace period, they are
+//! A new leader knows sessions only from the tables. To avoid listing them, it records the newest epoch (session
+//! number) for each edge, and then the epochs and buckets (groups of epochs) that the edge confirms. If any sessions
+//! are unconfirmed after the grace period, they are
 //! [checked, and detached if they are lost](super::lost). The same happens when the link to an edge breaks.
 //!
 //! Nodes have one link in each direction, and either can break alone. An edge may thus not detect a break that the
 //! leader has detected, so the leader prompts every reachable edge that has not confirmed since.
 //!
-//! An edge may miss the grant of a session: the entry took too long, or the answer was lost with a link. So each grant
-//! is checked once with its edge, after the edge's deadline.
+//! An edge may never learn that a session was granted, because the commit took too long or the response was lost. So
+//! the leader checks each new session with its edge once, after the edge's request would have timed out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub(super) struct UnconfirmedSessions {
     to_recheck: VecDeque<(Instant, EndedSession)>,
     /// Edges that have not confirmed their sessions since they were lost. They may hold sessions that have ended.
     unconfirmed_edges: BTreeSet<NodeId>,
-    /// The incarnation in each edge's latest confirmation.
+    /// The incarnation (a number that rises with each restart) in each edge's latest confirmation.
     incarnations: BTreeMap<NodeId, Incarnation>,
     /// Checks in progress. They are aborted when the term ends.
     tasks: JoinSet<()>,
@@ -240,8 +241,8 @@ async fn prompt_confirmation(leadership: Leadership, edge: NodeId) {
     }
 }
 
-/// Asks an edge whether it holds the sessions that it was granted. The others, and all without an answer, are checked
-/// again after the grace period.
+/// Asks an edge whether it holds the sessions that it was granted. Missing sessions, or all of them if the edge does
+/// not respond, are checked again after the grace period.
 async fn check_granted(leadership: Leadership, edge: NodeId, granted: Vec<EndedSession>) {
     for batch in granted.chunks(BATCH) {
         let missing = missing_at_edge(&leadership, edge, batch).await;

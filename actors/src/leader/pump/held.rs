@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use roost_model::{LockToken, Timestamp};
 
-/// Added to a lock's expiry, so that the log's time has passed it, too.
+/// Added to a lock's expiry, so that the lock has also expired according to the log's timestamps.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(20);
 
-/// Lock tokens with their expiry. The window keeps the list short.
+/// Lock tokens with their expiry. The list is short, because a session may hold only a few dozen locks.
 #[derive(Debug, Default)]
 pub(super) struct HeldLocks(Vec<(LockToken, Timestamp)>);
 
@@ -26,7 +26,7 @@ impl HeldLocks {
         self.0.iter().any(|(held, _)| *held == lock)
     }
 
-    /// Returns whether any lock had expired.
+    /// Removes the expired locks, and returns whether there were any.
     pub(super) fn remove_expired(&mut self, now: Timestamp) -> bool {
         let before = self.0.len();
         self.0.retain(|(_, until)| now < *until);

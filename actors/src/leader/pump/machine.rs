@@ -1,4 +1,5 @@
-//! The rules of the delivery pump, as a state machine without I/O or clocks.
+//! The rules of the delivery pump, which sends a device's queued messages to its session (the receiver). They form a
+//! state machine without I/O or clocks.
 //!
 //! Every command, outcome and timer starts one round through the stages below. A stage either has nothing to do and
 //! calls the next one, or returns an action whose result continues the round.
@@ -95,7 +96,7 @@ impl DeliveryPump {
             PumpEvent::LockProposed { limit } => {
                 self.reserved.push_back(limit);
                 self.locking = true;
-                // A message that is enqueued meanwhile sets it again.
+                // A message that is enqueued meanwhile sets `backlog` again.
                 self.backlog = false;
                 self.wait(now)
             }
@@ -141,7 +142,7 @@ impl DeliveryPump {
 
     fn on_enqueued(&mut self, mut message: StoredMessage) {
         if self.is_locked_for_receiver(&message.state) {
-            // The lock from the same entry is the message's first.
+            // The message was locked in the entry that enqueued it, so this is its first delivery.
             message.state.was_delivered = false;
             self.add_to_outbox(message);
         } else {
@@ -250,7 +251,7 @@ impl DeliveryPump {
         })
     }
 
-    /// Ends a resync: replaces locks and outbox by all messages that the receiver holds.
+    /// Ends a resync: clears the locks and the outbox, and reloads all messages that are locked for the receiver.
     fn reload_held<R>(
         &mut self,
         locked: Vec<(u64, QueuedMessage)>,

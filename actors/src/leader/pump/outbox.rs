@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::held::HeldLocks;
 use crate::wire::queue::ReceivedMessage;
 
-/// The size limit of a batch; a larger message goes alone.
+/// The size limit of a batch; a larger message is sent on its own.
 const BATCH_BYTES: usize = 1 << 20;
 /// The first back-off. An edge may not have registered the session yet, or its inbox may be full.
 const MIN_BACKOFF: Duration = Duration::from_millis(25);

@@ -1,4 +1,4 @@
-//! The outcomes of a pump's proposals, as events of its state machine.
+//! Converts the outcomes of the message delivery task's proposals into events for its state machine.
 
 use roost_partition::{Enqueued, Locked};
 

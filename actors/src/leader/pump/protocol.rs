@@ -1,4 +1,5 @@
-//! The events and actions between the pump's state machine and its task.
+//! The events and actions exchanged between the state machine that delivers a device's messages (the pump) and its
+//! task.
 //!
 //! They alternate: each event produces one action, and the result of that action is the next event. `R` is an enqueue
 //! request with its reply port, opaque to the state machine.
@@ -15,7 +16,7 @@ use crate::wire::queue::ReceivedMessage;
 pub(crate) enum PumpCommand<R> {
     /// A back end sends a message.
     Enqueue(R),
-    /// A message was settled, which frees a slot in the window. If `is_requeued` is set, it was requeued.
+    /// A message was settled, which frees a slot in the window. `is_requeued` means that it is back in the queue.
     Settled { lock: LockToken, is_requeued: bool },
     /// The session, its subscriptions or the queue may have changed.
     Wake,
@@ -114,8 +115,8 @@ pub(super) struct StoredMessage {
 pub(super) struct Load {
     /// All messages that this session holds according to the tables.
     pub(super) held_by: Option<ConnectionEpoch>,
-    /// Messages that were just locked. Their state overrides the tables', where every locked message counts as
-    /// delivered before.
+    /// Messages that were just locked. Their state overrides the stored state, which marks every locked message as
+    /// already delivered.
     pub(super) locked: Vec<(u64, QueuedMessage)>,
     pub(super) cause: LoadCause,
 }
@@ -132,7 +133,7 @@ pub(super) enum LoadCause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Wait {
     pub(super) until: Option<Instant>,
-    /// False applies back-pressure: commands stay in their queue.
+    /// If `false`, commands stay in their queue, which applies back-pressure.
     pub(super) accepts_commands: bool,
     /// The pump has no work, so the device's actor may be deactivated.
     pub(super) is_idle: bool,

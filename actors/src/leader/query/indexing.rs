@@ -1,7 +1,7 @@
 //! Builds indexes on demand for queries.
 //!
-//! An equality on an unindexed path makes the leader build an index, incrementally through the log and one at a time
-//! per partition. At the index limit, the least recently used one is evicted if it has been idle long enough.
+//! An equality condition on an unindexed path makes the leader build an index, incrementally through the log and one at
+//! a time per partition. At the index limit, the least recently used one is evicted if it has been idle long enough.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ const TWINS_PER_STEP: u32 = 2048;
 /// An index that was used within this time is not evicted.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(600);
 
-/// The use of a partition's indexes in one term. A new leader begins as if all had just been used.
+/// The use of a partition's indexes in one term. A new leader begins as if every index had just been used.
 #[derive(Debug, Default)]
 pub(crate) struct Indexing {
     usage: Mutex<Usage>,
@@ -44,7 +44,7 @@ impl Default for Usage {
 }
 
 impl Indexing {
-    /// Records the index that a query used, and requests one that it missed.
+    /// Records the index that a query used, and requests an index for a path that had none.
     pub(crate) fn record_use(&self, leadership: &Leadership, run: &QueryRun) {
         let most = leadership
             .context
@@ -96,7 +96,7 @@ impl Usage {
     }
 }
 
-/// Leader task: builds the indexes that queries have missed, one at a time.
+/// Leader task: builds the indexes that queries have requested, one at a time.
 pub(crate) async fn build_indexes(leadership: Leadership) {
     let indexing = &leadership.state.indexing;
     loop {

@@ -44,7 +44,8 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
         let from = *swept_until;
         let now = leadership.now();
         if !is_due(leadership, from, now).map_err(damaged)? {
-            // The watermark follows a clock that was set back, because new expiries do, too.
+            // If the clock was set back, `swept_until` moves back too, because new messages then get earlier expiry
+            // times.
             *swept_until = now.saturating_sub(CLOCK_OVERLAP);
             return Ok(());
         }

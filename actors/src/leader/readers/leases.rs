@@ -1,4 +1,4 @@
-//! The rules of leases, without a clock and without a network.
+//! The rules for granting and revoking the leases of event readers. This module uses no clock or network.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) struct Evicted {
 // === impl LeaseRegistry ===
 
 impl LeaseRegistry {
-    /// An empty registry; `limit` limits each group's readers without an owner level.
+    /// Creates an empty registry. `limit` is the maximum number of readers without an owner level per consumer group.
     pub(super) fn new(term: u64, limit: usize) -> LeaseRegistry {
         LeaseRegistry {
             term,
@@ -60,7 +60,7 @@ impl LeaseRegistry {
     /// Grants a lease, and returns the readers that it evicts. Idempotent.
     ///
     /// # Errors
-    /// A reader with a higher owner level holds the partition, or the group has too many readers.
+    /// Fails if a reader with a higher owner level holds the partition, or the group has too many readers.
     pub(super) fn acquire(
         &mut self,
         node: NodeId,
@@ -192,7 +192,7 @@ fn too_many_readers(limit: usize) -> LeaseDenial {
     LeaseDenial::Crowded { most: limit }
 }
 
-/// Splits evictions into those for the answer to the renewing node, and all others.
+/// Splits the evictions into those reported in the response to the renewing node, and all others.
 fn verdicts(
     node: NodeId,
     numbers: &[u64],

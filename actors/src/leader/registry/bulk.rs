@@ -31,7 +31,8 @@ const TWIN_COST: usize = 16;
 /// The maximum size of the stored twins that one entry rewrites. Even a short command costs time proportional to its
 /// twin's size, and all other clients of the partition wait while an entry is applied.
 const ENTRY_TWIN_BYTES: usize = 256 << 10;
-/// Delay between the entries of one request. Without it, a few requests use all CPUs and outrun the flushes.
+/// Delay between the entries of one request. Without it, a few requests use all CPUs and write faster than storage can
+/// flush.
 const ENTRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The command of a [`BulkOperation`].

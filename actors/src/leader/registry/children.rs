@@ -9,7 +9,7 @@ use crate::wire::error::{Refused, damaged};
 use crate::wire::gateway::{CountChildren, ListChildren};
 use crate::wire::request::Answer;
 
-/// Builds the child index on first use, then waits for the read barrier.
+/// Builds the child index on first use, then confirms that this node still leads.
 async fn await_child_index(leadership: &Leadership) -> Result<(), Refused> {
     while !leadership.reader().has_child_index().map_err(damaged)? {
         leadership.propose(EntryCommand::IndexChildren).await?;

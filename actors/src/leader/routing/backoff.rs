@@ -12,7 +12,8 @@ use super::lane::{LogKind, RouteWorker};
 
 /// The initial and maximum delay of the exponential backoff.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// The backoff for a throttling endpoint with a success within [`THROTTLING_GRACE`], which does not count as failing.
+/// The backoff for an endpoint that throttles but has accepted a message within [`THROTTLING_GRACE`]. Such an endpoint
+/// does not count as failing.
 const THROTTLED_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_secs(2));
 const THROTTLING_GRACE: Duration = Duration::from_secs(30);

@@ -1,4 +1,5 @@
-//! Dead letters of route workers. Since cluster level 6 each has a row; the latest are also in the worker's record.
+//! Dead letters of route workers. From cluster level 6, each dead letter is stored in its own row. The most recent ones
+//! are also in the worker's record.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +14,7 @@ use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 use crate::wire::routing::{ListLaneDeadLetters, ResendLaneDeadLetters, SkipEvent};
 
-/// Dead letters in one command, and in one page of a list.
+/// The maximum number of dead letters per command, and per page of a listing.
 const PAGE_SIZE: usize = 500;
 /// The maximum number of pending resend requests per worker.
 const MAX_RESENDS: usize = 1000;

@@ -4,8 +4,8 @@
 //!  wait until the span is over ─► stream its pages to the store ─► propose the seal ─► make the file visible
 //! ```
 //!
-//! A seal is the committed event range of a file. A leader that finds one rewrites that range under the same name, so
-//! no event is in two files. Streaming starts before the span ends if the backlog is enough to fill a file.
+//! A seal is the committed event range of a file. A new leader that finds one rewrites that range under the same name,
+//! so no event is in two files. Streaming starts before the span ends if the backlog is enough to fill a file.
 
 use std::time::Duration;
 

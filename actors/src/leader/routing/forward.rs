@@ -46,7 +46,7 @@ pub(super) struct SendOutcome {
 }
 
 impl RouteWorker {
-    /// Sends a page; or, while the endpoint refuses everything, up to [`MAX_PROBES`] messages.
+    /// Sends one page of messages. While the endpoint refuses everything, tries up to [`MAX_PROBES`] messages.
     pub(super) async fn forward(&mut self) -> Result<(), Failure> {
         let started_at = Instant::now();
         let end = self.leadership.reader().bounds().next;

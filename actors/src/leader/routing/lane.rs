@@ -32,7 +32,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct RouteWorker {
     pub(super) leadership: Leadership,
     pub(super) id: LaneId,
-    /// The version that `selector` was compiled from.
+    /// The version of the routing that `selector` was compiled from.
     pub(super) routing: ETag,
     pub(super) destination: Destination,
     pub(super) sink: Option<Box<dyn Sink>>,
@@ -287,7 +287,7 @@ impl RouteWorker {
         }
     }
 
-    /// Moves the cursor: everything before `next` is settled.
+    /// Moves the cursor: no event before `next` is pending any more.
     pub(super) fn advance(&mut self, next: SequenceNumber) {
         if next > self.cursor() {
             self.update(|record| (record.next, record.seal) = (next, None));

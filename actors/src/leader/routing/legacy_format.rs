@@ -1,4 +1,5 @@
-//! Plain MQTT messages for endpoints that were created below level 7, which keep the format that their readers expect.
+//! Converts plain MQTT messages to the older format for endpoints created below cluster level 7, because their
+//! consumers expect that format.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use roost_model::routing::{EndpointKind, RoutedMessage};
 const MAX_DEVICES: usize = 256;
 
 pub(super) struct LegacyFormat {
-    /// The first topic of each device. `None` if the endpoint has no series, or a merge was reported.
+    /// The first topic of each device. `None` if the endpoint does not store time series, or the warning about merged
+    /// topics was already returned.
     topics: Option<HashMap<DeviceId, String>>,
 }
 

@@ -18,13 +18,13 @@ const PAGE_EVENTS: usize = 4096;
 const PAGE_BYTES: usize = 512 << 10;
 /// A selection ends once it reaches this size. Enrichments can make it much larger than its page.
 const SELECTION_BYTES: usize = 1 << 20;
-/// Twins that are kept while one page is evaluated.
+/// The number of twins that are cached while one page is evaluated.
 const CACHED_TWINS: usize = 64;
 
 /// Decoded events. Workers that share a page also share its parsed bodies.
 #[derive(Debug)]
 pub(super) struct Page {
-    /// Starts later than requested if retention has removed events.
+    /// The page's range of events. It starts later than requested if retention has removed events.
     covers: Range<SequenceNumber>,
     messages: Vec<Arc<Message>>,
 }
@@ -39,7 +39,8 @@ pub(super) struct Selection {
     pub(super) first_undefined: Option<(String, String)>,
 }
 
-/// Selects from the first page of `range`. Undefined conditions count from `counted_to` on.
+/// Selects an endpoint's messages from the first page of `range`. Conditions that evaluate to undefined are counted
+/// only for events at or after `counted_to`.
 pub(super) async fn select(
     leadership: &Leadership,
     selector: &Arc<Selector>,

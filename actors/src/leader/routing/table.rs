@@ -1,4 +1,5 @@
-//! The route workers' records in the leader's memory. They outlive the workers' tasks and are ahead of the tables.
+//! The route workers' records in the leader's memory. They outlive the workers' tasks and may be newer than the stored
+//! records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -61,7 +62,7 @@ impl RouteWorkerTable {
         Arc::clone(self.controls.lock().entry(id).or_default())
     }
 
-    /// Adds a dead letter or updates its reason. One before the cursor is not counted again.
+    /// Adds a dead letter or updates its reason. A dead letter before the cursor is not counted again.
     pub(super) fn add_dead_letter(
         &self,
         id: LaneId,

@@ -16,7 +16,7 @@ use crate::node::Context;
 use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
 
-/// The verdict on a credential without the identity's record.
+/// The result of checking a credential without reading the identity's record.
 #[derive(Debug, PartialEq, Eq)]
 enum CredentialCheck {
     /// A policy's token that is valid for any identity.

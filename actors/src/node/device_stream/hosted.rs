@@ -1,4 +1,4 @@
-//! The streams whose first end is at this node.
+//! The device streams that this node hosts, because the first of their two ends connected to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

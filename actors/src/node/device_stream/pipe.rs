@@ -4,7 +4,8 @@ use bytes::Bytes;
 use roost_cluster::rpc::{Stream, StreamError, StreamReceiver, StreamSender};
 use tokio::sync::mpsc;
 
-/// One side of a pipe. Dropping a half ends its direction, after the messages that were sent.
+/// One side of a pipe. Dropping its sender or receiver closes that direction. Messages from a dropped sender are still
+/// delivered.
 #[derive(Debug)]
 pub struct StreamPipe {
     pub sender: PipeSender,
@@ -59,7 +60,7 @@ impl PipeSender {
     /// Sends a message, waiting for capacity. Cancel-safe.
     ///
     /// # Errors
-    /// The pipe has ended.
+    /// Fails if the pipe has ended.
     pub async fn send(&mut self, message: Bytes) -> Result<(), PipeEnd> {
         match &mut self.0 {
             Transport::Local(sender) => sender.send(message).await.map_err(|_| PipeEnd::Dropped),
@@ -72,7 +73,7 @@ impl PipeReceiver {
     /// Receives the next message. Cancel-safe.
     ///
     /// # Errors
-    /// The pipe has ended, and every message was received.
+    /// Fails once the pipe has ended and every message was received.
     pub async fn recv(&mut self) -> Result<Bytes, PipeEnd> {
         let message = match &mut self.0 {
             Transport::Local(receiver) => receiver.recv().await,

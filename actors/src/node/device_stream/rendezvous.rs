@@ -32,7 +32,7 @@ struct Entry {
     device: DeviceId,
     /// Set before the stream is offered to the device.
     issued: Option<Issued>,
-    /// Where the first end waits.
+    /// The node and slot at which the first end to connect waits for the second.
     host: Option<Slot>,
 }
 
@@ -44,7 +44,7 @@ struct Issued {
 }
 
 impl Rendezvous {
-    /// Records a request. Its id is the time in 64ths of a millisecond, then the low bits of the node's id.
+    /// Records a request. Its id is the time in 64ths of a millisecond, followed by the low bits of the node's id.
     pub(crate) fn reserve(&self, device: DeviceId, node: NodeId, now: Timestamp) -> StreamId {
         let mut requests = self.0.lock();
         requests.last_tick = (requests.last_tick + 1).max(now.as_millis() << 6);
@@ -92,7 +92,7 @@ impl Rendezvous {
         counts
     }
 
-    /// Redeems a token. The error is the reason of the refusal.
+    /// Redeems a token. The error says why it was refused.
     pub(crate) fn claim(&self, claim: &ClaimStream) -> Result<Claimed, String> {
         let id = claim.path.stream;
         let side = claim.path.side;

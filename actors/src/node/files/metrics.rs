@@ -18,7 +18,7 @@ const NOTIFICATIONS: &str = "roost_file_notifications";
 const OPEN_UPLOADS: &str = "roost_file_open_uploads";
 const UNCOPIED: &str = "roost_files_uncopied";
 
-/// The series of one partition.
+/// The file metrics of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FileMetrics([(&'static str, String); 2]);
 

@@ -17,7 +17,7 @@ impl FileStorage {
     /// Returns the hubs that have a folder, in ascending order.
     ///
     /// # Errors
-    /// The folder cannot be read.
+    /// Fails if the storage folder cannot be read.
     pub fn hubs(&self) -> io::Result<Vec<UnitId>> {
         let mut hubs = Vec::new();
         if self.dir.try_exists()? {
@@ -37,7 +37,7 @@ impl FileStorage {
     /// Checks that no hub's folder has another owner. Succeeds if the node has no cluster id yet.
     ///
     /// # Errors
-    /// A folder has another owner. The message names both.
+    /// Fails if a folder has another owner. The message names the actual and the expected owner.
     pub fn check_owners(&self, cluster: &Cluster) -> io::Result<()> {
         self.hubs()?
             .into_iter()
@@ -47,7 +47,7 @@ impl FileStorage {
     /// Records this node as the owner of a hub's folder.
     ///
     /// # Errors
-    /// The folder has another owner, or cannot be written.
+    /// Fails if the folder has another owner, or cannot be written.
     pub fn claim(&self, cluster: &Cluster, hub: UnitId) -> io::Result<()> {
         claim(&self.hub_folder(hub), cluster, hub).map(drop)
     }
@@ -55,7 +55,7 @@ impl FileStorage {
     /// Lets the next node adopt all folders, for a cluster that a restore or rescue has given a new identity.
     ///
     /// # Errors
-    /// A folder cannot be written.
+    /// Fails if a folder cannot be written.
     pub fn release(&self) -> io::Result<()> {
         self.hubs()?
             .into_iter()
@@ -63,7 +63,7 @@ impl FileStorage {
     }
 }
 
-/// Makes sure that this node owns a folder. Returns whether it has just adopted it.
+/// Makes sure that this node owns a folder. Returns whether this call adopted the folder.
 pub(crate) fn claim(folder: &HubFolder, cluster: &Cluster, hub: UnitId) -> io::Result<bool> {
     let id = cluster.meta().borrow().cluster;
     let id = id.ok_or_else(|| io::Error::other("the cluster is not formed yet"))?;

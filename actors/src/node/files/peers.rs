@@ -1,4 +1,4 @@
-//! Connects the store of files to the stores at other nodes, over the bulk lane.
+//! Connects this node's file store to those of other nodes, over the connection reserved for bulk transfers.
 
 use std::io;
 
@@ -26,7 +26,7 @@ impl Peers for HubPeers {
     }
 
     /// Uses the placement as the voters, because it lists the nodes that will keep the partition. A removed node keeps
-    /// its files until those have them, so every reachable node is a possible source.
+    /// its files until those nodes have them, so every reachable node is a possible source.
     fn replicas(&self, partition: PartitionId) -> Replicas {
         let cluster = self.0.cluster();
         let meta = cluster.meta().borrow().clone();

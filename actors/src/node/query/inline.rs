@@ -1,7 +1,7 @@
 //! Short queries that run inline on the caller's async thread.
 //!
-//! A thread hop takes longer than most lookups by index or id. But a query's cost is known only as it runs, and clients
-//! control both the query and the twins, so rows, bytes and time are bounded.
+//! Switching threads takes longer than most lookups by index or id. But a query's cost is known only as it runs, and
+//! clients control both the query and the twins, so rows, bytes and time are bounded.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const MAX_ROWS: u32 = 64;
 const MAX_BYTES: u32 = 64 << 10;
 /// Longer queries are not read inline, because the time for one row grows with the query.
 const MAX_QUERY_BYTES: usize = 2048;
-/// The maximum number of values in equalities. All are looked up before the first row.
+/// The maximum number of values in equality conditions. All are looked up before the first row.
 const MAX_VALUES: usize = 64;
 /// The maximum number of properties per row. Writing a row cannot be interrupted, and a column may hold most of a twin.
 const MAX_WIDTH: usize = 16;
@@ -89,7 +89,8 @@ impl Default for InlineBudget {
 }
 
 impl InlineBudget {
-    /// Runs as much of a slice as the budget allows (see [`is_complete`]), and times it. `None` if the budget is spent.
+    /// Runs as much of a slice (one step of a query) as the time budget allows (see [`is_complete`]), and times it.
+    /// `None` if the budget is spent.
     pub(crate) fn query(
         &self,
         reader: &Reader,

@@ -1,4 +1,4 @@
-//! The deliveries that wait for a session's protocol.
+//! The queue of deliveries that a session's protocol handler has yet to send to the device.
 
 use std::collections::VecDeque;
 

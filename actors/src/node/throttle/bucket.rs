@@ -6,9 +6,10 @@ use roost_model::TokenBucket;
 use roost_model::throttle::fair_share;
 use tokio::time::Instant;
 
-/// Rounds per second. Demand is measured over this many rounds.
+/// The number of rounds per second. In each round the nodes exchange their demand, which is measured over this many
+/// rounds.
 pub(super) const ROUNDS: usize = 4;
-/// How long back ends may overdraw after a device or job has used the bucket.
+/// How long back ends may borrow tokens after a device or job has used the bucket.
 const PRIORITY_PERIOD: Duration = Duration::from_secs(2);
 
 /// A limit, and whether it is enforced or only counted.
@@ -50,7 +51,7 @@ impl Bucket {
         self.requested = self.requested.saturating_add(count);
     }
 
-    /// The operations that were asked for in the last second.
+    /// Returns the number of operations requested in the last second.
     pub(super) fn demand(&self) -> u64 {
         self.rounds.iter().copied().map(u64::from).sum()
     }
@@ -59,8 +60,8 @@ impl Bucket {
         self.share.take(count, now.into_std())
     }
 
-    /// Lets a back end borrow up to one second of the limit while devices or jobs compete with it. They get no tokens
-    /// until the debt is repaid, so the rate holds.
+    /// Lets a back end borrow up to one second of the limit while devices or jobs compete with it. Devices and jobs get
+    /// no tokens until the debt is repaid, so the rate holds.
     pub(super) fn overdraw(&mut self, count: u32, now: Instant) -> bool {
         self.contended_at
             .is_some_and(|at| now < at + PRIORITY_PERIOD)

@@ -28,7 +28,7 @@ pub(super) struct Usage {
     reports: BTreeMap<NodeId, (Instant, ReportDemand)>,
     day: u64,
     pub(super) own_messages: u64,
-    /// The day's messages at other nodes, and at this node before it restarted.
+    /// Today's message counts at other nodes, and at this node before it restarted.
     other_messages: BTreeMap<(NodeId, Incarnation), u64>,
 }
 

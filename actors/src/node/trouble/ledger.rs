@@ -92,7 +92,8 @@ impl IncidentLog {
         }
     }
 
-    /// The count of the last minute, if it has reached `threshold` and no warning was logged lately.
+    /// Returns the number of incidents in the last minute, if it has reached `threshold` and no warning was logged
+    /// recently.
     pub(super) fn due_for_warning(
         &mut self,
         identity: &Identity,

@@ -14,8 +14,8 @@ pub(crate) struct DesiredFeed {
     current: Option<u64>,
     /// Changes that wait for their predecessors to be forwarded.
     buffered: BTreeMap<u64, Bytes>,
-    /// Changes from a catch-up. They are forwarded first, and replace the buffered ones up to their
-    /// last version. Versions rise, and may skip.
+    /// Missed changes that a catch-up request fetched from the leader. They are forwarded first, and replace the
+    /// buffered ones up to their last version. Their versions increase, but may have gaps.
     missed: VecDeque<(u64, Bytes)>,
     /// The highest version that is known to exist but was not buffered.
     highest_dropped: u64,
@@ -24,7 +24,7 @@ pub(crate) struct DesiredFeed {
 }
 
 impl DesiredFeed {
-    /// `current` is the version of a session that is subscribed from its start.
+    /// Creates a feed. `current` is the desired properties' version if the session starts out subscribed.
     pub(crate) fn new(current: Option<u64>) -> Self {
         Self {
             current,

@@ -19,7 +19,7 @@ const FOOTPRINT_FACTOR: u64 = 2;
 /// Leaves room for metadata under a tiny limit.
 const FOOTPRINT_SLACK_BYTES: u64 = 64 << 10;
 
-/// Bytes that count toward the footprint on this node until they are charged in the log.
+/// Bytes that count toward the footprint on this node until the partition's log records them.
 pub(super) struct Reservation {
     hub: HubClient,
     bytes: u64,
@@ -70,7 +70,8 @@ impl HubClient {
 }
 
 impl OpenUpload {
-    /// Charges a stored block that neither a staged record nor the upload's file accounts for.
+    /// Adds a stored block to the footprint when it is counted neither as a staged block nor as part of the upload's
+    /// file.
     pub(super) async fn charge(&self, size: u64) {
         if !self.hub.supports_resumable_uploads() {
             return;
@@ -103,7 +104,7 @@ impl Reservation {
         })
     }
 
-    /// Returns the new sum of the hub's reservations on this node.
+    /// Adds `bytes` to the reservation, and returns the new sum of the hub's reservations on this node.
     fn grow(&mut self, bytes: u64) -> u64 {
         self.bytes += bytes;
         self.sum()

@@ -17,20 +17,22 @@ use crate::wire::files::ListStagedUploads;
 const RETENTION_FACTOR: u32 = 24;
 /// How long Blob storage keeps uncommitted blocks.
 const MAX_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
-/// An upload is extended at most this long before it expires. That leaves time for an election, and for the report.
+/// An upload is extended at most this long before it expires. That leaves time for an election, and for the device to
+/// report the result.
 const MAX_EXTENSION_MARGIN: Duration = Duration::from_secs(300);
 const MIN_EXTENSION: Duration = Duration::from_secs(30);
 const EXTENSION_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 impl HubClient {
-    /// Returns whether all nodes support staged blocks, extensions and reports without data.
+    /// Returns whether all nodes support recording staged blocks, extending uploads, and reporting the result of an
+    /// upload that has no file.
     pub(super) fn supports_resumable_uploads(&self) -> bool {
         self.context.meta.borrow().level >= Level::V0_4
     }
 }
 
 impl OpenUpload {
-    /// Awaits `request`, and keeps the upload from expiring meanwhile. Its URL expires as before.
+    /// Awaits `request`, and keeps the upload from expiring meanwhile. The expiry of the upload's URL does not change.
     pub async fn keep_open<T>(&self, request: impl Future<Output = T>) -> T {
         let mut request = Box::pin(request);
         tokio::select! {
@@ -44,7 +46,7 @@ impl OpenUpload {
     /// Lists the blocks that [`OpenUpload::put_list`] may name.
     ///
     /// # Errors
-    /// The partition has no leader, or no majority answers.
+    /// Fails if the partition has no leader, or no majority of its replicas responds.
     pub async fn block_list(&self) -> Result<BlockList, FileError> {
         let store = self.hub.context.files.store()?;
         let sources = self.block_sources().await?;

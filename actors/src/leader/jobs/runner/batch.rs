@@ -1,4 +1,5 @@
-//! One batch of a runner: examines targets, commits their steps, and makes the calls whose steps were applied.
+//! Processes one batch of a job's targets: examines them, commits their steps (state changes), and makes the method
+//! calls whose steps were applied.
 
 use std::sync::Arc;
 
@@ -98,7 +99,8 @@ impl Runner {
         found.await
     }
 
-    /// Counts an attempt against the hub's rate limit. Above it, returns `false` and examines the target again later.
+    /// Counts an attempt against the hub's rate limit. If the limit is exceeded, returns `false` and schedules the
+    /// target to be examined again.
     fn admit_attempt(&mut self, identity: &Identity, record: &TargetRecord) -> bool {
         let class = match self.share.kind {
             JobKind::InvokeMethod => OperationClass::Method,
@@ -226,7 +228,8 @@ impl Runner {
         self.examine(unfinished).await.map(|_| has_results)
     }
 
-    /// Commits the steps and reloads the share. Returns whether each step was applied. `action` overrides the job's.
+    /// Commits the steps and reloads this partition's job state. Returns whether each step was applied. `action`, if
+    /// given, replaces the job's action.
     async fn commit_steps(
         &mut self,
         mut steps: Vec<TargetStep>,
@@ -258,7 +261,7 @@ impl Runner {
             .leadership
             .propose_steps(&self.share, patches, steps)
             .await?;
-        // A newer directive was applied first and invalidated some starts.
+        // A newer directive from the coordinator was applied first and invalidated some starts.
         if applied.contains(&false) {
             self.pending.is_requested = true;
             self.running.is_requested = true;
