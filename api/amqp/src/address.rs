@@ -166,7 +166,7 @@ pub(crate) fn device_node(text: &str) -> Option<DeviceNode> {
     [Ids::Encoded, Ids::Plain].into_iter().find_map(node)
 }
 
-/// Returns the device or module of the target of a cloud-to-device message, `/devices/{id}/messages/devicebound`.
+/// Returns the recipient named in a cloud-to-device message's `to` address, `/devices/{id}/messages/devicebound`.
 pub(crate) fn message_target(to: &str, ids: Ids) -> Option<Identity> {
     match Address::parse_with(to, ids)? {
         Address::Device(identity, DeviceNode::DeviceBound) => Some(identity),

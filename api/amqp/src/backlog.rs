@@ -19,7 +19,7 @@ pub(crate) struct Backlog(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     bytes: usize,
-    /// The links of the deliveries that were released since the last query.
+    /// The link and budget period of each delivery released since the last call to `take_released`.
     released: Vec<(LinkId, Period)>,
 }
 

@@ -4,7 +4,8 @@
 //! its share is not read, so the excess waits at the clients. The budget is divided equally among the hubs that use it,
 //! and then among their connections.
 //!
-//! Only recent deliveries count. Old ones wait for a partition without a leader, and must not hold up the others.
+//! Only recent deliveries count. Older ones are waiting for a partition that has no leader, and must not block traffic
+//! to the other partitions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use roost_model::UnitId;
 
 const MAX_DELIVERIES: usize = 16_384;
-/// A delivery counts in the period in which it arrived, and in the next one.
+/// The length of an accounting period. A delivery counts in the period in which it arrived, and in the next one.
 const PERIOD: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -24,7 +25,8 @@ pub(crate) struct Budget {
     deliveries: AtomicUsize,
     /// The number of hubs with in-flight deliveries.
     hubs: AtomicUsize,
-    /// The number of each hub's connections with in-flight deliveries; `None` for those that have no hub yet.
+    /// The number of connections with in-flight deliveries, per hub. The key is `None` for connections that are not yet
+    /// bound to a hub.
     holders: Mutex<BTreeMap<Option<UnitId>, Arc<AtomicUsize>>>,
 }
 
@@ -32,7 +34,7 @@ pub(crate) struct Budget {
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<Budget>,
-    /// The entry of its hub in [`Budget::holders`].
+    /// The entry for this connection's hub in [`Budget::holders`].
     holders: Arc<AtomicUsize>,
     period: Period,
     period_ends: Instant,

@@ -93,7 +93,7 @@ pub(crate) struct Connection {
     engine: Engine,
     peer: Arc<str>,
     protocol: Protocol,
-    /// Pinned to the connection's hub, which may change until `is_bound`.
+    /// The edge handle for the connection's hub. The hub may change until `is_bound` is set.
     edge: Edge,
     is_bound: bool,
     /// The hostname of the client's `sasl-init` or `open`; may be empty.
@@ -104,7 +104,7 @@ pub(crate) struct Connection {
     renewals: Renewals<Arc<Session>>,
     /// The time since which the connection has been unauthenticated, if it is.
     unauthenticated_since: Option<Instant>,
-    /// Whether the client authenticated with a SASL password. If so, the connection closes when that expires.
+    /// Whether the client authenticated with a SASL password. If so, the connection closes when the password expires.
     by_password: bool,
     links: HashMap<LinkId, Link>,
     /// An index of the links that carry responses.
@@ -246,7 +246,7 @@ impl Connection {
                 // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
                 // slice yields instead.
                 Some(done) = unconstrained(self.work.next()), if !self.work.is_empty() => {
-                    // A link must not deliver data that was read after its revocation.
+                    // A link must not deliver data that was read after the link's access was revoked.
                     self.revalidate_if_revised(&mut slice).await;
                     self.handle_done(done, &mut slice).await;
                 }
@@ -260,7 +260,7 @@ impl Connection {
         }
     }
 
-    /// Handles a result and those that are ready with it, so that their frames leave in one write.
+    /// Handles `first` and any other results that are ready, so that their frames are sent in one write.
     async fn handle_done(&mut self, first: Done, slice: &mut TimeSlice) {
         let started = Instant::now();
         self.on_done(first);

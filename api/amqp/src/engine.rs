@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The engine does no I/O and never reads the clock; its caller, the host, does both. Clients begin sessions and attach
-//! links, the server never does; so channels and handles are the client's in both directions.
+//! links, the server never does; so both directions use the channel and handle numbers that the client chose.
 
 mod command;
 mod config;
@@ -44,7 +44,7 @@ use self::phase::Phase;
 use self::session::{Events, Session};
 use self::timers::{Due, Timers};
 
-/// One connection.
+/// The protocol state machine for one connection.
 #[derive(Debug)]
 pub struct Engine {
     config: Arc<EngineConfig>,
@@ -57,7 +57,7 @@ pub struct Engine {
     peer_channel_max: u16,
     /// The number of links in all sessions.
     links: usize,
-    /// Bytes of unfinished deliveries of all links.
+    /// The total size of the partially received deliveries on all links, in bytes.
     assembled: usize,
     /// Channels whose incoming window is low.
     low_windows: BTreeSet<u16>,

@@ -14,7 +14,7 @@ pub(crate) use self::protocol_header::ProtocolHeader;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// Bytes of a frame header without extension.
+/// The size of a frame header in bytes, excluding any extended header.
 pub(crate) const HEADER: usize = 8;
 
 /// The type of a frame.

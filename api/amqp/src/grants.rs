@@ -1,4 +1,4 @@
-//! The verified credentials of a connection, all of one hub.
+//! The verified credentials of a connection. They all belong to the same hub.
 
 mod audience;
 mod endpoint_tokens;
@@ -25,7 +25,7 @@ pub(crate) use renewals::Renewals;
 #[derive(Debug)]
 pub(crate) struct Verified {
     pub(crate) expires_at: Timestamp,
-    /// Set if the token, or the device's session, is limited to endpoints.
+    /// The token's signer. Set only if the token or the device's session is scoped to specific endpoints.
     pub(crate) signer: Option<Signer>,
 }
 
@@ -49,7 +49,7 @@ struct DeviceToken {
 /// The token and policy that authorize a service link.
 #[derive(Debug, Clone)]
 pub(crate) struct LinkGrant {
-    /// Replaced when a newer token is put for the same scope.
+    /// The authorizing token. It is replaced when a newer token is put for the same scope.
     token: Arc<PolicyToken>,
     /// The link's resource.
     resource: Vec<String>,
@@ -69,13 +69,14 @@ pub(crate) enum Subject {
     Policy(Scope),
 }
 
-/// The device or module of a token. C# encodes an id before it encodes the whole resource, so that a token of `a:b` and
-/// one that another SDK has made for a device called `a%3Ab` name the same resource. The signing key tells them apart.
+/// The device or module that a token names. The id can be ambiguous, because the C# SDK percent-encodes it twice: its
+/// token for `a:b` has the same resource as another SDK's token for a device called `a%3Ab`. The signing key tells them
+/// apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bearer {
     /// The id as written in the resource.
     pub(crate) written: Identity,
-    /// The id if it was encoded twice, where that makes a difference.
+    /// The id after a second round of percent-decoding, if that differs from `written`.
     pub(crate) decoded: Option<Identity>,
 }
 
@@ -83,7 +84,7 @@ pub(crate) struct Bearer {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Scope {
     policy: String,
-    /// Segments, joined by `/`.
+    /// The resource's path segments, joined by `/`.
     path: Arc<str>,
 }
 
@@ -286,9 +287,9 @@ impl Grants {
         Ok(())
     }
 
-    /// Returns the credential for a device, and the policy's token if it is one. In order of preference: its own token,
-    /// its device's, a policy's, a certificate. A gateway presents its own certificate but uses tokens for its
-    /// devices.
+    /// Returns the credential for an identity and, if that credential is a policy token, the stored token. The order of
+    /// preference is the identity's own token, its device's token (for a module), a policy token, and a certificate. A
+    /// gateway presents its own certificate but uses tokens for its devices.
     pub(crate) fn credential(
         &self,
         edge: &Edge,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Maximum nesting depth of lists, maps, arrays and described values. The deepest value that an SDK sends is a filter
-/// in a source in an attach: six.
+/// in the source of an attach frame, at depth six.
 pub const MAX_DEPTH: u8 = 16;
 
 /// Maximum number of values in a performative or message section. A value takes 40 bytes in memory and as little as one

@@ -1,4 +1,4 @@
-//! The links of a connection, one kind to a file.
+//! The state of a connection's links. Submodules hold the state that is specific to each kind of link.
 
 pub(crate) mod device;
 pub(crate) mod reader;
@@ -26,7 +26,7 @@ const REQUEST_WINDOW: u32 = 32;
 /// Maximum number of provisioning requests in flight per link. Devices send them one at a time.
 const REGISTRATION_WINDOW: u32 = 4;
 
-/// Bytes allowed for sections and properties beside the bodies.
+/// The number of bytes allowed for a message's headers and properties, in addition to its body.
 const MAX_METADATA_BYTES: usize = 64 * 1024;
 /// Maximum size in bytes of a `$cbs` or `$management` request, which holds a token and its audience.
 const MAX_REQUEST: u64 = 2 * roost_model::limits::MAX_JWT_BYTES as u64;
@@ -60,7 +60,7 @@ pub(crate) enum Kind {
     Commands(Option<Ids>),
     /// Feedback about those messages, or file notifications.
     ServiceQueue(QueueLink),
-    /// Events.
+    /// Events from one partition of the event stream.
     Events(Box<Reader>),
 }
 
@@ -69,7 +69,7 @@ pub(crate) enum Kind {
 pub(crate) enum Service {
     Cbs,
     Management,
-    /// Provisioning.
+    /// The device provisioning service.
     Registration,
 }
 
@@ -107,7 +107,7 @@ impl Kind {
         )
     }
 
-    /// Returns the label of its metrics.
+    /// Returns the metrics label for this kind of link.
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Kind::Requests(Service::Cbs) | Kind::Replies(Service::Cbs, _) => "cbs",

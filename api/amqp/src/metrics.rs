@@ -45,7 +45,7 @@ pub fn describe() {
     );
 }
 
-/// A guard that counts in a gauge until it is dropped.
+/// A guard that increments a gauge when created and decrements it when dropped.
 #[derive(Debug)]
 pub(crate) struct Open(Gauge);
 

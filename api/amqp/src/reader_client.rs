@@ -21,9 +21,9 @@ pub(crate) enum ReaderClient {
     /// A client that reports errors as they are.
     #[default]
     Ordinary,
-    /// azure-eventhub of PyPI.
+    /// The `azure-eventhub` Python package.
     Python,
-    /// azeventhubs.
+    /// The `azeventhubs` Go module.
     Go,
 }
 

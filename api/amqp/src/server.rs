@@ -85,9 +85,10 @@ struct Server {
     shutdown: CancellationToken,
 }
 
-/// Starts the AMQP edge on the runtime of the caller. It listens when this returns.
+/// Starts the AMQP server on the caller's runtime. The server is listening by the time this function returns.
 ///
-/// Connections get the client of their hub from `edge`; `_hub` is there for callers written for release 0.1.
+/// Connections get their hub client from `edge`. The unused `_hub` parameter remains for callers written for release
+/// 0.1.
 ///
 /// When `shutdown` is cancelled the listeners close, and open connections are closed and their devices detached at
 /// staggered times. The server waits at most `shutdown_timeout` beyond the last of them.

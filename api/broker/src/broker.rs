@@ -1,4 +1,4 @@
-//! The broker of a node, for all hubs.
+//! The node's MQTT broker, which serves all hubs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

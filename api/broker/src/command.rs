@@ -1,4 +1,4 @@
-//! Commands: messages with a topic in a device's cloud-to-device queue.
+//! Commands, which are cloud-to-device messages that carry an MQTT topic and wait in the device's queue.
 
 mod enqueue;
 mod inbox;

@@ -60,23 +60,23 @@ pub struct Connection {
     rights: Arc<Rights>,
     /// Cancelled when the settings no longer allow the connection.
     revoked: CancellationToken,
-    /// Zero from level 7 on, where the partition delays the will.
+    /// How long this node delays the will message. Zero from cluster level 7 on, where the partition applies the delay.
     will_delay: Duration,
     /// A copy of the will that the partition delays. It is due earlier if a DISCONNECT shortens the session's expiry.
     delayed_will: Option<Box<Event>>,
     is_resumed: bool,
     saver: Option<Box<Saver>>,
-    /// `None` below level 7, and if the profile keeps no sessions.
+    /// The id of the stored session. `None` below cluster level 7, or if the profile keeps no sessions.
     session_id: Option<u64>,
-    /// `None` once a resumed session has caught up.
+    /// The events that a resumed session has missed. `None` once it has caught up.
     backlog: Option<Box<Backlog>>,
     unreleased: Unreleased,
 
-    /// The memory that the subscriptions are charged for.
+    /// The number of bytes that the subscriptions count against `mqtt.max_subscription_bytes`.
     subscription_bytes: usize,
-    /// Sorted by filter.
+    /// The subscriptions that are not shared, sorted by filter.
     subscriptions: Vec<Subscription>,
-    /// `None` before the first subscription.
+    /// Receives the matching events. `None` before the first subscription.
     subscriber: Option<Subscriber>,
     shared: Option<Box<SharedSubscriptions>>,
     /// The channels that the session is subscribed to.
@@ -121,7 +121,7 @@ impl Connection {
         self.session.hub_label()
     }
 
-    /// Returns the time of this node.
+    /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.session.now()
     }
@@ -236,7 +236,7 @@ impl Connection {
                     && let Ok(receipt) = session.send(event).await
                     && receipt.await.is_ok()
                 {
-                    // Discards the partition's copy.
+                    // A clean detach discards the partition's copy of the will.
                     return session.detach(Departure::Clean).await;
                 }
                 session.detach(departure).await;

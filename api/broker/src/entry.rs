@@ -6,13 +6,13 @@ use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{ETag, ErrorCode, Identity, Level, PartitionId, codec};
 
-/// The format version of the values that this crate stores, unless they have their own.
+/// The format version of the values that this crate stores, unless a type defines its own version.
 const VERSION: u8 = 1;
 /// Maximum number of compare-and-set attempts. Each conflict means that another writer made progress.
 const MAX_CONFLICTS: usize = 100;
 const PAGE_ENTRIES: usize = 1000;
 
-/// A new value, or `None` to delete the entry, and a result for the caller.
+/// The outcome of an update closure: the new value (`None` deletes the entry) and a result to return to the caller.
 type Change<R> = Result<(Option<Vec<u8>>, R), Refusal>;
 
 #[derive(Debug)]
@@ -121,7 +121,7 @@ pub(crate) fn is_upgraded(client: &HubClient) -> bool {
     client.level() >= Level::V0_4
 }
 
-/// Returns the entries whose keys start with `prefix`: the rest of each key, and its value.
+/// Returns the entries whose keys start with `prefix`, as pairs of key suffix and value.
 pub(crate) async fn list_all(
     client: &HubClient,
     partition: PartitionId,

@@ -168,7 +168,8 @@ pub(crate) fn any_matches<T: AsRef<str>>(sorted: &[T], topic: &str) -> bool {
     is_found
 }
 
-/// Matches the remaining levels of a topic against filters whose first `offset` bytes are the same whole levels.
+/// Matches the remaining levels of a topic against filters that share a prefix of `offset` bytes. That prefix ends at a
+/// level boundary.
 fn visit_from<T: AsRef<str>>(
     sorted: &[T],
     offset: usize,

@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use crate::profile::{Offline, Profile, get_profile, profile_versions};
 use crate::tail::{Budget, Tails};
 
-/// One hub at this node.
+/// The log readers and cached settings that a hub's connections on this node share.
 #[derive(Debug)]
 pub(crate) struct Hub {
-    /// Pinned to the hub.
+    /// An edge handle whose methods all act on this hub.
     pub(crate) edge: Edge,
     pub(crate) tails: Arc<Tails>,
     settings: Mutex<Arc<Settings>>,
@@ -43,7 +43,7 @@ pub(crate) struct ActiveProfile {
     etag: Option<ETag>,
     /// Cancelled when the profile's rules change.
     pub(crate) revoked: CancellationToken,
-    /// Also cancelled when the hub stops allowing plaintext.
+    /// Cancelled together with `revoked`, and also when the hub stops allowing connections without TLS.
     pub(crate) plaintext_revoked: CancellationToken,
 }
 

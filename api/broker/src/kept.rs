@@ -37,7 +37,7 @@ pub(crate) struct KeptSession {
     identity: Identity,
     fence: Fence,
     connected_at: Timestamp,
-    /// The session's id; `None` below level 7.
+    /// The session's id, or `None` below cluster level 7.
     pub(crate) id: Option<u64>,
     /// How long the session outlives the connection; zero if it does not.
     pub(crate) expiry: Duration,
@@ -58,8 +58,8 @@ impl KeptSession {
         }
     }
 
-    /// Returns whether the session has an entry while it is connected. The publishers of commands need the filters of
-    /// every `queue` session.
+    /// Returns whether the session has an entry while it is connected. A session in `queue` mode is stored even if it
+    /// is not persistent, because command publishers need its filters.
     pub(crate) fn is_stored(&self) -> bool {
         !self.expiry.is_zero() || (!self.is_stream && self.id.is_some())
     }
@@ -135,7 +135,8 @@ impl KeptSession {
     }
 
     fn can_resume(&self, stored: &StoredSession) -> bool {
-        // A claim whose response was lost finds the session that it has created.
+        // A claim that is retried after a lost response finds the session that it created itself. That is not a
+        // resumption.
         let is_new = stored.id() == Some(self.fence.0) && stored.subscriptions.is_empty();
         !is_new && stored.is_persistent() && stored.expires_at > self.edge.now()
     }
@@ -182,8 +183,8 @@ impl KeptSession {
         })
     }
 
-    /// Stores the whole session, unless a later save comes first, and returns the entry's version. A session that has
-    /// ended is deleted.
+    /// Stores the whole session, unless a newer save has already been applied, and returns the entry's version. A
+    /// session that has ended is deleted.
     ///
     /// # Errors
     /// 400027 if the entry no longer belongs to this connection.

@@ -1,6 +1,7 @@
 //! The broker for plain MQTT devices, which use their own topics. It is independent of packets and sockets.
 //!
-//! Each publish is stored as an event, and subscribers read the log.
+//! Each publish is stored as an event, and subscribers read the log. A *tail* is the task that follows one partition's
+//! log, and a *feed* is one subscriber's message queue.
 //!
 //! ```text
 //!  Connection::publish ─► Session::send ─► the publisher's partition

@@ -1,4 +1,4 @@
-//! Changes of a device's profile and passwords.
+//! Reads and changes a device's login, which consists of its profile and passwords.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const MAX_PASSWORD_BYTES: usize = 1024;
 /// Maximum number of attempts when writes to an identity conflict.
 const MAX_ATTEMPTS: u32 = 10;
 
-/// A change of a login. `None` leaves a field as it is, and `Some(None)` removes it.
+/// An update to a login. `None` leaves a field as it is, and `Some(None)` removes it.
 #[derive(Debug, Clone, Default)]
 pub struct LoginChange {
     pub profile: Option<Option<String>>,
@@ -149,7 +149,7 @@ pub(crate) async fn make_gateway(client: &HubClient, device: &DeviceId) -> Resul
         authentication: None,
         iot_edge: true,
         device_scope: None,
-        // A leaf names its parent by `device_scope`.
+        // A non-Edge device stores its parent's scope in `device_scope`; an Edge device uses `parent_scopes`.
         parent_scopes: record.device_scope.into_iter().collect(),
         managed_by: None,
     };

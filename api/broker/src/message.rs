@@ -87,7 +87,7 @@ pub(crate) fn is_expired(publish: &Publish, now: Timestamp) -> bool {
     publish.expires_at.is_some_and(|at| at <= now)
 }
 
-/// Returns the topic of an event that no plain client has published.
+/// Returns the topic for an event that did not come from a plain MQTT client, and so has no topic of its own.
 fn hub_topic(source: EventKind, sender: &Identity) -> String {
     let mut id = topic_level(sender.device.as_str());
     if let Some(module) = &sender.module {

@@ -23,7 +23,7 @@ use crate::template::{CHILD, Template};
 /// A valid profile.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Profile {
-    /// The JSON object that it was parsed from.
+    /// The JSON object that the profile was parsed from.
     source: Value,
     pub(crate) publish: Vec<Template>,
     pub(crate) subscribe: Vec<Template>,
@@ -58,7 +58,7 @@ pub(crate) enum Offline {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reported {
     pub(crate) topic: Template,
-    /// Property names from the root; empty for the root itself.
+    /// The property path at which payloads are merged. An empty path is the root of the reported properties.
     pub(crate) path: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ impl Profile {
         &self.source
     }
 
-    /// Returns whether its devices are gateways, and so have to be Edge devices.
+    /// Returns whether devices with this profile are gateways, and so have to be Edge devices.
     pub fn has_children(&self) -> bool {
         !self.children.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Retained messages. Each partition has its own row of a topic, and the row that was enqueued last wins.
+//! Retained messages. A topic can have one row in each partition, and the row that was enqueued last wins.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::filter::Filter;
 use crate::message::is_expired;
 use crate::metrics;
 
-/// A tombstone stays this long, so that it outlives every older row that was still being written.
+/// How long a tombstone (an empty message that clears a topic) is kept. It must outlive every older row that was still
+/// being written.
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
 /// The number of rows that are removed in one batch.
 const REMOVAL_BATCH: usize = 256;
@@ -24,7 +25,7 @@ const REMOVAL_BYTES: usize = 4 << 20;
 #[derive(Debug, Clone)]
 pub struct RetainedMessage {
     pub publish: Publish,
-    /// The device that has published it.
+    /// The device that published the message.
     pub device: DeviceId,
     pub enqueued_at: Timestamp,
     pub(crate) partition: PartitionId,
@@ -45,7 +46,7 @@ pub struct RetainedScan {
 /// A row, and the partition that has it.
 type Row = (PartitionId, Retained);
 
-/// Merges the rows of all partitions below a prefix.
+/// Merges the rows whose topics start with a prefix, from all partitions, in topic order.
 #[derive(Debug)]
 struct Merge {
     prefix: String,

@@ -1,4 +1,5 @@
-//! Shared subscriptions: each partition is leased to one member, which keeps every publisher's order.
+//! Shared subscriptions: each partition is leased to one member, which preserves the order of each publisher's
+//! messages.
 //!
 //! The state of a group is one entry in a partition. Each member updates it once a second by compare-and-set: it
 //! renews its leases, stores its cursors, and takes or releases partitions.
@@ -38,7 +39,7 @@ pub(crate) struct Membership {
 /// A request to join a shared subscription.
 #[derive(Debug)]
 pub(crate) struct Join {
-    /// `$share/NAME/FILTER`.
+    /// The subscription's full name, `$share/NAME/FILTER`.
     pub(crate) name: Arc<str>,
     pub(crate) filter: Filter,
     pub(crate) identity: Identity,
@@ -52,13 +53,13 @@ struct Participant {
     join: Arc<Join>,
     member: Member,
     entry: StoredEntry,
-    /// The ends of the partitions when the member joined.
+    /// Each partition's end offset when the member joined.
     start_offsets: Vec<u64>,
     readers: BTreeMap<usize, PartitionReader>,
 }
 
 impl Membership {
-    /// Joins a group; a new one begins at `ends`. Must run on the hub's runtime.
+    /// Joins a group. A new group starts reading at the offsets `ends`. Must run on the hub's runtime.
     pub(crate) async fn join(edge: Edge, join: Join, ends: &[u64]) -> Result<Self, Refusal> {
         let member = Member {
             name: join.identity.to_string(),

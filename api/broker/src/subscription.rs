@@ -13,14 +13,14 @@ const SHARE_PREFIX: &str = "$share/";
 /// The options of a subscription (MQTT 5.0, 3.8.3.1).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SubscriptionOptions {
-    /// 0, 1 or 2. A shared subscription is granted 1 at most.
+    /// The maximum QoS: 0, 1 or 2. A shared subscription is granted 1 at most.
     pub qos: u8,
     /// The connection's own messages are not delivered.
     pub no_local: bool,
     /// Live messages keep their retain flag.
     pub retain_as_published: bool,
     pub retain_handling: RetainHandling,
-    /// Sent with each matching message.
+    /// The subscription identifier, which is sent with each matching message.
     pub identifier: Option<u32>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn is_before(ends: &[u64], partition: PartitionId, sequence: u64) -> 
         .is_none_or(|end| sequence < *end)
 }
 
-/// Limits stored cursors to the ends of the partitions, which can be lower after a restore.
+/// Limits stored cursors to the partitions' end offsets, which can be lower after a restore.
 /// Partitions that a restore has added are read from their beginning.
 pub(crate) fn clamp(cursors: &[u64], ends: &[u64]) -> Cursors {
     let added = if cursors.is_empty() { 0 } else { ends.len() };

@@ -37,7 +37,8 @@ const EXPIRING: [Expiring; 2] = [
     },
 ];
 
-/// Sweeps the hubs whose first partition this node leads. Every removal is conditional, so two nodes may overlap.
+/// Sweeps the hubs whose first partition this node leads. Every removal is conditional, so it is safe for two nodes to
+/// sweep at once.
 pub(crate) async fn run(edge: Edge) {
     let mut interval = MIN_SWEEP_INTERVAL;
     loop {

@@ -1,8 +1,9 @@
 //! Tails: one task per partition that reads new events and adds them to the queue (feed) of each matching subscriber on
 //! this node.
 //!
-//! A tail reads applied events only, so its position never passes a later read barrier. A subscriber that enters the
-//! trie first and takes a barrier afterwards therefore gets every event from that barrier on.
+//! A *barrier* is an up-to-date read of every partition's end offset. A tail reads only applied events, so it is never
+//! ahead of a barrier taken later. A subscriber that first adds its filters to the trie and then takes a barrier
+//! therefore receives every event from that barrier on.
 
 mod budget;
 mod catch_up;
@@ -56,7 +57,7 @@ struct State {
     trie: Trie<Arc<Feed>>,
     feeds: BTreeMap<u64, Arc<Feed>>,
     next_feed: u64,
-    /// The next event of each running tail.
+    /// The offset that each running tail reads next.
     positions: BTreeMap<PartitionId, u64>,
 }
 
@@ -71,8 +72,8 @@ impl Tails {
         })
     }
 
-    /// Returns the ends of all partitions at a moment after this call began. Concurrent callers share one barrier. If
-    /// there are subscribers, the tails are running when this returns.
+    /// Returns the end offsets of all partitions, as of some moment after this call began. Concurrent callers share one
+    /// barrier. If there are subscribers, the tails are running when this returns.
     pub(crate) async fn barrier(self: &Arc<Self>) -> Result<Cursors, Refusal> {
         let started_before = self.barriers_started.load(Ordering::SeqCst);
         let tails = Arc::clone(self);

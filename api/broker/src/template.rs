@@ -61,7 +61,7 @@ impl Template {
         Filter::parse(&text).map_or_else(|_| self.clone(), Self)
     }
 
-    /// Replaces the placeholders in `values`, and all others by `+`.
+    /// Replaces each placeholder with its entry in `values`, or with `+` if it has none.
     pub(crate) fn render(&self, values: &[(&str, &str)]) -> String {
         let levels = self.0.levels().map(|level| {
             let value = values.iter().find(|(name, _)| *name == level);

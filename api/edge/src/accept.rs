@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 /// Backoff after an error that would recur immediately, such as running out of file descriptors.
 const ERROR_BACKOFF: Duration = Duration::from_millis(500);
 
-/// A listening socket that worker threads share. It closes with its last clone and [`Acceptor`].
+/// A listening socket that worker threads share. It closes once all its clones and [`Acceptor`]s are dropped.
 #[derive(Debug, Clone)]
 pub struct Listener {
     socket: Arc<Socket>,
@@ -27,7 +27,7 @@ pub struct Listener {
 /// A [`Listener`] on one worker's runtime.
 #[derive(Debug)]
 pub struct Acceptor {
-    /// Only polled, never read, so this type can stand in for a listener of either family.
+    /// The listening socket. It is only polled for readiness, so `UnixStream` can wrap either a TCP or a Unix listener.
     socket: UnixStream,
     accept_lock: Arc<Mutex<()>>,
 }

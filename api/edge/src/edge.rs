@@ -1,4 +1,5 @@
-//! The edge of a node. Every node accepts devices of every partition and hub.
+//! The edge, which is the part of a node that holds client connections. Every node accepts devices of every partition
+//! and hub.
 
 mod admission;
 mod authorize;
@@ -266,8 +267,8 @@ impl Edge {
             .record(operation.failed(refusal.code(), &refusal.to_string()));
     }
 
-    /// Authenticates a device without a session before its body is read, so that unauthenticated clients cannot fill
-    /// the node's memory.
+    /// Authenticates a sessionless device request before the request body is read, so that unauthenticated clients
+    /// cannot fill the node's memory.
     ///
     /// # Errors
     /// As [`Edge::connect`].

@@ -55,7 +55,7 @@ impl FileBudget {
         self.regular.limit.store(limit, Relaxed);
     }
 
-    /// The files in use, spare ones included.
+    /// Returns the number of file descriptors in use, including those from the reserve.
     pub fn used(&self) -> usize {
         self.regular.used.load(Relaxed) + self.spare.used.load(Relaxed)
     }
@@ -69,7 +69,8 @@ impl FileBudget {
         permit
     }
 
-    /// Like [`FileBudget::acquire`], but falls back to the reserve. For connections that may be an operator's.
+    /// Like [`FileBudget::acquire`], but falls back to the reserve. Use it for connections that may come from an
+    /// operator.
     pub fn acquire_or_spare(&self, listener: &'static str) -> Option<FilePermit> {
         let permit = self.regular.acquire().or_else(|| self.spare.acquire());
         if permit.is_none() {

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// Binds a listening socket to `address`, one of the listener's addresses `all`.
+/// Binds a listening socket to `address`. `all` lists every address that this listener is configured with.
 ///
 /// An IPv6 socket also accepts IPv4, unless `all` has an IPv4 address with the same port. This lets `0.0.0.0:8883` and
 /// `[::]:8883` coexist.

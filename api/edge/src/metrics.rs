@@ -122,12 +122,12 @@ pub(crate) fn refused(hub: &str, protocol: Protocol, code: ErrorCode) {
     .increment(1);
 }
 
-/// The handles of one hub's series, cached on first use to avoid a label lookup per message.
+/// One hub's metric handles, cached on first use to avoid a label lookup per message.
 #[derive(Debug)]
 pub(crate) struct HubMetrics {
     hub: String,
     connections: PerProtocol<Gauge>,
-    /// Events, and their bytes.
+    /// Counters for the number of events and their total size in bytes.
     events: PerProtocol<(Counter, Counter)>,
 }
 

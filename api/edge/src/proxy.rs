@@ -5,8 +5,8 @@
 //!                                  └ no ──► the peer's address; a header is treated as invalid TLS
 //! ```
 //!
-//! The sender of a header chooses the address that logs show, so it is accepted from configured addresses only, and
-//! required from these (HAProxy's `doc/proxy-protocol.txt`, §2).
+//! The sender of a header chooses the address that logs show, so a header is accepted only from configured addresses,
+//! which must always send one (HAProxy's `doc/proxy-protocol.txt`, §2).
 
 mod receive;
 
@@ -26,7 +26,7 @@ pub struct ProxyConfig {
 }
 
 impl ProxyConfig {
-    /// Whether connections of this peer begin with a header.
+    /// Returns whether connections from `peer` must begin with a PROXY header.
     pub fn is_proxy(&self, peer: SocketAddr) -> bool {
         self.from.iter().any(|network| network.contains(peer.ip()))
     }

@@ -17,11 +17,11 @@ pub struct ConnectRequest {
     pub protocol: Protocol,
     /// The client's address, for logs and the identity's history.
     pub peer: String,
-    /// The Plug and Play model that it announces.
+    /// The Plug and Play model id that the device announces.
     pub model_id: Option<String>,
     /// Whether the client requests a clean session.
     pub clean_session: bool,
-    /// The event that is stored when its connection is lost.
+    /// The event to store if the connection is lost.
     pub will: Option<Event>,
 }
 
@@ -50,7 +50,7 @@ pub struct Authenticated {
 /// The connection options of a plain MQTT device.
 #[derive(Debug, Clone, Default)]
 pub struct PlainOptions {
-    /// Makes the connection a module of the device, which lives as long as its session.
+    /// If set, the connection is represented by a temporary module with this id, which exists as long as the session.
     pub client_id: Option<ModuleId>,
     /// The will message, from [`Publish::into_will`](roost_model::plain::Publish::into_will).
     pub will: Option<Event>,
@@ -121,7 +121,7 @@ impl ConnectOptions {
 }
 
 impl Authenticated {
-    /// The name of its profile.
+    /// Returns the name of the device's profile.
     pub fn profile(&self) -> &str {
         &self.profile
     }

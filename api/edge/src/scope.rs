@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use crate::jwt::TokenCache;
 use crate::metrics::HubMetrics;
 
-/// Shared by all sessions and requests of a hub, so that each of them holds one pointer.
+/// The handles that all of a hub's sessions and requests share, grouped so that each needs only one pointer.
 #[derive(Debug)]
 pub(crate) struct HubScope {
     /// The hub's name when the scope was made. A renamed hub gets a new scope; open sessions keep the old one.
@@ -20,7 +20,7 @@ pub(crate) struct HubScope {
     pub(crate) unit: Hub,
     pub(crate) devices: DeviceClient,
     pub(crate) client: HubClient,
-    /// The runtime of the hub's work. Protocols run on threads of their own.
+    /// The runtime on which hub tasks run. Protocols run on threads of their own.
     pub(crate) runtime: Handle,
     pub(crate) metrics: HubMetrics,
     pub(crate) tokens: RwLock<TokenCache>,

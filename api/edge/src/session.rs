@@ -45,7 +45,8 @@ pub struct Session {
 #[derive(Debug)]
 pub struct Receipt(roost_actors::Receipt);
 
-/// Checks a plain MQTT message or will, not counting the properties that the hub has added. Returns the event's size.
+/// Checks the size of a plain MQTT message or will, not counting the properties that the hub has added. Returns the
+/// event's size.
 pub(crate) fn check_plain_size(event: &Event, limit: u32) -> Result<usize, Refusal> {
     let size = event.size();
     if size <= limit as usize {
@@ -134,7 +135,8 @@ impl Session {
         Ok(Receipt(receipt))
     }
 
-    /// Like [`Session::send`], but fails instead of waiting for a rate limit. For multiplexed connections.
+    /// Like [`Session::send`], but fails instead of waiting for a rate limit. Use it on connections that several
+    /// devices share.
     ///
     /// # Errors
     /// As [`Session::send`].
@@ -158,7 +160,7 @@ impl Session {
     /// Checks that the device has room to retain a publish that grows by `extra_bytes`. Must run on the hub's runtime.
     ///
     /// # Errors
-    /// 403002 if not, 503001 without a leader.
+    /// 403002 if there is no room, 503001 without a leader.
     pub async fn check_retained(
         &self,
         publish: Publish,
@@ -231,8 +233,7 @@ impl Session {
     }
 
     /// Returns the subscriptions resumed from the previous connection, or `None` if either connection requested a clean
-    /// session
-    /// (MQTT 3.1.1, 3.2.2.2).
+    /// session (MQTT 3.1.1, 3.2.2.2).
     pub fn resumed(&self) -> Option<Channels> {
         self.slot.resumed
     }
@@ -288,7 +289,8 @@ impl Session {
         drop(self.settling(lock, settlement));
     }
 
-    /// Like [`Session::settle`], but returns a future that resolves once it is durable. Dropping that cancels nothing.
+    /// Like [`Session::settle`], but returns a future that resolves once the settlement is durable. Dropping the future
+    /// does not cancel the settlement.
     ///
     /// # Errors
     /// 412002 if the lock is lost, 503001 if no leader was found in time.

@@ -9,7 +9,7 @@ pub struct ZeroSetting(&'static str);
 
 /// Checks that no setting is zero. Each pair holds a setting's name and whether it is zero.
 ///
-/// Returns [`ZeroSetting`] for the first one that is.
+/// Returns [`ZeroSetting`] for the first setting that is zero.
 pub fn none_is_zero<const N: usize>(
     settings: [(&'static str, bool); N],
 ) -> Result<(), ZeroSetting> {

@@ -7,7 +7,8 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The time that a task has worked since it last yielded.
 ///
-/// The runtime's own budget counts reads of sockets and channels, and one read can bring thousands of frames or lines.
+/// The runtime's own cooperative budget is not enough: it counts socket and channel reads, and one read can bring
+/// thousands of frames or lines.
 #[derive(Debug, Default)]
 pub struct TimeSlice {
     spent: Duration,

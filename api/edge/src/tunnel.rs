@@ -17,7 +17,7 @@ pub use listener::{TunnelError, bind};
 /// The version of the chain's encoding.
 const CHAIN_VERSION: u8 = 1;
 
-/// Longest encoding of a chain: its bytes, and a few for each of its certificates.
+/// Maximum encoded size of a chain: the certificates, plus a few bytes of framing for each.
 const MAX_CHAIN: usize = MAX_CHAIN_BYTES + 128;
 
 const MAGIC: &str = "ROOST/1 ";
@@ -57,7 +57,7 @@ fn line(peer: impl Display) -> String {
 /// The client behind a tunnelled connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Preface {
-    /// Its address.
+    /// The client's address.
     pub peer: Box<str>,
     /// The client certificates of the TLS handshake.
     pub chain: Option<CertificateChain>,

@@ -10,7 +10,8 @@ use tokio::task::unconstrained;
 use crate::refusal::Refusal;
 use crate::session::Session;
 
-/// Twins and reports up to this size are processed inline. A device may send a hundred requests at once.
+/// Twins and reported-property patches up to this size are processed on the caller's thread. The limit is low because a
+/// device may send a hundred requests at once.
 const MAX_INLINE_BYTES: usize = 4 * 1024;
 
 impl Session {

@@ -13,12 +13,12 @@ pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
 /// The version that the SDKs write today; the hub ignores it.
 const API_VERSION: &str = "2021-04-12";
 
-/// User name of CONNECT: `{host}/{client id}/?api-version=…`. The client id is `identity` as text.
+/// Returns the CONNECT user name: `{host}/{client id}/?api-version=…`. The client id is `identity` as text.
 pub fn username(host: &str, identity: &Identity) -> String {
     format!("{host}/{identity}/?api-version={API_VERSION}")
 }
 
-/// Password of CONNECT: a shared access signature of the device or module, made with its own key.
+/// Returns the CONNECT password: a shared access signature for the device or module, signed with its own key.
 pub fn password(host: &str, identity: &Identity, key: &SymmetricKey, expires: Timestamp) -> String {
     let device = utf8_percent_encode(identity.device.as_str(), RESERVED);
     let resource = match &identity.module {
@@ -31,7 +31,7 @@ pub fn password(host: &str, identity: &Identity, key: &SymmetricKey, expires: Ti
     roost_model::sign(&resource, key, expires, None)
 }
 
-/// Topic of a telemetry PUBLISH. System properties are keys like `$.ct`.
+/// Returns the topic for a telemetry PUBLISH. System properties are keys like `$.ct`.
 pub fn telemetry_topic(identity: &Identity, properties: &[(&str, &str)]) -> String {
     let mut topic = own_topic(identity);
     topic.push_str("/messages/events/");
@@ -46,7 +46,7 @@ pub fn telemetry_topic(identity: &Identity, properties: &[(&str, &str)]) -> Stri
     topic
 }
 
-/// Filter of the cloud-to-device messages of a device or module.
+/// Returns the topic filter with which a device or module subscribes to its cloud-to-device messages.
 pub fn devicebound_filter(identity: &Identity) -> String {
     own_topic(identity) + "/messages/devicebound/#"
 }

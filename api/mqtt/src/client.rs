@@ -42,7 +42,7 @@ pub struct Message {
     pub topic: String,
     pub payload: Bytes,
     pub qos: QoS,
-    /// A message that was published before the subscription was made.
+    /// Whether this is a retained message, published before the subscription was made.
     pub retain: bool,
     /// The broker may have sent this message before.
     pub dup: bool,
@@ -144,8 +144,8 @@ impl Client {
         self.handle.session_present
     }
 
-    /// Publishes one message. Waits for room in the window (QoS 1) or in the outgoing bytes, not for
-    /// the acknowledgement: that is the returned future. A QoS 0 message has none and resolves at once.
+    /// Publishes one message. Waits for room in the write buffer and, with QoS 1, in the window of unacknowledged
+    /// messages. The returned future resolves when the broker acknowledges the message, or immediately with QoS 0.
     pub async fn publish(&self, topic: &str, payload: &[u8], qos: QoS) -> Result<Ack, ClientError> {
         self.handle.link.publish(topic, payload, qos).await
     }
@@ -179,9 +179,9 @@ impl Client {
         self.handle.link.unsubscribe(filters).await
     }
 
-    /// Returns the next message of the subscriptions, or None when the connection has ended.
+    /// Returns the next received message, or `None` when the connection has ended.
     ///
-    /// The reader waits while the queue of unread messages is full, and reads no acknowledgements then.
+    /// While the queue of unread messages is full, the socket is not read, so acknowledgements are delayed too.
     pub async fn next_message(&self) -> Option<Message> {
         self.handle.messages.lock().await.recv().await
     }

@@ -33,7 +33,7 @@ pub(crate) use worker::{Served, Worker};
 const QUEUE_WAIT_TRIES: u32 = 50;
 const QUEUE_WAIT_STEP: Millis = Millis(100);
 
-/// State of a session; the framework hands it to every packet handler.
+/// The state of a session, which ntex-mqtt passes to every packet handler.
 pub(crate) struct Connection {
     pub worker: Rc<Worker>,
     pub session: Session,

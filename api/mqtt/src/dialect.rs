@@ -1,4 +1,4 @@
-//! Detects a connection's dialect by peeking at its CONNECT packet.
+//! Detects a connection's dialect (IoT Hub, provisioning or plain MQTT) by peeking at its CONNECT packet.
 
 use std::convert::Infallible;
 
@@ -20,11 +20,11 @@ const WILL_FLAG: u8 = 0x04;
 const PASSWORD_FLAG: u8 = 0x40;
 const USERNAME_FLAG: u8 = 0x80;
 
-/// The version of MQTT of a plain connection.
+/// The MQTT version of a plain connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Version {
     V3 {
-        /// The client gets none of its own messages back, and retain flags are kept.
+        /// Whether the client is a bridge, which does not receive its own messages and sees the original retain flags.
         is_bridge: bool,
     },
     V5,
@@ -103,8 +103,9 @@ impl DialectCodec {
         })
     }
 
-    /// Returns whether a user name with a slash is meant for IoT Hub's dialect, unlike `site/1` with a password. One
-    /// indication suffices, so that a device with a faulty name or token gets that dialect's diagnosis.
+    /// Returns whether a user name with a slash is an IoT Hub login rather than a plain MQTT name such as `site/1`. Any
+    /// single indication is enough, so that a device with a malformed name or token still gets the IoT Hub dialect's
+    /// error.
     fn is_azure_login(&self, login: &Login<'_>) -> bool {
         let name = String::from_utf8_lossy(login.username);
         let password = String::from_utf8_lossy(login.password);

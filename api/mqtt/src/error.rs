@@ -144,7 +144,7 @@ pub(crate) enum Ending {
     UnsupportedQos,
     #[error("{0}")]
     Packet(PacketError),
-    /// The length guard or TLS refused the client's bytes.
+    /// The client sent an oversized packet or invalid TLS data.
     #[error("{0}")]
     InvalidData(std::io::Error),
     #[error("the hub closed the session: {0}")]

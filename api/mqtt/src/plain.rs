@@ -29,7 +29,7 @@ use crate::transport::Transport;
 pub(crate) struct Client {
     pub(crate) peer: Rc<str>,
     pub(crate) certificates: Option<Certificates>,
-    /// The name in its TLS handshake.
+    /// The server name (SNI) from the TLS handshake.
     pub(crate) server_name: Option<String>,
 }
 
@@ -119,7 +119,7 @@ async fn attach(
         return Err(Refusal::new(ErrorCode::InvalidOperation, reason));
     }
     let request = std::mem::take(&mut connect.request);
-    // Without TLS, devices of IoT Hub's dialect also arrive here.
+    // The plaintext listener treats every client as plain MQTT, so this may be a misconfigured IoT Hub device.
     let may_be_azure = worker.transport == Transport::Plaintext
         && request
             .username

@@ -106,7 +106,7 @@ impl ServerHandle {
     }
 }
 
-/// Starts the MQTT edge on threads of its own. It listens when this returns.
+/// Starts the MQTT server on its own threads. The server is listening by the time this function returns.
 ///
 /// When `shutdown` is cancelled, the listeners close. Sessions then close at staggered times and pass their received
 /// messages to the hub. The server waits at most `shutdown_timeout` beyond the last of them.
@@ -178,7 +178,8 @@ fn check(config: &MqttConfig, options: &ServeOptions) -> Result<(), ServeError> 
     Ok(())
 }
 
-/// Returns the buffer sizes and limits of a connection. Pages are small, as most of them serve one acknowledgement.
+/// Returns the buffer sizes and limits of a connection. Buffer pages are small, because most hold only one
+/// acknowledgement.
 fn settings(name: &'static str, config: &MqttConfig) -> SharedCfg {
     let timeout = Seconds(u16::try_from(config.handshake_timeout.as_secs()).unwrap_or(u16::MAX));
     let io = IoConfig::new()

@@ -22,7 +22,7 @@ pub(crate) struct Slot {
     pub certificates: Cell<Option<Certificates>>,
     /// Whether CONNECT was refused and the refusal logged.
     pub refused: Cell<bool>,
-    /// Number of the session in the worker's list.
+    /// The number under which the worker has registered the session.
     number: OnceCell<u64>,
     watch: Watch,
 }

@@ -1,4 +1,4 @@
-//! SUBSCRIBE, UNSUBSCRIBE, PINGREQ and DISCONNECT of a session.
+//! Handles a session's SUBSCRIBE, UNSUBSCRIBE, PINGREQ and DISCONNECT packets.
 
 use std::rc::Rc;
 

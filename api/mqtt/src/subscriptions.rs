@@ -15,7 +15,7 @@ const MAX_FILTERS: usize = 32;
 pub(crate) struct Subscriptions {
     confirmed: Cell<Channels>,
     requested: Cell<Channels>,
-    /// Filters may overlap. A channel stays subscribed until its last filter is removed.
+    /// The client's filters, which may overlap. A channel stays subscribed until its last filter is removed.
     filters: RefCell<Vec<Filter>>,
 }
 

@@ -17,7 +17,7 @@ pub(crate) fn after_identity<'a>(topic: &'a str, identity: &Identity) -> Option<
     }
 }
 
-/// Returns the value of `$rid` in `?$rid={rid}&…`, byte for byte: SDKs compare the echo.
+/// Returns the value of `$rid` in `?$rid={rid}&…`, undecoded, because SDKs expect the response to repeat it exactly.
 pub(crate) fn request_id(query: &str) -> Option<&str> {
     let query = query.strip_prefix('?')?;
     let rid = query

@@ -7,7 +7,7 @@ use roost_edge::Protocol;
 pub(crate) enum Transport {
     Tls,
     Tunnel,
-    /// For the plain dialect only.
+    /// TCP without TLS, which only plain MQTT clients may use.
     Plaintext,
 }
 
@@ -19,7 +19,7 @@ impl Transport {
         }
     }
 
-    /// Label of the metrics.
+    /// Returns the metric label.
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Tls => "tls",

@@ -11,9 +11,9 @@ use percent_encoding::percent_decode_str;
 pub(crate) struct Username {
     /// Host as the client wrote it.
     pub host: String,
-    /// `model-id` of the query, decoded. An empty value counts as absent.
+    /// The decoded `model-id` query parameter. An empty value counts as absent.
     pub model_id: Option<String>,
-    /// `auth-chain` of the query: the gateways through which the identity connects.
+    /// The `auth-chain` query parameter: the gateways through which the identity connects.
     pub auth_chain: Option<String>,
 }
 

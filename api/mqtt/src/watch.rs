@@ -1,4 +1,4 @@
-//! Polls a session's deliveries and its end.
+//! Forwards a session's deliveries to the client, and closes the connection when the session ends.
 
 use std::cell::RefCell;
 use std::pin::Pin;

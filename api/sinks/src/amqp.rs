@@ -33,7 +33,7 @@ const WINDOW: usize = 100;
 pub(crate) struct Settings {
     pub(crate) server: Server,
     pub(crate) tls: Option<Tls>,
-    /// The path of the URL, which RabbitMQ reads from the host name of `open`.
+    /// The RabbitMQ virtual host. It is taken from the URL's path, and sent as the host name in the `open` frame.
     virtual_host: Option<String>,
     pub(crate) address: String,
     /// The target capability, which determines whether Artemis creates a queue or a topic.
@@ -41,7 +41,7 @@ pub(crate) struct Settings {
     pub(crate) login: Option<(String, Secret)>,
 }
 
-/// Dropping the handles closes link, session and connection.
+/// An open sending link. Dropping it closes the link, its session and the connection.
 struct Link {
     sender: Sender,
     _session: SessionHandle<()>,

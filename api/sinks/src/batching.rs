@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use roost_actors::sink::Verdict;
 use roost_model::routing::RoutedMessage;
 
-/// The search for another sender stops after this many consecutive messages from known senders.
+/// The search for another sender stops after this many consecutive messages from senders that are already in the batch.
 const MAX_LOOKAHEAD: usize = 64;
 
 /// Bisects refused batches to isolate the offending message, for endpoints that accept or refuse a whole batch.

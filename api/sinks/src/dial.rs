@@ -15,7 +15,8 @@ use crate::config::RoutingConfig;
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
     denied: Arc<[Network]>,
-    /// Set for a hub that may not connect to the nodes. Includes their resolved addresses.
+    /// The hub's restrictions and the cluster nodes' resolved addresses. Set only if the hub may not connect to those
+    /// nodes.
     confined: Option<Arc<(Confinement, Vec<IpAddr>)>>,
 }
 

@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout_at};
 /// so far.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The messages of rustls for a server without TLS, and their explanations. They are matched as text, because several
-/// client libraries do not keep the error's type.
+/// The errors that rustls reports when a server does not speak TLS, each with a clearer replacement. They are matched
+/// as text, because several client libraries do not keep the error's type.
 const TLS_ERRORS: [(&str, &str); 2] = [
     (
         "received corrupt message of type InvalidContentType",

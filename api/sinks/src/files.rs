@@ -1,4 +1,4 @@
-//! One file in an object store, a folder or the hub's own store, streamed in parts and visible only when it is
+//! Writes one file to an object store, a folder or the hub's own store, streamed in parts and visible only when it is
 //! complete.
 //!
 //! Files are never replaced. If the name exists and that file starts with the same bytes, the write is a no-op.
@@ -146,7 +146,8 @@ impl File {
     async fn publish(&mut self) -> Result<(), Failure> {
         let content = self.write(Encoder::flush).await?;
         let other_name = content::name_with_digest(&self.name, Some(&content));
-        // A name with the digest identifies the content, even for write-only credentials.
+        // If the name contains the digest, an existing file has the same content. This matters with write-only
+        // credentials, which cannot read the file to compare it.
         let is_named_by_content = other_name == self.name;
         let is_stored = match &mut self.writer {
             Writer::Folder(file) => {

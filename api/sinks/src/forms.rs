@@ -17,7 +17,7 @@ pub(crate) const EVENT_ID: &str = "roost-event-id";
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct JsonRecord<'m> {
-    /// Omitted in files, where the file name identifies the events.
+    /// The event's global id. It is omitted in files, where the file name identifies the events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) event_id: Option<String>,
     enqueued_time_utc: String,
@@ -65,7 +65,7 @@ impl Serialize for Body<'_> {
             .declared_json()
             .filter(|text| !has_lone_surrogate(text));
         match text.as_deref().map(serde_json::from_str::<&RawValue>) {
-            // Valid JSON has line breaks between its tokens only.
+            // In valid JSON, line breaks occur only between tokens, so they can safely become spaces.
             Some(Ok(json)) if json.get().contains(['\n', '\r']) => {
                 let line = RawValue::from_string(json.get().replace(['\n', '\r'], " "));
                 line.map_err(serde::ser::Error::custom)?

@@ -1,4 +1,4 @@
-//! The HTTP client of webhooks, InfluxDB and object stores, and the classification of response statuses.
+//! The HTTP client for webhooks, InfluxDB and object stores, and the classification of response statuses.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -26,7 +26,8 @@ pub(crate) enum Credentials {
     Basic(String, Option<Secret>),
 }
 
-/// Builds a client for requests to `url`. It follows no redirect and uses no proxy: either would bypass the dialer.
+/// Builds a client for requests to `url`. It follows no redirect and uses no proxy: either would bypass the dialer's
+/// check for denied networks.
 pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Failure> {
     match url.host() {
         Some(Host::Ipv4(address)) => dialer.check_allowed(address.into())?,
@@ -155,7 +156,7 @@ pub(crate) async fn read_body(mut response: Response, max_bytes: usize) -> Resul
     Ok(content)
 }
 
-/// Parses `Retry-After`, which is either seconds or a date (RFC 9110, 10.2.3).
+/// Parses `Retry-After`, which is either a number of seconds or an HTTP timestamp (RFC 9110, 10.2.3).
 fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     let until_date = || {
         let date = httpdate::parse_http_date(value.trim()).ok()?;

@@ -91,8 +91,8 @@ impl Sink for Influx {
             }
             let request = self.client.post(self.settings.url.clone()).body(body);
             let request = self.settings.credentials.authorize(request, "Token");
-            // InfluxDB 2 returns 200 for other paths, so require 204. After a partial write, resent lines overwrite
-            // themselves.
+            // InfluxDB 2 returns 200 for other paths, so require 204. After a partial write, resent lines overwrite the
+            // points already stored.
             let verdict = http::post(request, |status| status == StatusCode::NO_CONTENT, now).await;
             Ok(self.batches.settle(count, verdict))
         })

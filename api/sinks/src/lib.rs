@@ -59,7 +59,7 @@ pub use tls::TrustedCertificates;
 #[derive(Debug)]
 pub struct Sinks {
     config: RoutingConfig,
-    /// For endpoints that write to their hub's own files.
+    /// The node's hubs, needed by endpoints that write to their hub's own file store.
     hubs: OnceLock<Hubs>,
 }
 

@@ -194,7 +194,8 @@ impl Broker {
         bytes.into()
     }
 
-    /// Keeps the window full until every message has a verdict. A packet's id is its message's index plus one.
+    /// Publishes with as many messages in flight as allowed, until every message has a verdict. A packet's id is its
+    /// message's index plus one.
     async fn publish(
         &mut self,
         messages: &[RoutedMessage],

@@ -1,7 +1,7 @@
 //! Sends this node's feed of operations to an OpenTelemetry collector, as OTLP/HTTP with JSON.
 //!
 //! The feed in the node's memory is the only queue: while the collector is unreachable the position does not advance,
-//! and records that the feed drops are counted as lost. Each node sends its own records, of all hubs.
+//! and records that the feed drops are counted as lost. Each node sends its own records for every hub.
 //!
 //! Source: OpenTelemetry Protocol Specification, "OTLP/HTTP".
 

@@ -33,7 +33,7 @@ struct Postgres {
     meter: Meter,
     /// The error that closed the connection. The client's own error omits the cause.
     connection_error: watch::Receiver<Option<Failure>>,
-    /// Dropping it closes the connection, even in the middle of a statement.
+    /// The task that drives the connection. Dropping it closes the connection, even in the middle of a statement.
     _connection: JoinSet<()>,
 }
 

@@ -30,7 +30,8 @@ const RESERVED_HEADERS: [&str; 4] = [
     "content-length",
     "transfer-encoding",
 ];
-/// Source: IoT Hub developer guide, "Create and read IoT Hub messages", system property names by endpoint.
+/// Maps routing property names to their Event Grid names. Source: IoT Hub developer guide, "Create and read IoT Hub
+/// messages", system property names by endpoint.
 const EVENT_GRID_NAMES: [(&str, &str); 10] = [
     ("connectionDeviceId", "iothub-connection-device-id"),
     ("connectionModuleId", "iothub-connection-module-id"),
@@ -53,7 +54,7 @@ pub(crate) struct Settings {
     credentials: Credentials,
     headers: HeaderMap,
     key: Option<Box<hmac::Key>>,
-    /// `None` disables batching.
+    /// Maximum number of events per request. `None` disables batching.
     batch_size: Option<u32>,
 }
 

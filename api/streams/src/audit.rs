@@ -1,4 +1,4 @@
-//! Records the start and end of a stream: a line in the audit log, and an event if the hub emits those.
+//! Records the start and end of a stream: a line in the audit log, and an event if the hub has stream events enabled.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::message::End;
 use crate::metrics;
 
-/// How long a stopping node waits for the last event of a stream.
+/// How long to wait for a stream's final event to be stored, so that a stopping node does not lose it.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Audit {

@@ -38,11 +38,11 @@ pub(crate) type Violation = &'static str;
 pub(crate) struct Decoder {
     input: BytesMut,
     output: BytesMut,
-    /// Payload bytes in `output`, once the fragment is complete.
+    /// The number of payload bytes that `output` will hold once its last fragment is complete.
     payload_bytes: usize,
     /// The current data frame. Its `length` counts the bytes not yet assigned to a fragment.
     frame: Header,
-    /// Bytes that the last fragment in `output` lacks.
+    /// The number of bytes still needed to complete the last fragment in `output`.
     missing: usize,
     /// Whether a fragmented message is open.
     in_message: bool,
@@ -53,9 +53,9 @@ struct Header {
     is_final: bool,
     opcode: u8,
     length: u64,
-    /// Rotated so that its first byte applies to the next byte of the payload.
+    /// The masking key, rotated so that its first byte applies to the next byte of the payload.
     mask: [u8; 4],
-    /// Bytes of the header itself.
+    /// The size of the header in bytes.
     size: usize,
 }
 

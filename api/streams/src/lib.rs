@@ -13,9 +13,9 @@
 //! | `splice` | both pipes at the host: pairing, counting, limits and revocation |
 //! | `audit`, `metrics` | log lines, events and metrics |
 //!
-//! The host is the node to which the first end connected. Each stage buffers at most one message of about 64 KiB, so an
-//! end that stops reading applies back-pressure to the other. The requests between nodes, the tokens and the counts of
-//! open streams are in `roost_actors`.
+//! The host is the node to which the first end connected. A pipe is a two-way message channel, which may cross nodes.
+//! Each stage buffers at most one message of about 64 KiB, so an end that stops reading applies back-pressure to the
+//! other. The requests between nodes, the tokens and the counts of open streams are in `roost_actors`.
 
 mod audit;
 mod frame;

@@ -1,4 +1,5 @@
-//! The messages in a stream's pipes. They travel between nodes, so their layout and numbers never change.
+//! The messages in a stream's pipes, the channels that connect its two WebSockets. The messages travel between nodes,
+//! so their layout and numbers never change.
 //!
 //! ```text
 //! frames: [WebSocket frames as a server sends them][payload bytes u32][0]

@@ -19,10 +19,10 @@ pub fn describe() {
     describe_counter!(BYTES, Unit::Bytes, "payload of hosted device streams");
 }
 
-/// A hosted stream; counts as open until dropped.
+/// The metrics of a stream that this node hosts. The stream counts as open until this value is dropped.
 pub(crate) struct OpenStream {
     open: Gauge,
-    /// Indexed by the sending [`Side`].
+    /// The byte counters, indexed by the sending [`Side`].
     bytes: [Counter; 2],
 }
 

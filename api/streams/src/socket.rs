@@ -1,4 +1,4 @@
-//! Relays between one WebSocket and its pipe.
+//! Relays between one WebSocket and its pipe, the message channel that leads to the stream's other end.
 
 use std::io;
 use std::pin::pin;
@@ -32,7 +32,7 @@ pub(crate) struct RelayOutcome {
 /// The state that both directions share.
 #[derive(Default)]
 struct Shared {
-    /// The client has sent something, or made room in its full socket, since the last ping.
+    /// Whether the client has sent data, or unblocked a pending write by reading, since the last ping.
     is_alive: AtomicBool,
     /// Reading is paused because the pipe is full, so missing pongs do not count against the client.
     is_blocked: AtomicBool,

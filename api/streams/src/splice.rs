@@ -1,4 +1,5 @@
-//! Joins the two ends of a stream at its host, and enforces the hub's limits and revocations.
+//! Joins the two ends of a stream at its host (the node to which the first end connected), and enforces the hub's
+//! limits and revocations.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -18,7 +19,8 @@ use crate::metrics::OpenStream;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(STREAM_HANDSHAKE_SECONDS);
 const SETTINGS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Leaders report revocations at once; this check finds those that did not reach the node.
+/// The interval between checks of the device registry. Leaders report revocations immediately, so these checks only
+/// catch reports that did not reach this node.
 const REGISTRY_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Timeout for sending the close reason into a full pipe.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,9 +31,9 @@ struct Splice {
     /// The side that connected first.
     side: Side,
     metrics: OpenStream,
-    /// `tunnels.max_bytes_per_second`.
+    /// The current value of `tunnels.max_bytes_per_second`. Zero means unlimited.
     rate: AtomicU64,
-    /// Messages that were forwarded, in both directions.
+    /// The number of messages forwarded so far, in both directions.
     forwarded: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! The device's end: a module that stays connected to its hub, and forwards streams to the allowed ports.
+//! The device's end of a tunnel: a module that stays connected to its hub, and forwards streams to the allowed ports.
 //!
 //! It speaks MQTT over a WebSocket, so the hub's HTTPS port is all that it needs to reach.
 
@@ -26,7 +26,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The lifetime of the agent's token. The hub ends the session when it expires; open tunnels are not affected.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 const KEEP_ALIVE_SECONDS: u16 = 30;
-/// CONNACK's "not authorized".
+/// The CONNACK return code for "not authorized".
 const NOT_AUTHORIZED: u8 = 5;
 
 /// The configuration of an agent.
@@ -34,13 +34,13 @@ const NOT_AUTHORIZED: u8 = 5;
 pub struct Agent {
     /// The hub's name in tokens.
     pub hub: HubName,
-    /// `host[:port]` of the hub's HTTPS listeners, tried in turn; at least one.
+    /// The addresses of the hub's HTTPS listeners as `host[:port]`, which are tried in turn. Must not be empty.
     pub addresses: Vec<String>,
     /// The module to connect as.
     pub identity: Identity,
     /// The key of the module or its device; none if `http` has a client certificate.
     pub key: Option<SymmetricKey>,
-    /// Makes the connections to the hub, with HTTP/1.1.
+    /// The client that connects to the hub. It must use HTTP/1.1.
     pub http: reqwest::Client,
     pub allowed: Vec<Allowed>,
     /// Returns the current time plus the given duration.
@@ -120,7 +120,7 @@ impl Agent {
         let opened = WebSocket::connect(self.http.get(url).bearer_auth(&request.token)).await;
         let multiplex = request.multiplex.map(|offered| offered.min(VERSION));
         let topic = request.response_topic(opened.is_ok(), multiplex);
-        // Without the response, the hub closes the stream.
+        // An error can be ignored: if the response does not arrive, the hub closes the stream.
         let _ = client.publish(&topic, &[], QoS::AtMostOnce).await;
         drop(client);
         let stream = request.id.as_str();

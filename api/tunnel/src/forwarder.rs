@@ -1,4 +1,4 @@
-//! The service's end: opens connections to a device's targets, in as few device streams as possible.
+//! The service's end of a tunnel: opens connections to a device's targets, in as few device streams as possible.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const HALF_CLOSE_LINGER: Duration = Duration::from_secs(2);
 /// The open tunnels to one device.
 #[derive(Debug, Default)]
 pub struct Forwarder {
-    /// Locked while a stream is requested, so that simultaneous connections share it.
+    /// The lock is held while a new stream is requested, so that simultaneous connections share that stream.
     tunnels: Mutex<Vec<Arc<Tunnel>>>,
 }
 
@@ -32,7 +32,7 @@ pub struct Forwarder {
 #[derive(Debug)]
 pub struct DeviceStream {
     pub socket: WebSocket,
-    /// Whether the device has agreed to carry many connections in it.
+    /// Whether the device has agreed to carry many connections in this stream.
     pub is_multiplexed: bool,
 }
 
@@ -66,7 +66,7 @@ impl Forwarder {
     /// Connects to a target of the device. Calls `request` for a new stream if no open tunnel has a free slot.
     ///
     /// # Errors
-    /// Those of `request`, and [`TunnelError`].
+    /// Returns the error from `request`, or a [`TunnelError`] if the connection cannot be opened.
     pub async fn connect<E, F>(
         &self,
         target: &str,
@@ -97,7 +97,7 @@ impl Forwarder {
             match slot.tunnel.open_stream(target).await {
                 Ok(stream) => return Ok(Connection(Transport::Multiplexed(stream, slot))),
                 Err(refused @ TunnelError::Refused(_)) => return Err(refused.into()),
-                // An old tunnel may have died unnoticed; no byte of the connection was sent yet.
+                // A reused tunnel may have died unnoticed. Retrying is safe, because no data has been sent yet.
                 Err(_) if is_reused => slot.tunnel.slots.close(),
                 Err(error) => {
                     slot.tunnel.slots.close();

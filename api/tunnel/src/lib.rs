@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Together they multiplex many TCP connections in one device stream (`mux`). With an Azure SDK at the other end, a
-//! stream is one connection (`plain`). All connections to the hub are HTTPS requests of the caller's client, so they
+//! stream is one connection (`plain`). All connections to the hub are made with the caller's HTTPS client, so they
 //! use its proxy and its certificates.
 
 mod agent;

@@ -20,12 +20,13 @@ pub(crate) const MAX_CONNECTIONS: usize = 64;
 /// Maximum number of connections that the agent serves per stream. It is higher, because the agent may still be
 /// flushing connections that the service has closed.
 pub(crate) const MAX_AGENT_CONNECTIONS: usize = MAX_CONNECTIONS + 16;
-/// Exceeding this limit ends the whole tunnel, so it leaves room for connections that are being refused.
+/// Maximum number of yamux streams. Exceeding it ends the whole tunnel, so the limit leaves room for connections that
+/// are being refused.
 const MAX_YAMUX_STREAMS: usize = MAX_AGENT_CONNECTIONS + 2 * MAX_CONNECTIONS;
-/// How far the receive windows of a tunnel may grow together, beyond the 256 KiB of each, to adapt to the round-trip
-/// time.
+/// The total number of bytes by which a tunnel's receive windows may grow to adapt to the round-trip time. Each window
+/// starts at 256 KiB.
 const WINDOW_GROWTH_BYTES: usize = 16 * 1024 * 1024;
-/// The payload of a yamux frame that fills one WebSocket message.
+/// The payload size at which a yamux frame fills one WebSocket message.
 pub(crate) const MAX_FRAME_BYTES: usize = MAX_MESSAGE_BYTES - 12;
 
 pub(crate) type Multiplexer = yamux::Connection<Compat<WebSocket>>;

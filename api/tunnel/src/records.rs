@@ -1,4 +1,4 @@
-//! The bytes of one connection within a yamux stream.
+//! Carries one connection's bytes in a yamux stream, as length-prefixed records.
 //!
 //! ```text
 //! [length u32][bytes] … [0 u32]      the empty record is the half-close
@@ -28,11 +28,12 @@ const IDLE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
     BothClosed,
-    /// For standard I/O, where the reader sees EOF only when the process exits. Input is still sent until it goes idle.
+    /// The remote side has closed. This is used for standard I/O, where the reader sees EOF only when the process
+    /// exits. Input is still sent until it goes idle.
     RemoteClosed,
 }
 
-/// Copies both ways.
+/// Copies data in both directions between `stream` and the local connection, until the condition `until` is met.
 pub(crate) async fn carry(
     stream: yamux::Stream,
     input: impl AsyncRead + Unpin,

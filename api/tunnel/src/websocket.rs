@@ -36,7 +36,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(95);
 /// The GUID from which `Sec-WebSocket-Accept` is derived (RFC 6455, 1.3).
 const ACCEPT_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// Reads the bytes of all messages, and writes binary messages on flush.
+/// A WebSocket used as a byte stream. Reads return the message payloads in order. Writes are buffered and sent as
+/// binary messages.
 #[derive(Debug)]
 pub struct WebSocket {
     messages: WebSocketStream<Upgraded>,

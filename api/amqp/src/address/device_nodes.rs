@@ -1,21 +1,22 @@
-//! The table of the nodes to which a device attaches links. Their handlers are in `connection::feature`.
+//! The table of the AMQP nodes (link sources and targets) that a device can attach to. Their handlers are in
+//! `connection::feature`.
 
 use roost_model::limits::MAX_CONFIGURABLE_TWIN_BYTES;
 use roost_model::{Channel, Limits};
 
 use crate::codec::Role;
 
-/// One row of the table.
+/// The path, limits and permitted links of one node.
 pub(crate) struct NodeSpec {
     /// The address after `/devices/{device}[/modules/{module}]`, in any letter case.
     path: &'static [&'static str],
-    /// The label of its links' metrics.
+    /// The metrics label for links to this node.
     pub(crate) label: &'static str,
     /// Maximum total body size of a message from the client, or `None` if the client may not send.
     pub(crate) max_body_bytes: Option<fn(&Limits) -> usize>,
     /// Whether the hub answers each message from the client.
     pub(crate) takes_requests: bool,
-    /// Whether a device is refused a receiving link.
+    /// Whether only modules, and not devices, may attach a receiving link.
     only_modules_receive: bool,
     /// The channel to which a receiving link subscribes.
     channel: Option<Channel>,

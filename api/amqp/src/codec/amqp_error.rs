@@ -4,7 +4,7 @@ use crate::codec::composite::composite;
 use crate::codec::{Map, Symbol};
 
 composite! {
-    /// The error of a detach, end, close or rejected.
+    /// The error carried by a `detach`, `end` or `close` frame, or by a `rejected` outcome.
     pub struct AmqpError = ERROR {
         /// A standard [`condition`] or a vendor-specific one.
         condition: Symbol => required,

@@ -1,4 +1,4 @@
-//! Constructors of the primitive types [1.6].
+//! Constructors: the format codes that precede encoded values and identify their type [1.6].
 
 pub(crate) const DESCRIBED: u8 = 0x00;
 pub(crate) const NULL: u8 = 0x40;
@@ -50,12 +50,12 @@ pub(crate) enum Layout {
     Variable { wide: bool },
     /// A size, a count and that many values.
     Compound { wide: bool },
-    /// A size, a count, a constructor and that many values without one.
+    /// A size, a count, one shared constructor, and that many values.
     Array { wide: bool },
 }
 
 impl Layout {
-    /// `None` for constructors that cannot exist.
+    /// Returns the layout for `code`, or `None` if its high nibble is invalid.
     pub(crate) fn of(code: u8) -> Option<Layout> {
         Some(match code >> 4 {
             0x4 => Layout::Fixed(0),

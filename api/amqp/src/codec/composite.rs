@@ -82,9 +82,8 @@ impl Fields<'_, '_> {
     }
 }
 
-/// Declares a composite: its fields in the standard's order, each `required` (`required_some` where
-/// there may be several), `optional` or with the standard's `default(…)`. Fields with a default are
-/// written with their value, never as null.
+/// Declares a composite type. Fields are listed in the standard's order, and marked `required`, `required_some` (at
+/// least one symbol), `optional` or `default(…)`. Fields with a default are written with their value, never as null.
 macro_rules! composite {
     (
         $(#[$meta:meta])*

@@ -3,20 +3,20 @@
 use super::error::DecodeError;
 use super::reader::Reader;
 
-/// A type that can be read, constructor included.
+/// A type that can be decoded from AMQP bytes, starting at its constructor (the format code).
 pub trait Decode: Sized {
     /// Decodes one value and advances the reader past it.
     ///
     /// # Errors
     ///
-    /// The bytes are of another type, or out of the bounds of the reader.
+    /// Fails if the bytes encode another type, or exceed the reader's limits.
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 
-    /// Reads a value that fills `input`.
+    /// Decodes all of `input` as a single value.
     ///
     /// # Errors
     ///
-    /// As [`decode`](Decode::decode), and when bytes are left.
+    /// Fails if [`decode`](Decode::decode) fails, or if bytes remain after the value.
     fn from_bytes(input: &bytes::Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(input);
         let value = Self::decode(&mut reader)?;

@@ -19,7 +19,7 @@ use super::{Decode, DecodeError, Descriptor, Encode, Reader};
 /// The state of a delivery. Every variant except `Received` is an outcome.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DeliveryState {
-    /// A part has arrived.
+    /// Part of the message has arrived.
     Received(Received),
     /// The message was processed.
     Accepted,

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::code;
 use super::descriptor::Descriptor;
 
-/// A type that can be written, constructor included.
+/// A type that can be encoded as AMQP bytes, starting with its constructor (the format code).
 pub trait Encode {
     /// Appends one value.
     fn encode(&self, out: &mut BytesMut);

@@ -7,7 +7,7 @@ use super::Descriptor;
 /// Malformed input. Reported as `amqp:decode-error`, or by closing the socket if the connection is not yet open.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// A length points past the end, of the input or of the value around it.
+    /// A declared length extends past the end of the input or of the enclosing value.
     #[error("unexpected end of input")]
     Truncated,
     /// See [`MAX_DEPTH`](crate::limits::MAX_DEPTH).

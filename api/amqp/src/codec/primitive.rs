@@ -141,7 +141,7 @@ pub(super) fn text(reader: &mut Reader<'_>, expected: &'static str) -> Result<St
     utf8(reader.slice(length)?, symbol)
 }
 
-/// Symbols are ASCII, strings UTF-8.
+/// Converts `bytes` to a string. They must be ASCII if `symbol` is set, and UTF-8 otherwise.
 pub(super) fn utf8(bytes: &[u8], symbol: bool) -> Result<String, DecodeError> {
     if symbol && !bytes.is_ascii() {
         return Err(DecodeError::InvalidValue("symbol in ASCII"));

@@ -74,7 +74,7 @@ pub enum Value {
 /// A value with a descriptor.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Described {
-    /// `ulong` or `symbol` in practice.
+    /// The descriptor, which in practice is a `ulong` or a `symbol`.
     pub descriptor: Value,
     /// The described value.
     pub value: Value,

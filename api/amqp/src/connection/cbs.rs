@@ -50,7 +50,8 @@ impl Connection {
         }
     }
 
-    /// The request's `type` is ignored: Node's service SDK labels a JWT as a shared access signature.
+    /// Verifies and stores the token of a `put-token` request. The request's `type` is ignored: Node's service SDK
+    /// labels a JWT as a shared access signature.
     pub(super) fn serve_put_token(&mut self, to: ReplyTo, message: &Message) {
         let success_status = success_status_for(property(message, "name").unwrap_or_default());
         match self.subject_of(message) {
@@ -147,8 +148,8 @@ impl Connection {
         self.devices.get(identity)?.link_signer.as_ref()
     }
 
-    /// Returns whether `token` replaces the credential of a device's session. A token for an endpoint must neither
-    /// prolong wider access, nor shorten that of another token.
+    /// Returns whether `token` replaces the credential of a device's session. A token scoped to one endpoint must not
+    /// extend a session that has wider access, or end a session before another token expires.
     fn renews_session(&self, identity: &Identity, device: &Device, token: &str) -> bool {
         if device.link_signer.is_none() {
             return !is_for_endpoint(token);
@@ -193,7 +194,7 @@ impl Connection {
         self.send_token_response(to, success_status, stored);
     }
 
-    /// Records in the feed that a device's token or password was refused, if it was.
+    /// Records a failed authentication in the operations feed if `result` is an error.
     pub(super) fn record_failure(&self, identity: &Identity, result: &Result<Verified, Refusal>) {
         if let Err(refusal) = result {
             self.edge
@@ -277,7 +278,7 @@ fn is_unauthorized(refusal: &Refusal) -> bool {
     refusal.code() == ErrorCode::IotHubUnauthorized
 }
 
-/// Verifies a token for one identity, and renews its session unless that needs another signer.
+/// Verifies a token for one identity, and renews its session. Fails if the session requires a different signing key.
 async fn verify(
     edge: &Edge,
     candidate: Candidate,

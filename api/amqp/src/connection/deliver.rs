@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::Connection;
 
 /// Maximum number of deliveries per device that wait for credit; the hub holds back the rest. It exceeds the number of
-/// messages a session can lock, so that one whose lock has expired can always be replaced.
+/// messages a session can lock, so that a message whose lock has expired can always be replaced.
 const MAX_QUEUED_DELIVERIES: usize = 64;
 
 impl Connection {

@@ -17,8 +17,8 @@ use crate::error;
 use crate::link::Kind;
 use crate::link::device::Device;
 
-/// Maximum number of links of one device that wait for its session or their subscription. An SDK has at most one of
-/// each of the seven kinds.
+/// Maximum number of links per device that are waiting for a session or a subscription. An SDK attaches at most one
+/// link of each of the seven kinds.
 const MAX_WAITING_LINKS: usize = 16;
 
 impl Connection {
@@ -76,7 +76,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Connects the next device of a partition if there is room, with the newest credential for it.
+    /// Connects the partition's next queued device if a slot is free, using that device's newest credential.
     fn connect_next(&mut self, partition: PartitionId) {
         let Some(identity) = self.connect_queue.start_next(partition) else {
             return;
@@ -113,7 +113,7 @@ impl Connection {
         let request = ConnectRequest {
             credential,
             identity: identity.clone(),
-            // The name that the client dialed, for the URLs of its streams.
+            // Device stream URLs use the host name that the client connected to.
             host: if edge.is_hub(&self.host) {
                 self.host.clone()
             } else {
@@ -300,7 +300,7 @@ impl Connection {
             .is_some()
     }
 
-    /// Ends the links whose token for an endpoint has expired.
+    /// Detaches the links whose endpoint-scoped token has expired.
     pub(super) fn revalidate_link_tokens(&mut self) {
         let mut ended = Vec::new();
         for (identity, device) in self
@@ -386,7 +386,7 @@ impl Connection {
         {
             self.start_work(async move {
                 if let Some(queued) = device.queued {
-                    // Its last events are queued before the session ends.
+                    // Wait until the device's last events are queued before ending the session.
                     let _ = queued.await;
                 }
                 session.detach(Departure::Clean).await;

@@ -131,7 +131,7 @@ pub(crate) enum Done {
 pub(crate) struct DelayedRequest {
     pub(super) service: Service,
     pub(super) to: ReplyTo,
-    /// Still encoded, because a decoded message can be many times larger.
+    /// The request message. It is kept encoded, because a decoded message can be many times larger.
     pub(super) payload: Bytes,
 }
 

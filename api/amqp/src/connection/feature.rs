@@ -34,7 +34,7 @@ impl Connection {
         }
     }
 
-    /// Sends a delivery of the hub on the device's link for it.
+    /// Sends a delivery from the hub on the matching device link.
     pub(super) fn send_delivery(&mut self, identity: &Identity, delivery: Delivery) {
         match delivery {
             Delivery::Message(received) => self.send_devicebound(identity, &received),

@@ -1,4 +1,4 @@
-//! The hub of a connection.
+//! Determines which hub a connection belongs to.
 //!
 //! The first token, password or device link binds a connection to a hub permanently, before the credential is verified.
 //! Grants, sessions and checks in flight therefore never belong to two hubs.
@@ -29,7 +29,7 @@ impl Connection {
         self.host = host;
     }
 
-    /// Records the host name of `open`. Closes the connection if its SASL password was for another hub.
+    /// Records the host name from the `open` frame. Closes the connection if its SASL password was for another hub.
     pub(super) fn host_opened(&mut self, host: String) {
         self.set_host(host);
         if let Err(refusal) = self.check_same_hub(&self.host) {
@@ -76,7 +76,8 @@ impl Connection {
         self.bind(edge.unwrap_or_else(|| self.edge.clone()));
     }
 
-    /// Binds the connection of a device that has only a certificate to the hub in its link's address.
+    /// Binds an unbound connection to the hub named in a link address. This serves devices that have only a
+    /// certificate.
     pub(super) fn bind_by_address(&mut self, address: &str) {
         if !self.is_bound {
             let named = self.edge.named(address::host(address));

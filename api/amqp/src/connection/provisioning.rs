@@ -24,7 +24,7 @@ use crate::{error, limits, metrics};
 /// The authentication state of a provisioning device.
 #[derive(Debug)]
 pub(super) enum Registrant {
-    /// Its credential is being checked, and these links wait for that.
+    /// The device's credential is being verified. These links are waiting for the result.
     Checking(Vec<Attaching>),
     Accepted(Applicant),
 }
@@ -80,7 +80,7 @@ impl Connection {
         }
     }
 
-    /// Attaches a link at the address of a registration, or any link of a provisioning device.
+    /// Handles an attach that names a registration address, or that comes from a provisioning device.
     pub(super) fn attach_registration(&mut self, attaching: Attaching) -> Result<(), Refusal> {
         let refused = |reason: &str| Err(Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason));
         let text = address_of(&attaching).unwrap_or_default().to_owned();

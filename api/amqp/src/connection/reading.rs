@@ -37,7 +37,7 @@ impl Connection {
         self.check_stream(&node.entity)?;
         let path = events_path(node);
         let owner_level = number(&attaching, "com.microsoft:epoch");
-        // An owner level evicts other readers.
+        // A reader with an owner level (epoch) evicts other readers, so it needs the stronger permission.
         let action = if owner_level.is_some() {
             Action::ConsumeEvents
         } else {

@@ -11,12 +11,12 @@ use crate::engine::{Delivery, DeliveryId, LinkId};
 use crate::link::{Kind, Service};
 use crate::{error, metrics};
 
-/// The kind of a link's deliveries; a copy, so that the link is not borrowed.
+/// The kind of delivery that a link receives. It is copied from the link, so that the link does not stay borrowed.
 enum Incoming {
     Request(Service),
     Device(Identity, DeviceNode),
     Command(Option<Ids>),
-    /// Such a link has no deliveries from the client.
+    /// The client does not send on this link.
     None,
 }
 

@@ -13,7 +13,8 @@ use crate::grants::{PolicyToken, Scope};
 
 /// The number of renewals that start together.
 const BATCH: usize = 64;
-/// How long a batch holds back the next one: a partition without a leader must not let the sessions of others expire.
+/// Maximum wait for a batch before the next one starts. Otherwise a partition without a leader could delay renewals
+/// until sessions in other partitions expire.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
 /// Replaces [`BATCH_TIMEOUT`] while earlier renewals are overdue, since they would delay every batch.
 const OVERDUE_TIMEOUT: Duration = Duration::from_millis(1);
@@ -40,7 +41,7 @@ impl Connection {
         }
     }
 
-    /// Starts a round with the scope's newest token, unless one is running.
+    /// Starts a round of renewals with the scope's newest token, unless a round is already running.
     pub(super) fn renew_outdated(&mut self, scope: &Scope) {
         if let Some(token) = self.grants.policy_token(scope).cloned()
             && let Some(sessions) = self.renewals.start_round(scope)
@@ -60,7 +61,7 @@ impl Connection {
         let (transient, refused): (Vec<_>, Vec<_>) = refused
             .iter()
             .partition(|(_, refusal)| refusal.is_transient());
-        // The gateway's token was already accepted, so it will not put it again.
+        // Retry here: the gateway's token was already accepted, so the gateway will not send it again.
         for (identity, _) in transient {
             self.renewals.retry(scope, identity);
         }

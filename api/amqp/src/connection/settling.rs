@@ -15,8 +15,8 @@ use crate::link::device::settlement;
 use crate::link::service_queue::ServiceQueue;
 
 impl Connection {
-    /// Handles the client's outcome for the delivery with `token`. `unsettled` is set if the client settles second; it
-    /// is then sent the result of the hub's settlement.
+    /// Handles the client's outcome for the delivery with `token`. `unsettled` is set if the client waits for the
+    /// server to settle first. In that case the client is sent the result once the hub has applied the outcome.
     pub(super) fn disposition(
         &mut self,
         link: LinkId,

@@ -42,7 +42,7 @@ impl Connection {
             let response = error_response(&to, &refusal);
             return self.reply(service, to, response);
         }
-        // It was decoded once before, so this does not fail.
+        // The payload was decoded once before, so this does not fail.
         let message = Message::decode(&payload).unwrap_or_default();
         match service {
             Service::Cbs => self.serve_put_token(to, &message),

@@ -1,4 +1,4 @@
-//! The host's commands to the engine.
+//! The commands that the host, the code that drives the engine, can issue.
 
 mod accept;
 mod credit;

@@ -28,7 +28,7 @@ pub struct EngineConfig {
     pub max_unsettled: usize,
     /// Idle time after which the peer is disconnected. Half of it is advertised.
     pub idle_timeout: Duration,
-    /// Time allowed until the open frame.
+    /// The time within which the client must send its `open` frame.
     pub handshake_timeout: Duration,
     /// Properties in the open frame.
     pub properties: Option<Map>,

@@ -1,4 +1,4 @@
-//! The engine's events for the host.
+//! The events that the engine reports to its host, the code that drives it.
 
 use bytes::Bytes;
 
@@ -29,23 +29,23 @@ pub enum Event {
     Attaching(Box<Attaching>),
     /// A complete message has arrived.
     Delivery(Box<Delivery>),
-    /// The receiver reported a delivery's state. Unless it has settled it, the host does, with
+    /// The receiver reported a delivery's state. If `settled` is false, the host must call
     /// [`settle`](super::Engine::settle). Only the first outcome and the settlement are reported.
     Disposition {
-        /// The link it went out on.
+        /// The link on which the delivery was sent.
         link: LinkId,
         /// The delivery.
         delivery: DeliveryId,
         /// The host's token for the delivery.
         token: u64,
-        /// The delivery's state, without texts and annotations.
+        /// The delivery's state, without its error and annotations.
         state: Option<DeliveryState>,
         /// Whether the receiver has settled the delivery. If so, the engine no longer tracks it.
         settled: bool,
     },
     /// The sender settled a delivery first, so the host can no longer settle it.
     Forgotten {
-        /// The link it came in on.
+        /// The link on which the delivery arrived.
         link: LinkId,
         /// The delivery.
         delivery: DeliveryId,
@@ -111,7 +111,7 @@ pub struct Opened {
     pub hostname: Option<String>,
     /// The extensions that the client may use if the server supports them.
     pub desired_capabilities: Symbols,
-    /// Product, version, platform.
+    /// Connection properties, such as the product, version and platform.
     pub properties: Option<Map>,
 }
 
@@ -120,7 +120,7 @@ pub struct Opened {
 pub struct Attaching {
     /// The engine's id for the link.
     pub link: LinkId,
-    /// Its session.
+    /// The session that the link belongs to.
     pub session: SessionId,
     /// The client's name for the link. Not necessarily unique, even within a session and direction.
     pub name: String,
@@ -145,13 +145,13 @@ pub struct Attaching {
 /// A message from the client.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Delivery {
-    /// The link it came in on.
+    /// The link on which the delivery arrived.
     pub link: LinkId,
     /// The id with which to settle the delivery.
     pub delivery: DeliveryId,
-    /// Its tag.
+    /// The delivery tag.
     pub tag: Bytes,
-    /// Zero for an ordinary message.
+    /// The message format code, which is zero for an ordinary message.
     pub message_format: u32,
     /// Whether the client has already settled the delivery and expects no outcome.
     pub settled: bool,

@@ -39,7 +39,7 @@ pub(super) enum LinkState {
     Detaching,
 }
 
-/// The fields of the client's attach that ours repeats.
+/// The fields of the client's attach frame that our response echoes.
 #[derive(Debug)]
 pub(super) struct PendingAttach {
     pub(super) name: String,

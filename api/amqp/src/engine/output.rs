@@ -11,7 +11,7 @@ use crate::limits;
 /// Upper bound on the size of our transfer performatives, which have a 16-byte tag and no state.
 const TRANSFER_SIZE: usize = 64;
 
-/// Bytes that the host has not taken yet.
+/// Encoded frames that the engine's caller has not yet taken for writing.
 #[derive(Debug)]
 pub(super) struct Output {
     buffer: BytesMut,

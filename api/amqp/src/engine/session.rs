@@ -106,7 +106,7 @@ impl Session {
         self.waiting.remove(handle);
     }
 
-    /// Frees the session's state after our end. The channel stays in use until the client ends it too.
+    /// Frees the session's state after we have sent `end`. The channel stays in use until the client ends it too.
     pub(super) fn release_state(&mut self) {
         self.ending = true;
         self.links = BTreeMap::new();

@@ -20,11 +20,11 @@ pub(super) struct Timers {
 /// The action that is due at a deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
-    /// An empty frame.
+    /// An empty frame must be sent to keep the connection alive.
     Heartbeat,
     /// The peer has been silent for too long.
     Idle,
-    /// Handshake or close have taken too long.
+    /// The opening or closing handshake has timed out.
     Limit,
 }
 

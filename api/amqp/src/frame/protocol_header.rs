@@ -1,6 +1,6 @@
-//! The eight bytes in front of each layer [2.2].
+//! The eight-byte header that starts the SASL layer or the AMQP layer [2.2].
 
-/// The layer that follows.
+/// The protocol layer that a header announces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProtocolHeader {
     Amqp,

@@ -1,4 +1,4 @@
-//! The identity for which an IoT Edge gateway puts the token of its `$edgeHub`.
+//! Finds the downstream identity on whose behalf an IoT Edge gateway presents its `$edgeHub` token.
 //!
 //! The audience is `{host}/devices/{id}[/modules/{id}]` with each id percent-encoded. Source: azure-iot-sdk-csharp,
 //! `AmqpAuthenticationRefresher.cs` (`CreateAmqpCbsAudience`).
@@ -15,7 +15,7 @@ pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
     if token.policy().is_some() || token.path().len() != 4 || token.id_at(3) != "$edgeHub" {
         return None;
     }
-    // Node's SDK names the resource of its token, which is encoded as a whole.
+    // The Node.js SDK sends its token's resource as the audience, with even the slashes percent-encoded.
     let audience = if audience.contains('/') {
         audience.into()
     } else {

@@ -54,7 +54,7 @@ impl EndpointTokens {
         self.0.contains_key(identity)
     }
 
-    /// Stores a verified token for the nodes that it covers, and drops those of another signer.
+    /// Stores a verified token for the nodes that it covers, and drops the identity's tokens from other signers.
     pub(super) fn insert(
         &mut self,
         identity: Identity,
@@ -97,7 +97,8 @@ impl EndpointTokens {
             .max_by_key(|token| token.expires_at)
     }
 
-    /// Returns whether a token for `endpoint` covers a node, and lasts as long as those that it does not replace.
+    /// Returns whether a new token for `endpoint` covers at least one AMQP node, and expires no earlier than the tokens
+    /// that it does not replace.
     pub(crate) fn outlasts_others(
         &self,
         identity: &Identity,

@@ -24,7 +24,7 @@ pub(crate) struct PolicyToken {
 /// The newest token of each scope.
 #[derive(Debug, Default)]
 pub(super) struct PolicyTokens {
-    /// Keyed by insertion order.
+    /// The tokens, keyed by insertion order.
     by_number: BTreeMap<u64, Arc<PolicyToken>>,
     by_scope: HashMap<Scope, u64>,
     by_path: BTreeSet<(PathKey, u64)>,

@@ -1,7 +1,7 @@
 //! Tracks the sessions that use a policy token, and which of them need renewal.
 //!
-//! Sessions are renewed in rounds, one at a time for each scope. However many tokens are put during a round, one more
-//! round follows.
+//! Sessions are renewed in rounds, one at a time for each scope. If any number of newer tokens arrive during a round,
+//! exactly one more round follows.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

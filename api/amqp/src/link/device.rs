@@ -22,15 +22,16 @@ const MAX_SETTLED: usize = 64;
 pub(crate) struct Device {
     /// The hub session, or `None` while the device is connecting.
     pub(crate) session: Option<Arc<Session>>,
-    /// Its partition and number in the queue, while it waits for its turn to connect.
+    /// The device's partition and its number in the connect queue, while it is waiting to connect.
     pub(crate) queue_position: Option<(PartitionId, u64)>,
-    /// The policy's token, if it connected with one and has put none of its own since.
+    /// The policy token that the device connected with, unless it has since presented its own token.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
-    /// Set if it connected with a token for an endpoint. Each link then needs a token of this signer that covers it.
+    /// The token's signer, if the device connected with an endpoint-scoped token. Each link must then be covered by a
+    /// token from the same signer.
     pub(crate) link_signer: Option<Signer>,
     /// Links that wait for the session or for their subscription.
     pub(crate) waiting: Vec<Attaching>,
-    /// Its links; at most one for each node and role.
+    /// The device's attached links, at most one per AMQP node and role.
     pub(crate) links: HashMap<(DeviceNode, Role), LinkId>,
     /// The locks of unsettled messages, by delivery token.
     pub(crate) messages: HashMap<u64, LockToken>,
@@ -84,7 +85,7 @@ impl Device {
         self.next_token
     }
 
-    /// Returns whether the client has the message under this lock, or has settled it.
+    /// Returns whether the message with this lock is already in flight to the client, or was recently settled.
     pub(crate) fn has_seen_lock(&self, lock: LockToken) -> bool {
         self.messages.values().any(|held| *held == lock) || self.settled.contains(&lock)
     }

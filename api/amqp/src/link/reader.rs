@@ -14,7 +14,7 @@ pub(crate) struct Reader {
     pub(crate) partition: PartitionId,
     /// The consumer group.
     pub(crate) group: String,
-    /// `None` while a read is in flight.
+    /// Reads the partition's events. `None` while a read is in flight.
     pub(crate) follower: Option<Box<EventFollower>>,
     /// Events that were read and not sent.
     pub(crate) buffer: VecDeque<StoredEvent>,

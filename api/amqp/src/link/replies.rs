@@ -10,7 +10,7 @@ use crate::engine::{LinkId, SessionId};
 #[derive(Debug, Default)]
 pub(crate) struct ReplyLinks(BTreeSet<(Pattern, Option<Reverse<LinkId>>)>);
 
-/// A service, a session and the client's address; `None` stands for any.
+/// A lookup key: the service, the session and the client's reply address. `None` matches any value.
 type Pattern = (Service, Option<SessionId>, Option<Box<str>>);
 
 impl ReplyLinks {
@@ -46,7 +46,7 @@ impl ReplyLinks {
         address: Option<&str>,
     ) -> Option<LinkId> {
         patterns(service, session, address).find_map(|pattern| {
-            // Sorts right before the pattern's links.
+            // This key sorts immediately before the pattern's links.
             let start = (pattern, None);
             let (found, link) = self.0.range(&start..).next()?;
             link.filter(|_| *found == start.0).map(|Reverse(link)| link)

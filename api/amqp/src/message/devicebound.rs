@@ -8,7 +8,7 @@ use super::sections::{application, properties, timestamp_value};
 use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
-/// Returns the sections of a message to `identity`.
+/// Encodes a cloud-to-device message for `identity`.
 pub(crate) fn devicebound(identity: &Identity, message: &ReceivedMessage) -> Bytes {
     let mut standard = properties(&message.content).unwrap_or_default();
     standard.to = Some(match &identity.module {
@@ -32,7 +32,7 @@ pub(crate) fn devicebound(identity: &Identity, message: &ReceivedMessage) -> Byt
         message_annotations: Some(annotations),
         properties: Some(standard),
         application_properties: app_properties,
-        // An empty message is one empty section: some clients fail without any.
+        // An empty body is sent as one empty data section, because some clients fail if there is no section.
         body: Body::Data(vec![message.content.body.clone()]),
         ..Message::default()
     };

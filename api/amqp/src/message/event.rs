@@ -26,7 +26,7 @@ pub(crate) struct ReaderInfo {
     pub(crate) retrieved_at: Timestamp,
 }
 
-/// Returns the sections of an event; the same for all readers.
+/// Encodes an event as an AMQP message. The result is the same for all readers.
 ///
 /// # Errors
 /// The record cannot be read.
@@ -91,7 +91,7 @@ pub(crate) fn reader_info(at: ReaderInfo) -> Bytes {
     out.freeze()
 }
 
-/// Returns the number of the newest event; -1 when there never was one.
+/// Returns the sequence number of the newest event, or -1 if the partition has never had an event.
 pub(crate) fn last_sequence(info: PartitionInfo) -> i64 {
     let next = i64::try_from(info.next_sequence.get()).unwrap_or(i64::MAX);
     next.saturating_sub(1)

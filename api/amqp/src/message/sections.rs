@@ -1,4 +1,4 @@
-//! The sections that every message of the hub has.
+//! Builds the AMQP sections that the hub's outgoing messages have in common.
 
 use bytes::Bytes;
 use roost_model::{Event, SystemProperty, Timestamp};

@@ -20,7 +20,7 @@ struct Delivery {
     count: u8,
 }
 
-/// Returns the sections of a batch of feedback.
+/// Encodes a feedback batch as an AMQP message.
 pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
     let records = received.batch.records.iter().map(record).collect();
     let delivery = Delivery {
@@ -31,7 +31,7 @@ pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
     sections(hub, &delivery, FEEDBACK_TYPE, &Json::Array(records))
 }
 
-/// Returns the sections of a file notification.
+/// Encodes a file notification as an AMQP message.
 pub(crate) fn file_notification(hub: &HubName, received: &ReceivedFileNotification) -> Bytes {
     let notification = &received.notification;
     let delivery = Delivery {

@@ -1,4 +1,5 @@
-//! The TLS handshake or tunnel preface of an accepted socket.
+//! Sets up an accepted socket. Performs the TLS handshake or, for a WebSocket that the HTTPS listener hands over, reads
+//! the preface that carries the client's address and certificates.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -68,7 +68,8 @@ pub(crate) async fn enqueue_commands(
     Ok(enqueued)
 }
 
-/// Returns the event's tag, if the device's session should read the command from the log.
+/// Queues the command for one device, if its session and profile call for that. Returns the tag to add to the event if
+/// the device's session should read the command from the event log.
 async fn enqueue_for<'a>(
     edge: &Edge,
     profile: &Profile,
@@ -113,7 +114,8 @@ async fn enqueue_for<'a>(
     Ok(Some(tag))
 }
 
-/// Queues a copy and returns its sequence number. If `is_offline`, a copy that does not fit becomes a dead letter.
+/// Adds a copy of the publish to the device's queue and returns its sequence number. If the queue is full and
+/// `is_offline` is set, the copy is dead-lettered.
 async fn enqueue(
     edge: &Edge,
     target: &Identity,

@@ -1,4 +1,5 @@
-//! The queued commands of one connection, by sequence number. A command can be acknowledged before its lock arrives.
+//! The queued commands of one connection, by sequence number. Settling a command requires its lock token, which may
+//! arrive from the partition after the client has acknowledged the command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(crate) struct Commands {
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) publish: Arc<Publish>,
-    /// `false` for a message sent through the service API.
+    /// Whether the command came from an MQTT publish rather than from the service API.
     pub(crate) is_published: bool,
     pub(crate) enqueued_at: Timestamp,
     pub(crate) expires_at: Timestamp,

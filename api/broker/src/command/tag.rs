@@ -9,7 +9,8 @@ use std::fmt;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tag<'a> {
     pub(crate) session: u64,
-    /// In the event, the sequence number of the queued copy, if there is one. In that copy, the time of the publish.
+    /// In the event's tag, this is the sequence number of the queued copy, if there is one. In the queued copy's tag,
+    /// it is the time of the publish.
     pub(crate) number: Option<u64>,
     pub(crate) device: &'a str,
 }

@@ -28,7 +28,7 @@ type ChildDelivery = Box<(DeviceId, Delivery)>;
 pub(super) struct Children {
     pub(super) attached: BTreeMap<DeviceId, Child>,
     unknown: BTreeMap<DeviceId, Instant>,
-    /// `None` if the profile sends nothing to children.
+    /// The sending half of `deliveries`, or `None` if the profile delivers nothing to children.
     sender: Option<mpsc::Sender<ChildDelivery>>,
     pub(super) deliveries: mpsc::Receiver<ChildDelivery>,
 }

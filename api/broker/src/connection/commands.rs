@@ -16,20 +16,20 @@ use crate::message::{is_expired, take_tags};
 use crate::profile::Offline;
 use crate::task;
 
-/// A copy that was queued this long after its publish is a resubmitted dead letter.
+/// A command that was queued at least this long after it was published is treated as a resubmitted dead letter.
 const RESUBMITTED_AFTER: Duration = Duration::from_secs(30);
 /// How long a closing connection waits for the locks of acknowledged commands.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const PAGE_MESSAGES: u32 = 100;
 
 impl Connection {
-    /// Returns whether commands are merged with the messages of the log.
+    /// Returns whether commands are delivered in order with the messages from the event log.
     pub(super) fn merges_commands(&self) -> bool {
         self.profile.offline == Offline::Queue && self.session_id.is_some()
     }
 
     /// Reads the queue without waiting for locks, so that newer messages cannot overtake its commands. Returns the
-    /// sequence numbers of those that the session reads from the log.
+    /// sequence numbers of the commands that the session will read from the event log instead.
     pub(super) async fn load_commands(
         &mut self,
         completed: &[u64],
@@ -67,7 +67,7 @@ impl Connection {
                     logged.insert(sequence);
                 }
                 if self.commands.held.len() == MAX_HELD {
-                    // The command is delivered again with its lock.
+                    // Dropping the command is safe: the partition delivers it again, together with its lock.
                     self.commands.held.pop_last();
                 }
             }

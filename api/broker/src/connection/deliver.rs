@@ -22,7 +22,8 @@ use crate::shared::SharedMessage;
 use crate::subscription::{Subscription, SubscriptionOptions, merge_by_identifier};
 use crate::task;
 
-/// How often to check whether the tails have reached a barrier. They signal only matching events.
+/// How often to check whether the tails (the tasks that follow each partition's log) have reached the offsets that a
+/// backlog or replay is waiting for. They must be polled, because they signal only matching events.
 const BARRIER_POLL: Duration = Duration::from_millis(10);
 /// The number of subscriptions without wildcards whose retained messages are read concurrently.
 const REPLAY_CONCURRENCY: usize = 8;

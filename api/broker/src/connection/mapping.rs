@@ -293,7 +293,7 @@ fn json_message(topic: String, payload: Bytes) -> Publish {
     }
 }
 
-/// Queues the merge of a payload at `path`, after the session's earlier updates.
+/// Queues an update that merges `payload` into the reported properties at `path`, after the session's earlier updates.
 async fn start_report(
     session: &Session,
     path: &[String],

@@ -176,7 +176,8 @@ impl Connection {
     }
 }
 
-/// Records the values of `%u` and `%c`, with which the partition checks the will against a changed profile.
+/// Records the user name (`%u`) and client id (`%c`) in the will, so that the partition can authorize it again if the
+/// profile changes.
 fn with_topic_names(mut will: Event, device: &DeviceId, client_id: &str) -> Event {
     TopicNames::new(device.as_str(), &user_of_device(device), Some(client_id)).record_in(&mut will);
     will

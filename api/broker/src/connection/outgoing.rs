@@ -13,16 +13,16 @@ use crate::shared::Ticket;
 #[derive(Debug)]
 pub struct Outgoing {
     content: Content,
-    /// `None` if a resumed session does not send it again.
+    /// Where the message is stored, or `None` if a resumed session would not resend it.
     location: Option<Location>,
-    /// 0, 1 or 2.
+    /// The QoS of this delivery: 0, 1 or 2.
     pub qos: u8,
     pub retain: bool,
     /// The identifier of the matching subscription, if it has one.
     pub identifiers: Vec<u32>,
-    /// `None` with QoS 0.
+    /// The packet identifier, or `None` with QoS 0.
     pub packet_id: Option<NonZeroU16>,
-    /// Whether an earlier connection may have sent it.
+    /// Whether the message may already have been sent on an earlier connection.
     pub is_duplicate: bool,
     /// Pass this to [`Connection::acknowledge`](super::Connection::acknowledge), once the delivery is complete.
     pub acknowledgement: Acknowledgement,

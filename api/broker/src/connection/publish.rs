@@ -23,10 +23,10 @@ use crate::task;
 /// numbers and their framing.
 const TAG_BYTES: usize = COMMAND_PROPERTY.len() + 48;
 
-/// Resolves when a publish is durable, and is in the twins that its topic maps to.
+/// Resolves when a publish is durable and has been merged into the twins that its topic maps to.
 #[derive(Debug)]
 pub struct Receipt {
-    /// `None` if an earlier connection has stored the message.
+    /// Resolves when the event is durable. `None` if an earlier connection has already stored the message.
     stored: Option<roost_edge::Receipt>,
     reports: Vec<JoinHandle<()>>,
     /// The topic of a retained message, which the log can still refuse.
@@ -155,7 +155,7 @@ impl Connection {
     }
 }
 
-/// Applies the limits that would otherwise refuse a command's event after it was queued.
+/// Checks the event limits in advance, so that a publish is not refused after its command has been queued.
 async fn admit_command(
     client: &HubClient,
     sender: &Arc<Session>,

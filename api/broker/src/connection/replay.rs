@@ -24,7 +24,8 @@ type Item = Result<Box<RetainedMessage>, Refusal>;
 pub(super) struct Replay {
     pub(super) filter: Filter,
     pub(super) options: SubscriptionOptions,
-    /// The end offsets at the time of the subscription. Later rows are delivered as live messages.
+    /// Each partition's end offset at the time of the subscription. Messages retained later are delivered as live
+    /// messages.
     pub(super) ends: Cursors,
     /// The topic that was sent last.
     pub(super) after: Option<String>,

@@ -9,13 +9,13 @@ use roost_model::plain::Publish;
 /// A CONNECT packet, with details of its transport.
 #[derive(Clone, Default)]
 pub struct ConnectRequest {
-    /// `DEVICE` or `DEVICE@HUB`. Without one, the certificate's common name is the device.
+    /// The user name, `DEVICE` or `DEVICE@HUB`. If it is absent, the certificate's common name identifies the device.
     pub username: Option<String>,
     pub password: Option<Bytes>,
     pub certificates: Option<CertificateChain>,
     /// The name in the TLS handshake (SNI).
     pub server_name: Option<String>,
-    /// Never empty: the protocol layer assigns an id to a client that has none.
+    /// The MQTT client id. It is never empty: the protocol layer assigns an id to a client that has none.
     pub client_id: String,
     pub clean_start: bool,
     /// The requested lifetime of the session after the connection ends.

@@ -23,14 +23,14 @@ use crate::template::DEVICE;
 
 /// Maximum number of unacknowledged messages that are read concurrently.
 const READ_CONCURRENCY: usize = 32;
-/// How long after a disconnect a publisher that still considers the device connected can store a command.
+/// For this long after a disconnect, a publisher may still store commands as if the device were connected.
 const DISCONNECT_MARGIN: Duration = Duration::from_secs(30);
 
 /// The events that were stored before a session resumed.
 #[derive(Debug)]
 pub(super) struct Backlog {
     pub(super) ends: Cursors,
-    /// The commands among them that were still in the device's queue.
+    /// The sequence numbers of the backlog's commands that were still in the device's queue.
     commands: BTreeSet<u64>,
     /// The session's earlier rights, each with the time at which they were replaced, oldest first.
     pub(super) rights: Vec<(KeptRights, Timestamp)>,
@@ -187,7 +187,7 @@ impl Connection {
     fn resume_delivery(&mut self, kept: KeptDelivery, content: Option<Content>) {
         let content = content.filter(|content| {
             let publish = content.publish();
-            // A message expires only until it is first sent (MQTT-3.3.2-5, MQTT-4.3.3-7).
+            // A message no longer expires once it has been sent (MQTT-3.3.2-5, MQTT-4.3.3-7).
             self.rights.may_receive(&publish.topic)
                 && (kept.packet_id.is_some() || !is_expired(publish, self.now()))
         });
@@ -215,7 +215,7 @@ fn read_all(
         .boxed()
 }
 
-/// Reads a message from the log or, if retention has removed it, from its retained row.
+/// Reads a message from the log or, if retention has removed it, from the table of retained messages.
 async fn read(edge: Edge, location: Location) -> Result<Option<Content>, Refusal> {
     let (partition, sequence, topic) = match location {
         Location::Event(partition, sequence) => (partition, sequence, None),

@@ -1,4 +1,5 @@
-//! Saves a kept session while it is connected.
+//! Saves a kept (persistent) session while it is connected. Its main entry holds the subscriptions, and its delivery
+//! progress can be saved separately.
 
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ pub(super) struct Saver {
     pub(super) running: Option<(u64, Task<Saved>)>,
     /// When the main entry was last written.
     renewed_at: Instant,
-    /// `None` if the next save has to write the main entry.
+    /// The version of the main entry, or `None` if the next save has to rewrite that entry.
     etag: Option<ETag>,
     /// The number of the latest save that has succeeded.
     durable: u64,
@@ -95,7 +96,7 @@ impl Connection {
         self.saver.as_ref().map_or(0, |saver| saver.durable)
     }
 
-    /// Stores the whole session, if it has an entry.
+    /// Saves both the main entry and the progress. Does nothing for a session that is not stored.
     pub(super) async fn save(&mut self, is_connected: bool) -> Result<(), Refusal> {
         let Some(saving) = self.save_all(is_connected) else {
             return Ok(());
@@ -154,7 +155,8 @@ impl Connection {
                     let id = self.session.identity();
                     tracing::info!(hub, %id, "cannot save the session; retrying: {error}");
                 }
-                // The failed write may still be applied. A new version of the main entry fences it.
+                // The failed write may still be applied. Rewriting the main entry changes its version, which makes a
+                // late write fail.
                 saver.etag = None;
                 saver.has_failed = true;
                 saver.due_at = Instant::now() + RETRY_DELAY;

@@ -120,7 +120,7 @@ impl Connection {
         Ok(results)
     }
 
-    /// Removes subscriptions. Returns for each filter whether there was one.
+    /// Removes subscriptions. Returns, for each filter, whether a subscription existed.
     ///
     /// # Errors
     /// As [`Self::subscribe`].
@@ -149,7 +149,7 @@ impl Connection {
         Ok(existed)
     }
 
-    /// Restores the subscriptions of a kept session that the profile still allows. Returns the ends of the partitions.
+    /// Restores the subscriptions of a kept session that the profile still allows. Returns each partition's end offset.
     pub(super) async fn resume_subscriptions(
         &mut self,
         subscriptions: Vec<KeptSubscription>,
@@ -485,7 +485,8 @@ fn stored_size(count: usize, charged: usize, partitions: usize) -> usize {
     2 * (text + count * (OPTIONS_BYTES + partitions * OFFSET_BYTES))
 }
 
-/// Returns the bytes that count against `mqtt.max_subscription_bytes`, given a filter's parts within the rights.
+/// Returns the bytes that count against `mqtt.max_subscription_bytes`, where `restricted` holds the parts of `filter`
+/// that the client may subscribe to.
 fn charged_bytes(filter: &Filter, restricted: &[Filter]) -> usize {
     let size = |filter: &Filter| filter.as_str().len() + FILTER_OVERHEAD_BYTES;
     restricted.iter().map(size).sum::<usize>().max(size(filter))

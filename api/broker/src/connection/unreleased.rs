@@ -1,7 +1,8 @@
 //! The client's QoS 2 publishes between PUBLISH and PUBCOMP.
 //!
-//! For a kept session, the log entry that stores the event also writes a receipt, which is deleted before PUBCOMP. A
-//! resumed session reads its receipts, so it recognizes a repeated PUBLISH at any node.
+//! For a kept session, the log entry that stores the event also writes a receipt (a record of the packet identifier),
+//! which is deleted before PUBCOMP. A resumed session reads its receipts, so it recognizes a repeated PUBLISH at any
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU16;

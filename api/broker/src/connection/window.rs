@@ -15,7 +15,7 @@ use crate::message::size_of_publish;
 const MAX_IN_FLIGHT: usize = 256;
 /// The limit while messages have QoS 2. It is higher so that more of them share a save.
 const MAX_IN_FLIGHT_QOS_2: usize = 1024;
-/// Bounds the messages that wait for a save, and those that a resumed session reads again.
+/// Maximum total size of the messages that wait for a save, and of those that a resumed session reads again.
 const MAX_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Default)]
@@ -73,14 +73,14 @@ impl Window {
         None
     }
 
-    /// Returns the next waiting message that the save `saved` covers.
+    /// Returns the next waiting message if its save has completed. `saved` is the number of the last completed save.
     pub(super) fn pop_staged(&mut self, saved: u64) -> Option<Outgoing> {
         let outgoing = pop_saved(&mut self.staged, saved)?;
         self.staged_bytes -= size_of_publish(outgoing.publish());
         Some(outgoing)
     }
 
-    /// Returns the next PUBREL that the save `saved` covers.
+    /// Returns the next PUBREL if its save has completed. `saved` is the number of the last completed save.
     pub(super) fn pop_release(&mut self, saved: u64) -> Option<NonZeroU16> {
         pop_saved(&mut self.releases, saved)
     }

@@ -18,7 +18,7 @@ const MAX_SESSIONS: usize = 100;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct SessionSummary {
-    /// `None` unless the profile allows many connections.
+    /// The MQTT client id, or `None` if the profile allows only one connection per device.
     pub client_id: Option<String>,
     pub is_connected: bool,
     pub subscriptions: SubscriptionList,

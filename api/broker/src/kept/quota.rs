@@ -1,5 +1,5 @@
 //! The limit on a hub's kept `stream` sessions. Each session has a slot, which is an entry in one fixed partition.
-//! Simultaneous connects can exceed the limit. Below level 7 one entry lists them all.
+//! Simultaneous connects can exceed the limit. Below cluster level 7, a single entry lists all the sessions instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use crate::entry::{StoredEntry, decode, is_upgraded, list_all};
 
 const NAME: &str = "stream-sessions";
 const SLOT_PREFIX: &str = "stream-session/";
-/// With more slots than this, only the periodic sweep frees those of ended sessions.
+/// Maximum number of slots that a connect checks for ended sessions. Above this, only the periodic sweep frees slots.
 const MAX_SWEPT_AT_CONNECT: usize = 100;
-/// A session that was listed this recently may not be stored yet.
+/// The grace period for a new slot, during which its session may not have been stored yet.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The identities of the sessions, each with the time of its latest connection.

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 
 use crate::filter::{Filter, any_matches};
 
-/// Both lists of filters are sorted and distinct.
+/// The topic filters that a session was allowed and denied. Both lists are sorted and free of duplicates.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptRights {
     allowed: Vec<String>,

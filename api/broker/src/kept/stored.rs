@@ -11,7 +11,7 @@ use super::rights::KeptRights;
 use crate::entry::{self, StoredEntry};
 use crate::subscription::SubscriptionOptions;
 
-/// The layout with an [`Extension`], since level 7.
+/// The format version that includes an [`Extension`], used from cluster level 7 on.
 const EXTENDED_VERSION: u8 = 2;
 
 /// The epoch of the connection that wrote a value, and the number of that write.
@@ -23,7 +23,7 @@ pub(crate) struct StoredSession {
     pub(crate) expires_at: Timestamp,
     pub(crate) subscriptions: Vec<KeptSubscription>,
     pub(crate) progress: Progress,
-    /// `None` below level 7, where only the cursors of `progress` are stored.
+    /// The fields added in cluster level 7. `None` below that level, where only the cursors of `progress` are stored.
     pub(crate) extension: Option<Extension>,
 }
 
@@ -40,7 +40,8 @@ struct StoredSessionV1 {
 pub(crate) struct Extension {
     /// The epoch of the session's first connection.
     pub(crate) id: u64,
-    /// `false` if the entry only shows a connection's filters to the publishers of commands.
+    /// Whether the session outlives its connection. If not, the entry exists only so that command publishers can read
+    /// the connection's filters.
     pub(crate) is_persistent: bool,
     pub(crate) is_connected: bool,
     /// The session's rights at `rights_at`; `None` before its first save.
@@ -78,22 +79,22 @@ pub(crate) struct Progress {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptDelivery {
     pub(crate) location: Location,
-    /// `None` if it has not been sent.
+    /// The packet identifier, or `None` if the message has not been sent.
     pub(crate) packet_id: Option<NonZeroU16>,
     pub(crate) qos: u8,
     pub(crate) retain: bool,
     pub(crate) identifier: Option<u32>,
-    /// The queued command that its acknowledgement completes.
+    /// The sequence number of the queued command to complete when this delivery is acknowledged.
     pub(crate) command: Option<u64>,
     /// Whether the client has sent PUBREC.
     pub(crate) is_received: bool,
 }
 
-/// Where a message can be read again. The order of variants is the encoding: append only.
+/// Where a message can be read again. The encoding depends on the order of the variants, so add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Location {
     Event(PartitionId, u64),
-    /// An event, and the topic whose retained row outlives it.
+    /// A retained message's event, and the topic under which the message can be found once the event has expired.
     Retained(PartitionId, u64, String),
     /// A sequence number in the device's queue.
     Queue(u64),

@@ -1,4 +1,4 @@
-//! The profiles that every hub has. A device's id is the topic name in its firmware.
+//! The profiles that every hub has. They assume that a device's id equals the topic name configured in its firmware.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};

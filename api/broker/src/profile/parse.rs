@@ -13,7 +13,7 @@ use crate::template::{CHILD, CLIENT, DEVICE, METHOD, RID, Template, USER, is_pat
 /// Maximum number of entries per list. Each publish is compared with all of them.
 const MAX_ENTRIES: usize = 100;
 const MAX_TEMPLATE_BYTES: usize = 1024;
-/// Maximum number of `%u` and `%c` per template, which bounds its size once it is filled.
+/// Maximum number of `%u` and `%c` per template, which bounds the template's size after substitution.
 const MAX_SUBSTITUTIONS: usize = 8;
 
 const FIELDS: [&str; 17] = [
@@ -98,8 +98,8 @@ impl Profile {
         fields.find(|field| self.source.get(*field).is_some())
     }
 
-    /// Refuses too many `%u` and `%c` in a permission, and those that would be literal text in a mapping. Parsing
-    /// accepts both, so that stored profiles stay readable.
+    /// Fails if a permission has too many `%u` and `%c` placeholders, or if a mapping has one that would not be
+    /// substituted. Parsing accepts both, so that stored profiles stay readable.
     pub(super) fn check_patterns(&self) -> Result<(), InvalidProfile> {
         for (field, templates) in [
             ("publish", &self.publish),

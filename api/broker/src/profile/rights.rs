@@ -14,7 +14,7 @@ pub(crate) const HUB_EVENTS_LEVEL: &str = "$roost";
 /// The first level of the topics on which the hub delivers the telemetry of IoT Hub devices.
 pub(crate) const TELEMETRY_LEVEL: &str = "devices";
 
-/// A profile's templates, filled with a device's id.
+/// A profile's topic templates, with a device's id substituted for the placeholders.
 #[derive(Debug, Clone)]
 pub struct Rights {
     publish: Box<[Filter]>,
@@ -73,7 +73,7 @@ impl Rights {
     /// Checks that the device may publish to a topic.
     ///
     /// # Errors
-    /// 401002 with the topic.
+    /// 401002 if the topic is reserved or the profile does not allow it.
     pub fn check_publish(&self, topic: &str) -> Result<(), Refusal> {
         let problem = if is_reserved(topic) {
             "the topic is reserved for the hub"
@@ -121,7 +121,7 @@ impl Rights {
     }
 }
 
-/// Fills templates, and omits those that do not result in a valid filter.
+/// Substitutes the placeholders in `templates`, and omits those that do not result in a valid filter.
 fn filters(templates: &[Template], fill: impl Fn(&str) -> Option<String>) -> Box<[Filter]> {
     templates
         .iter()
@@ -133,7 +133,7 @@ fn denied(reason: String) -> Refusal {
     Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason)
 }
 
-/// Returns whether a topic is one on which the hub delivers events that no plain client has published.
+/// Returns whether a topic is one on which the hub delivers events from sources other than plain MQTT clients.
 fn is_reserved(topic: &str) -> bool {
     let mut levels = topic.split('/');
     match levels.next() {

@@ -1,4 +1,4 @@
-//! A hub's profiles, as documents of the meta group.
+//! Stores a hub's profiles as documents in the meta group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use crate::grant::record_for_profile;
 const MAX_NAME_CHARS: usize = 64;
 /// The name that means "no profile" on the command line.
 const RESERVED_NAME: &str = "none";
-/// Built-in profiles whose names were free in an earlier release. A stored profile of such a name takes precedence.
+/// Built-in profiles whose names users could choose in an earlier release. A stored profile with such a name takes
+/// precedence.
 const REPLACEABLE: [&str; 1] = ["unrestricted"];
 
 /// A profile of a hub.
@@ -25,7 +26,7 @@ const REPLACEABLE: [&str; 1] = ["unrestricted"];
 pub struct NamedProfile {
     pub name: String,
     pub profile: Arc<Profile>,
-    /// `None` for a built-in profile.
+    /// The stored version, or `None` for a built-in profile.
     pub etag: Option<ETag>,
 }
 
@@ -78,12 +79,12 @@ fn invalid(reason: String) -> Refusal {
 /// Returns all profiles, including the built-in ones, sorted by name. Reads this node's copy.
 ///
 /// # Errors
-/// 500001 when a stored one cannot be read.
+/// 500001 when a stored profile cannot be read.
 pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
     iter_profiles(client).collect()
 }
 
-/// Like [`list_profiles`], but reads each on demand. Skips those that are deleted in between.
+/// Like [`list_profiles`], but reads each profile on demand. Skips profiles that are deleted during the iteration.
 pub fn iter_profiles(
     client: &HubClient,
 ) -> impl Iterator<Item = Result<NamedProfile, Refusal>> + Send + use<> {
@@ -156,8 +157,8 @@ pub async fn put_profile(
         && precondition.allows(old.etag)
     {
         record_for_profile(client, name).await?;
-        // The change closes connections, so their wills need the rules first. An unavailable partition must not prevent
-        // the change, and is tried again below.
+        // The change closes connections, which triggers their wills, so the partitions need the new rules first. An
+        // unavailable partition must not prevent the change, and is tried again below.
         let _ = write_rules(client, name, &|| Ok(Some(encode_rules(profile)))).await;
     }
     let document = StoredProfile(profile.to_json().to_string());

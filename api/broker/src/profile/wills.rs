@@ -30,7 +30,8 @@ pub(super) fn encode_rules(profile: &Profile) -> Vec<u8> {
     codec::encode(plain::VERSION, &rules)
 }
 
-/// Writes a profile's rules to all partitions. Unchanged rules are written too, which fences concurrent writers.
+/// Writes a profile's rules to all partitions. Unchanged rules are written too, so that a concurrent writer's version
+/// check fails.
 pub(super) async fn write_rules(
     client: &HubClient,
     name: &str,

@@ -13,9 +13,9 @@ pub(super) const LEASE_DURATION: Duration = Duration::from_secs(6);
 /// The stored state of a shared subscription.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Group {
-    /// Keyed by the identity of the session.
+    /// The members, keyed by session identity.
     members: BTreeMap<String, Membership>,
-    /// Indexed by partition.
+    /// One lease per partition, indexed by partition number.
     leases: Vec<Lease>,
 }
 
@@ -71,7 +71,7 @@ impl Group {
         self.leases.is_empty()
     }
 
-    /// Adds a member. A group without members begins at `ends`, the ends of the partitions.
+    /// Adds a member. A group without members starts reading at `ends`, the partitions' end offsets.
     pub(super) fn join(&mut self, member: &Member, ends: &[u64], now: Timestamp) {
         if self.is_expired(now) {
             let lease = |end: &u64| Lease {

@@ -21,7 +21,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A message of a shared subscription.
 #[derive(Debug)]
 pub(crate) struct SharedMessage {
-    /// `$share/NAME/FILTER`.
+    /// The subscription's full name, `$share/NAME/FILTER`.
     pub(crate) name: Arc<str>,
     pub(crate) message: Box<Message>,
     pub(crate) ticket: Ticket,

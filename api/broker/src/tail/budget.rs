@@ -1,11 +1,11 @@
-//! A node's limits on the subscribers that read the log from their own cursors.
+//! A node's limits on lagging subscribers, which have fallen behind and read the log from their own cursors.
 
 use std::sync::Arc;
 
 use roost_model::pool::SharedPool;
 use tokio::sync::Semaphore;
 
-/// Maximum number of such subscribers without a kept session.
+/// Maximum number of lagging subscribers without a kept session.
 const MAX_LAGGING_SUBSCRIBERS: usize = 64;
 /// Maximum number of pages that are read concurrently.
 const MAX_READS: usize = 32;

@@ -16,7 +16,8 @@ use crate::filter::any_matches;
 use crate::message::Message;
 use crate::metrics;
 
-/// Starts the catch-up task for a subscriber's queue that has just fallen behind. It ends when no partition is behind.
+/// Starts the catch-up task for a feed (a subscriber's queue) that has just fallen behind. The task ends when no
+/// partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
     let permit = if feed.is_durable {
         None

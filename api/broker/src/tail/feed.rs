@@ -1,4 +1,5 @@
-//! The messages that wait for one subscriber, merged by enqueued time.
+//! A feed is the queue of messages for one subscriber, ordered by enqueued time. It is normally filled by the tails,
+//! the tasks that follow each partition's log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,16 +30,17 @@ pub(super) struct Feed {
 
 #[derive(Debug, Default)]
 pub(super) struct FeedState {
-    /// The subscriber's filters within its rights, sorted.
+    /// The subscriber's filters, sorted and narrowed to the topics that it may receive.
     pub(super) filters: Arc<[Filter]>,
-    /// Sorted by time, and within a partition by offset.
+    /// The waiting messages, sorted by time, and within a partition by offset.
     pub(super) queue: VecDeque<(Timestamp, Arc<Message>)>,
     bytes: usize,
     /// The part of `bytes` that is charged to the node's budget.
     reserved: Option<OwnedSemaphorePermit>,
     /// Whether the last page did not fit into the budget, so that the next one is read only on demand.
     is_over_budget: bool,
-    /// The ends of the partitions when the session resumed. A partition is behind until then, even if its tail lags.
+    /// Each partition's end offset when the session resumed. A partition stays in `lagging` until it has been read up
+    /// to that offset, even if its tail is further back.
     pub(super) backlog_ends: Cursors,
     /// The time after which the backlog has nothing for the subscriber, if known.
     pub(super) backlog_until: Option<Timestamp>,
@@ -117,7 +119,7 @@ impl Feed {
 }
 
 impl FeedState {
-    /// Queues consecutive messages of a partition that is behind. Returns the first for which `budget` has no room.
+    /// Queues consecutive messages from a lagging partition. Returns the first message for which `budget` has no room.
     ///
     /// The message that the subscriber waits for always fits, so subscribers that hold the budget cannot block others.
     pub(super) fn push_page<'a>(

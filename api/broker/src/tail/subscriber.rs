@@ -1,4 +1,4 @@
-//! A connection's handle to its feed.
+//! A connection's handle to its feed, the queue of events that match its subscriptions.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::message::Message;
 use crate::subscription::Cursors;
 use crate::{metrics, task};
 
-/// A subscriber to the tails. Dropping it unsubscribes.
+/// A subscriber to the tails, the tasks that follow each partition's log. Dropping it unsubscribes.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     tails: Arc<Tails>,
@@ -21,7 +21,7 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// Creates a subscriber without filters. `is_durable` is for kept sessions.
+    /// Creates a subscriber without filters. Set `is_durable` if the subscriber belongs to a kept session.
     pub(crate) fn new(tails: &Arc<Tails>, is_durable: bool) -> Self {
         let feed = Arc::new(Feed::new(is_durable));
         let mut state = tails.state.lock();
@@ -82,7 +82,7 @@ impl Subscriber {
     /// Returns the next message before `ends`, if one is queued. An empty slice sets no limit.
     ///
     /// # Errors
-    /// 403002 when the subscriber was too slow, after the messages that were queued.
+    /// 403002 when the subscriber was too slow. Messages that were already queued are returned first.
     pub(crate) fn pop(&self, ends: &[u64]) -> Result<Option<Arc<Message>>, Refusal> {
         self.feed.pop(ends)
     }
@@ -97,8 +97,8 @@ impl Subscriber {
         self.feed.state.lock().awaited.is_some()
     }
 
-    /// Returns, for each partition, the first event that [`Self::pop`] may still return. Empty before the first
-    /// barrier.
+    /// Returns, for each partition, the first event that [`Self::pop`] may still return. Empty until the tails have
+    /// been started.
     pub(crate) fn cursors(&self) -> Vec<u64> {
         let hub = self.tails.state.lock();
         let state = self.feed.state.lock();

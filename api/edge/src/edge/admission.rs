@@ -20,7 +20,7 @@ const MAX_INTERVAL: Duration = Duration::from_millis(4);
 /// A timer that is later than this indicates CPU saturation. The delay is 1 ms (the timer resolution) on an idle
 /// machine, and has a median of 9 ms when all CPUs are busy.
 const MAX_TIMER_DELAY: Duration = Duration::from_millis(5);
-/// Connections admitted without delay after an idle period.
+/// The number of connections admitted without delay after an idle period.
 const BURST: u32 = 10;
 
 /// After waiting this long, a connection lets newer ones pass. Under sustained overload, a plain FIFO queue would serve
@@ -35,7 +35,7 @@ pub(super) struct Admission {
     overflow: Mutex<()>,
 }
 
-/// A rate limiter whose interval follows the load.
+/// A rate limiter that lengthens its interval as the node's load rises.
 #[derive(Debug)]
 struct Pacer {
     origin: Instant,
@@ -57,7 +57,7 @@ impl Admission {
         }
     }
 
-    /// Waits for a slot. A cancelled waiter uses none.
+    /// Waits until a connection may start its handshake. A cancelled wait does not count against the rate.
     pub(super) async fn wait(&self, runtime: &Handle) {
         let _waiting = metrics::Waiting::begin();
         let mut pacer = self.lock_limiter().await;

@@ -1,4 +1,4 @@
-//! Tokens of back ends and operators: a hub's policies, its users, and the cluster key.
+//! Authorizes back ends and operators. Their tokens belong to a hub policy, a user, or the cluster key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,7 +157,7 @@ impl Edge {
     /// needed actions. Token expiry is ignored, so that finite requests such as exports can finish.
     ///
     /// # Errors
-    /// 401003 when the caller has lost either, 401001 when the hub was deleted.
+    /// 401003 when the credential is no longer valid or lacks a needed action, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         self.check_peer(ClientKind::Service)?;
         if self.scope.devices.settings().is_none() {
@@ -228,7 +228,8 @@ impl Edge {
     }
 }
 
-/// Accepts any host in the token's resource: an owner who renames a hub must not lock the operator out.
+/// Verifies a token signed with the cluster key. Any host is accepted in its resource, because an owner who renames a
+/// hub must not lock the operator out.
 fn verify_cluster_token(
     cluster_key: &SharedAccessPolicy,
     token: &SasToken,

@@ -261,7 +261,8 @@ impl Edge {
         Ok(task.await.map_err(|_| Refusal::stopping())??)
     }
 
-    /// Records a wrong host name at the hub that the device must have meant: the only one, or the one in its token.
+    /// Records a refusal for an unknown host name in the diagnostics of the intended hub. That is the cluster's only
+    /// hub, or the hub named in the device's token.
     fn note_unknown_host(&self, request: &ConnectRequest, refusal: &Refusal) {
         let intended = match &request.credential {
             _ if self.is_pinned || !self.has_several_hubs() => Some(self.clone()),

@@ -12,11 +12,11 @@ use tokio::sync::watch;
 
 use crate::scope::HubScope;
 
-/// Creates a hub's scope on first use, and removes it when the hub is deleted.
+/// Creates a hub's scope (the edge's per-hub state) on first use, and removes it when the hub is deleted.
 #[derive(Debug)]
 pub(super) struct Directory {
     first: ActorSystem,
-    /// None for an edge that serves `first` only.
+    /// All hubs, or `None` if the edge serves only `first`.
     hubs: Option<Hubs>,
     meta: watch::Receiver<Arc<MetaState>>,
     scopes: Arc<RwLock<BTreeMap<UnitId, Arc<HubScope>>>>,

@@ -52,7 +52,7 @@ impl Edge {
             return None;
         }
         let (issuer, key_id) = unknown_key(text, &directory, Purpose::Access, now)?;
-        // An excluded client causes no fetch. Authorization refuses it.
+        // Do not fetch keys for a client that the IP filter excludes. Authorization will refuse it anyway.
         if self.peer.is_some() && !self.access().service_networks.allows(self.peer) {
             return None;
         }

@@ -20,7 +20,7 @@ pub struct Principal {
     pub(super) needed: Actions,
     /// The rights that the request needs, for which roles cannot substitute.
     pub(super) needed_rights: Permissions,
-    /// Which of the policy's keys signed it.
+    /// The fingerprint of the policy key that signed the request.
     pub(super) key: KeyFingerprint,
     pub(super) expires_at: Timestamp,
 }

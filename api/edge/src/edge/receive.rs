@@ -1,4 +1,4 @@
-//! Cloud-to-device messages of devices that have no session.
+//! Receives and settles cloud-to-device messages for devices without a session, such as HTTPS devices.
 
 use std::time::Duration;
 

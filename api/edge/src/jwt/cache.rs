@@ -11,7 +11,7 @@ use super::token::Verified;
 
 pub(super) const MAX_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
-/// The tokens that were verified against one version of the issuers. It is emptied when it is full.
+/// The tokens that were verified against one version of the issuer configuration. The cache is cleared when it is full.
 #[derive(Default)]
 pub(crate) struct TokenCache {
     directory: Arc<UserDirectory>,

@@ -30,7 +30,7 @@ pub(super) fn strings(claim: &Value) -> impl Iterator<Item = &str> {
     values.iter().filter_map(Value::as_str)
 }
 
-/// Returns the user of verified claims, with only those groups that have a grant.
+/// Builds a user from verified claims. Keeps only the groups that have been granted a role.
 pub(super) fn user(
     claims: &Value,
     issuer_name: &str,
@@ -63,7 +63,8 @@ pub(super) fn user(
         matched.into_iter().map(str::to_owned).collect(),
     );
     user.generation = issuer.generation;
-    // A distributed claim (OpenID Connect Core 1.0, §5.6.2), or Entra ID's shorter marker.
+    // Providers signal omitted groups with a distributed claim (OpenID Connect Core 1.0, §5.6.2) or, in Entra ID, with
+    // `hasgroups`.
     user.groups_omitted = groups.is_none()
         && (claims["_claim_names"].get(path).is_some() || claims.get("hasgroups").is_some());
     Ok(user)

@@ -3,7 +3,7 @@
 use roost_model::Timestamp;
 use roost_model::limits::{MAX_CLAIM_BYTES, MAX_JWT_BYTES};
 
-/// Why a token is refused. The strings are excerpts of it.
+/// Why a token is refused. String fields hold excerpts from the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidToken {
     #[error("the token has more than {MAX_JWT_BYTES} bytes")]

@@ -21,7 +21,7 @@ struct RingVerifier {
     key: DecodingKey,
 }
 
-/// Returns whether `signature`, in URL-safe Base64, is that of `message`.
+/// Returns whether `signature`, in URL-safe Base64, is a valid signature of `message`.
 pub(super) fn is_valid(
     key: &PublicKey,
     algorithm: Algorithm,

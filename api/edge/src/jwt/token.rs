@@ -1,4 +1,4 @@
-//! The checks of one token. `jsonwebtoken`'s own validation is not used, because it reads the system's clock.
+//! Parses and validates a token. `jsonwebtoken`'s own validation is not used, because it reads the system's clock.
 
 use std::time::Duration;
 
@@ -15,9 +15,10 @@ use super::error::{InvalidToken, excerpt};
 use super::signature;
 
 const CLOCK_LEEWAY: Duration = Duration::from_secs(JWT_LEEWAY_SECONDS);
-/// Maximum keys tried for one token. Several match only if it has no `kid`, or the provider reuses one.
+/// Maximum number of keys tried per token. Several keys match only if the token has no `kid`, or the provider reuses a
+/// key id.
 const MAX_KEYS_TRIED: usize = 4;
-/// The start of the year 9999. Later dates are clamped to it, so that they can be formatted.
+/// The start of the year 9999. Later timestamps are clamped to it, so that they can be formatted.
 const MAX_DATE_SECONDS: f64 = 253_370_764_800.0;
 
 /// The purpose of a token.

@@ -13,13 +13,13 @@ use super::ProxyConfig;
 use crate::opening::Opening;
 use crate::proxy_header::{Header, InvalidHeader};
 
-/// The number of bytes peeked at once. An old library's ClientHello takes 300.
+/// The number of bytes peeked at once. An old library's ClientHello takes about 300 bytes.
 const WINDOW: usize = 1024;
 
 /// A new connection whose first bytes have arrived.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
-    /// The client's address, also behind a load balancer.
+    /// The client's address. Behind a load balancer, it is taken from the PROXY header.
     pub client: SocketAddr,
     pub(crate) opening: Opening,
 }
@@ -73,7 +73,8 @@ impl ProxyConfig {
         Ok(Arrival { client, opening })
     }
 
-    /// Like [`ProxyConfig::receive`], for buffered bytes. Also returns the header's length; `None` if more are needed.
+    /// Like [`ProxyConfig::receive`], for buffered bytes. Also returns the header's length; `None` if more bytes are
+    /// needed.
     ///
     /// # Errors
     /// [`InvalidHeader`]

@@ -20,9 +20,9 @@ const MAX_PEM_BYTES: usize = 32 * 1024;
 /// The non-secret details of a hub's certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateSummary {
-    /// Its DNS names.
+    /// The certificate's DNS names.
     pub names: Vec<String>,
-    /// The end of its validity.
+    /// The certificate's expiry time.
     pub not_after: Timestamp,
 }
 
@@ -86,7 +86,7 @@ impl HubIdentity {
         })
     }
 
-    /// Checks that it is valid now, and would be presented for at least one host of the hub.
+    /// Checks that the certificate is valid now, and would be presented for at least one host of the hub.
     pub(crate) fn check(
         &self,
         hub: &HubConfiguration,

@@ -42,7 +42,7 @@ fn cause(error: &PemError) -> String {
 pub(super) struct Identity {
     pub(super) key: Arc<CertifiedKey>,
     pub(super) facts: CertificateFacts,
-    /// The DNS names among its subject alternative names, in lower case.
+    /// The DNS names among the certificate's subject alternative names, in lower case.
     pub(super) dns_names: Vec<String>,
     /// Whether the certificate has any subject alternative name.
     has_names: bool,

@@ -122,7 +122,7 @@ impl ServerTls {
         })
     }
 
-    /// The subject and the end of validity of each of the node's own certificates.
+    /// Returns the subject and expiry time of each of the node's own certificates.
     pub fn ends(&self) -> Vec<(String, Timestamp)> {
         let presented = self.current.node.load();
         let facts = presented.identities.iter().map(|entry| &entry.facts);

@@ -37,7 +37,7 @@ pub enum Packet {
     },
 }
 
-/// The limits that a broker advertises in a CONNACK of MQTT 5.
+/// The limits that a broker advertises in an MQTT 5 CONNACK.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BrokerLimits {

@@ -13,7 +13,7 @@ const IDS: u64 = 65_535;
 /// acknowledged too, which keeps ids unique.
 #[derive(Debug, Default)]
 pub(super) struct Inflight {
-    /// Number of the packet at the front.
+    /// The sequence number of the packet at the front of `queue`.
     first: u64,
     queue: VecDeque<Slot>,
 }

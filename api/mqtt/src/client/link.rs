@@ -16,10 +16,10 @@ use super::error::{ClientError, Ended};
 use super::inflight::{AckEffect, Inflight};
 use super::options::{ConnectOptions, QoS};
 
-/// Outgoing bytes above which publishers wait for the writer.
+/// The size of the write buffer, in bytes, at which publishers wait for the writer.
 const HIGH_WATER: usize = 1 << 20;
 
-/// Largest window; ids must stay unique even if acknowledgements come out of order.
+/// Maximum number of unacknowledged publishes. Packet ids must stay unique even if acknowledgements come out of order.
 const MAX_WINDOW: usize = 60_000;
 
 /// The state that the handles of a connection share with its two tasks.

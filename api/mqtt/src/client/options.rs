@@ -47,13 +47,13 @@ pub struct ConnectOptions {
     /// Seconds after which a PINGREQ is sent if nothing else was; 0 turns it off.
     pub keep_alive: u16,
     pub will: Option<Will>,
-    /// QoS 1 messages that may wait for their acknowledgement, 1 to 60,000.
+    /// Maximum number of unacknowledged QoS 1 messages, from 1 to 60,000.
     pub window: usize,
-    /// Messages from the broker that may wait to be read.
+    /// Maximum number of received messages that are queued until the caller reads them.
     pub message_queue: usize,
     /// Largest packet that is accepted from the broker, in bytes.
     pub max_packet: usize,
-    /// Time for TCP, TLS and CONNACK together.
+    /// The total timeout for connecting, the TLS handshake and receiving CONNACK.
     pub timeout: Duration,
 }
 

@@ -16,7 +16,7 @@ use super::error::Ended;
 use super::link::{Link, WriterStep};
 use super::options::ConnectOptions;
 
-/// Free space of the read buffer, in bytes.
+/// The number of bytes to reserve in the buffer before each read.
 const READ_SIZE: usize = 4096;
 
 pub(super) fn spawn<S>(

@@ -60,7 +60,7 @@ impl<'a> InboundTopic<'a> {
     }
 }
 
-/// Handles a PUBLISH of the client. The framework acknowledges it when this resolves, in the order of arrival.
+/// Handles a PUBLISH from the client. ntex-mqtt acknowledges it when this resolves, in the order of arrival.
 pub(crate) async fn publish(
     session: &v3::Session<Rc<Connection>>,
     packet: v3::Publish,
@@ -86,8 +86,8 @@ pub(crate) async fn publish(
     }
 }
 
-/// Sends a delivery of the hub as a PUBLISH. Resolves when the packet is in the socket's buffer; waits while the client
-/// does not read.
+/// Sends a delivery from the hub as a PUBLISH. Resolves when the packet is in the socket's buffer; waits while the
+/// client does not read.
 pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
     connection.touch();
     match delivery {
@@ -98,8 +98,8 @@ pub(crate) async fn deliver(connection: &Rc<Connection>, delivery: Delivery) {
     }
 }
 
-/// Returns the channels whose topics `filter` matches, each once; none for a filter that `identity` may not subscribe
-/// to.
+/// Returns the distinct channels whose topics `filter` matches. The result is empty if `identity` may not subscribe to
+/// the filter.
 /// [`Channel::DeviceBound`] stands for messages of either quality of service.
 pub(crate) fn channels(filter: &str, identity: &Identity) -> Vec<Channel> {
     let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! Intercepts a session's packets in the order of their arrival, before the framework handles them.
+//! Intercepts a session's packets in the order of their arrival, before the framework (ntex-mqtt) handles them.
 //!
 //! Small telemetry messages are handled here, because the framework's inner layers cost more than the handler. The
 //! framework still limits the number of such messages and orders their acknowledgements.

@@ -1,6 +1,6 @@
 //! SUBSCRIBE packets that later requests must not overtake.
 //!
-//! Small clients subscribe and ask for their twin without waiting for SUBACK. The framework queues each SUBSCRIBE behind
+//! Small clients subscribe and ask for their twin without waiting for SUBACK. ntex-mqtt queues each SUBSCRIBE behind
 //! the one before, and handles a PUBLISH at once. The response, or a change of the twin, would then find no subscription.
 
 use std::cell::Cell;
@@ -23,7 +23,7 @@ impl PendingSubscribes {
         Pending(self)
     }
 
-    /// Waits until none is pending.
+    /// Waits until no SUBSCRIBE is pending.
     pub(super) async fn wait(&self) {
         if self.count.get() > 0 {
             // Boxed, so that it does not enlarge the futures of other packet handlers.

@@ -14,7 +14,7 @@ use crate::config::MqttConfig;
 use crate::metrics::Metrics;
 use crate::transport::Transport;
 
-/// A session without packets for this long, or up to twice as long, frees its buffers.
+/// The interval between idle checks. A session that has had no packets for a full interval frees its buffers.
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The operations that a worker performs on a connection of any dialect.
@@ -22,7 +22,7 @@ pub(crate) trait Served {
     /// Closes the connection for a node shutdown.
     fn stop(&self);
 
-    /// Frees its write pages if it has been idle since the last call.
+    /// Frees the connection's write buffers if it has been idle since the last call.
     fn release_if_idle(&self);
 }
 

@@ -23,7 +23,7 @@ const HEADER_BYTES: usize = 65_535 + 16;
 /// Long payloads are read in chunks of at least this size.
 const CHUNK_BYTES: u32 = 4096;
 
-/// The framework's codec of one version.
+/// The ntex-mqtt codec for the connection's MQTT version.
 #[derive(Debug)]
 pub(super) enum Wire {
     V3(v3::Codec),
@@ -74,7 +74,7 @@ pub(super) struct Connect {
 /// A PUBLISH packet.
 #[derive(Debug)]
 pub(super) struct Inbound {
-    /// The payload is omitted if it is too large.
+    /// The message. Its payload is omitted if it is too large.
     pub(super) publish: Publish,
     pub(super) payload_bytes: usize,
     pub(super) packet_id: Option<NonZeroU16>,
@@ -116,7 +116,7 @@ impl Codec {
         self.max_message_bytes.get()
     }
 
-    /// Sets the hub's limit on messages, and the client's on packets.
+    /// Sets the hub's size limit for incoming messages and the client's size limit for outgoing packets.
     pub(super) fn set_max_message_bytes(&self, inbound: usize, outbound: Option<NonZeroU32>) {
         self.max_message_bytes.set(inbound);
         if let (Wire::V5(codec), Some(bytes)) = (&self.wire, outbound) {

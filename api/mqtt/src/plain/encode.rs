@@ -15,7 +15,7 @@ use roost_model::{ErrorCode, Timestamp};
 use super::decode::{Codec, Wire};
 use super::ending::{Ending, disconnect_code};
 
-/// Topic aliases that a client may set.
+/// Maximum number of topic aliases that a client may set.
 pub(super) const MAX_TOPIC_ALIASES: u16 = 16;
 
 /// The fields of a successful CONNACK.
@@ -26,7 +26,7 @@ pub(super) struct Accepted<'a> {
 }
 
 impl Codec {
-    /// Writes the packet of the client's version.
+    /// Writes the packet built by `v3` or `v5`, depending on the client's MQTT version.
     fn send(&self, io: &IoRef, v3: impl FnOnce() -> v3::Packet, v5: impl FnOnce() -> v5::Packet) {
         let written = match &self.wire {
             Wire::V3(codec) => io.encode(v3().into(), codec),

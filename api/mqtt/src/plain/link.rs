@@ -27,9 +27,9 @@ use crate::connection::{Served, Worker, release_write_pages};
 
 /// Maximum number of publishes, of any QoS, that wait to be stored.
 const MAX_PENDING: usize = 2048;
-/// Their total size at which reading pauses.
+/// The total size of pending publishes, in bytes, at which reading pauses.
 const MAX_PENDING_BYTES: usize = 1 << 20;
-/// Messages that are written before the socket is read again.
+/// Maximum number of messages that are written before the socket is read again.
 const WRITE_BATCH: usize = 64;
 
 /// How long writes may stay blocked before the client is disconnected.
@@ -47,7 +47,7 @@ pub(super) struct Link {
     last_received: Instant,
     /// The client's publishes that are not yet acknowledged, in order.
     pending: VecDeque<Pending>,
-    /// How many of them have a packet id.
+    /// The number of entries in `pending` that have a packet id.
     unacknowledged: usize,
     pending_bytes: usize,
     aliases: BTreeMap<NonZeroU16, String>,
@@ -252,8 +252,8 @@ impl Link {
         }
     }
 
-    /// Subscribes with a single read barrier and a single write of the session. `packets` has the id and the number of
-    /// filters of each SUBSCRIBE.
+    /// Applies a batch of SUBSCRIBE packets, reading the partitions' end offsets and saving the session only once.
+    /// `packets` has the id and the number of filters of each SUBSCRIBE.
     async fn on_subscribe(
         &mut self,
         packets: Vec<(NonZeroU16, usize)>,

@@ -11,7 +11,7 @@ pub(super) enum Request<'a> {
     Poll(&'a str),
 }
 
-/// Returns the request of a topic, and its `$rid`.
+/// Parses a topic into a request and its request id (`$rid`).
 pub(super) fn parse(topic: &str) -> Option<(Request<'_>, &str)> {
     let (path, query) = topic.strip_prefix("$dps/registrations/")?.split_once('?')?;
     let value = |name: &str| {
@@ -32,7 +32,8 @@ pub(super) fn is_response_filter(filter: &str) -> bool {
         || matches!(filter, "$dps/registrations/#" | "$dps/#")
 }
 
-/// Returns the topic of a response. The SDK for Python splits it at `$`, and that for Node expects this order.
+/// Returns the topic of a response. The Python SDK splits it at `$`, and the Node.js SDK expects the parameters in this
+/// order.
 pub(super) fn response(status: u16, request_id: &str) -> String {
     let topic = format!("$dps/registrations/res/{status}/?$rid={request_id}");
     match status {

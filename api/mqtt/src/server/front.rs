@@ -1,4 +1,4 @@
-//! The per-transport services between an accepted socket and MQTT.
+//! One service per transport (a *front*), which prepares an accepted socket and passes it to the MQTT service.
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};

@@ -1,7 +1,7 @@
 //! Ends a connection at the header of a packet that is too long for its kind.
 //!
-//! The framework has one limit for all packets, which must fit the longest PUBLISH. It decodes the others in one go, on
-//! the thread that serves all devices, and a SUBSCRIBE of that length can have a million filters.
+//! ntex-mqtt has one size limit for all packets, which must allow the longest PUBLISH. It decodes other packets in one
+//! go, on the thread that serves all devices, and a SUBSCRIBE of that length can have a million filters.
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
@@ -14,7 +14,7 @@ use crate::error::PacketTooLong;
 /// Maximum size in bytes of packets other than CONNECT and PUBLISH. Specific to Roost; it fits the longest legal
 /// filter.
 const MAX_CONTROL_PACKET: u32 = 128 << 10;
-/// The same for the plain dialect, whose clients send thousands of filters in one packet.
+/// Like [`MAX_CONTROL_PACKET`], for the plain dialect, whose clients send thousands of filters in one packet.
 const MAX_PLAIN_CONTROL_PACKET: u32 = 1 << 20;
 const CONNECT: u8 = 1;
 const PUBLISH: u8 = 3;
@@ -78,7 +78,7 @@ impl LengthGuard {
                         };
                         return Err(io::Error::new(ErrorKind::InvalidData, reason));
                     }
-                    // The framework refuses a fifth byte.
+                    // The length has at most four bytes; ntex-mqtt rejects a fifth.
                     if byte & 0x80 != 0 && shift < 21 {
                         (
                             Next::Length {

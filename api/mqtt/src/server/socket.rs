@@ -119,7 +119,7 @@ impl Socket {
                 Err(error) => return Err(error),
             }
         }
-        // The next connection reuses the page while it is still in the processor's cache.
+        // Release the page, so that the next connection can reuse it while it is still in the processor's cache.
         *pages = BytePages::new(pages.page_size());
         Ok(total)
     }

@@ -119,7 +119,7 @@ impl WorkerThread {
             let served = front.service.call_static(io);
             spawn_detached(async move {
                 let Ok(()) = served.await;
-                // The framework closes the socket in a task of its own.
+                // ntex closes the socket in a task of its own.
                 closed.await;
                 drop((slot, file));
             });

@@ -1,4 +1,4 @@
-//! Checks each frame of a server with the hub's own bounded decoder before the client library sees it, because the
+//! Checks each frame from a server with the hub's own bounded decoder before the client library sees it, because the
 //! library recurses without a limit.
 
 use std::io;

@@ -24,11 +24,12 @@ const BLOCK_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Container {
-    /// Derived from the file name instead of random, so that every leader writes the same bytes.
+    /// The marker between blocks. It is derived from the file name rather than chosen at random, so that every leader
+    /// writes the same bytes.
     sync_marker: [u8; 16],
     deflates: bool,
     has_header: bool,
-    /// The open block, and the number of its records.
+    /// The encoded records of the current block. `count` is their number.
     records: Vec<u8>,
     count: usize,
 }

@@ -1,4 +1,4 @@
-//! A blocking client of a bucket, for the archive of a continuous backup.
+//! A blocking bucket client, which continuous backups use for their archive.
 
 use std::io::{self, Write};
 use std::ops::Range;

@@ -18,12 +18,12 @@ use super::object::failure;
 use super::store::OpenStore;
 use crate::failure::transient;
 
-/// Timeout for one request with its retries. A part has 8 MiB.
+/// Timeout for one request including retries. It must allow for uploading a part of 8 MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Bucket {
     pub(super) store: OpenStore,
-    /// Empty, or ending with a slash.
+    /// The folder path that precedes every key. It is either empty or ends with a slash.
     pub(super) prefix: String,
     /// Used to redact secrets from errors.
     pub(super) endpoint: Endpoint,

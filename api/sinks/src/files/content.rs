@@ -12,7 +12,7 @@ use crate::forms::{JsonRecord, write_json};
 const NAME_DIGEST_BYTES: usize = 8;
 
 pub(super) struct Encoder {
-    /// None for JSON lines.
+    /// The Avro encoder, or `None` if the file is written as JSON lines.
     avro: Option<Container>,
     digest: Context,
     bytes: u64,
@@ -87,7 +87,7 @@ impl Content {
 /// Removes any digest from a file name, then inserts that of `content`, if given, before the extension.
 pub(super) fn name_with_digest(name: &str, content: Option<&Content>) -> String {
     let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
-    // Without a digest a stem ends with a dash and an event's number.
+    // A stem without a digest ends with a dash and a sequence number, so a dash rules out a digest.
     let is_digest = |end: &str| end.len() == 2 * NAME_DIGEST_BYTES && !end.contains('-');
     let plain = stem.rsplit_once('_').filter(|(_, end)| is_digest(end));
     let mut stem = plain.map_or(stem, |(plain, _)| plain).to_owned();

@@ -133,7 +133,8 @@ fn push_and_create(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
     }
 }
 
-/// Claims `folder` for a confined hub unless another hub owns it. This is needed because owners choose their hub names.
+/// Marks `folder` as owned by a confined (restricted) hub, unless another hub owns it. Folders are named after hubs,
+/// and owners choose their hub names, so the name alone does not prove ownership.
 fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
     let Some(identity) = confinement
         .identity

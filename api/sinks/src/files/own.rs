@@ -18,7 +18,7 @@ use crate::failure::transient;
 pub(super) struct HubFile {
     hub: HubClient,
     name: FileName,
-    /// `None` ends the file.
+    /// Sends content to the upload task. Sending `None` marks the end of the file.
     chunks: mpsc::Sender<Option<Bytes>>,
     upload_task: AbortOnDropHandle<Result<(), FileError>>,
 }

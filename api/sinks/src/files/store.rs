@@ -1,4 +1,4 @@
-//! The store of an endpoint that writes files.
+//! Parses and opens the storage location of an endpoint that writes files.
 //!
 //! Endpoints must have explicit credentials, because the library would otherwise use those of the host machine.
 
@@ -26,7 +26,7 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// A store, and the folder in it.
 pub(super) struct Location {
     pub(super) store: Store,
-    /// Empty, or ending with a slash.
+    /// The folder path that precedes every key. It is either empty or ends with a slash.
     pub(super) prefix: String,
 }
 
@@ -225,7 +225,8 @@ fn google_builder(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), I
     Ok((service, Builder::Google(Box::new(builder))))
 }
 
-/// Source: Azure Storage documentation, "Configure Azure Storage connection strings".
+/// Configures Azure Blob Storage from a connection string. Source: Azure Storage documentation, "Configure Azure
+/// Storage connection strings".
 fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), InvalidSetting> {
     let part = |name| {
         parts

@@ -34,13 +34,14 @@ struct Fields<'m> {
 }
 
 /// Encodes a message as a point, tagged with its sender, topic and enrichments. The nanoseconds of its time come from
-/// the sequence number, so that a duplicate replaces the point and no two events share one.
+/// the sequence number, so that a duplicate replaces the point and no two events share a point.
 pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, PointError> {
     let text = message.text_lossy().ok_or(PointError::NotJson)?;
     let text = replace_lone_surrogates(&text);
     let body = match serde_json::from_str::<Json>(&text) {
         Ok(body) => body,
-        // The body is plain text, such as `ON`. It cannot go into `value`, since a field has one type.
+        // The body is plain text, such as `ON`. It cannot go into `value`, because InfluxDB allows only one type per
+        // field.
         Err(_) if message.is_plain() && !text.is_empty() => {
             json!({"value_text": message.text().ok_or(PointError::NotJson)?})
         }
@@ -101,7 +102,8 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
 }
 
 impl Fields<'_> {
-    /// Flattens `value` into fields. All numbers are floats: a field has one type, and devices write 20 for 20.0.
+    /// Flattens `value` into fields. All numbers are written as floats: InfluxDB allows only one type per field, and
+    /// devices write 20 for 20.0.
     /// `quoted` is the same value with its long integers as strings, which are written beside their floats.
     fn write(&mut self, value: &Json, quoted: &Json) -> Result<(), PointError> {
         match value {

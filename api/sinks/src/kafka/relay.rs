@@ -66,7 +66,7 @@ impl Relay {
             failure: watch::Sender::new(None),
         });
         let failure = shared.failure.subscribe();
-        // After an error the client fails, and the route worker connects again.
+        // An accept error stops the relay. The Kafka client then fails, and the route worker connects again.
         let serve = async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {

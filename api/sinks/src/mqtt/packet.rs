@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 const READ_BYTES: usize = 8 << 10;
 const MAX_INCOMING_BYTES: usize = 64 << 10;
 
-/// A reason code of version 5, or a return code of a CONNACK of 3.1.1.
+/// An MQTT 5 reason code, or an MQTT 3.1.1 CONNACK return code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Reason(pub(super) u8);
 

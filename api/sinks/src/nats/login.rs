@@ -31,7 +31,7 @@ impl Login {
         }
     }
 
-    /// A `.creds` file has the JWT and then the key's seed, each between two lines of dashes.
+    /// Parses a `.creds` file, which contains the JWT and then the key's seed, each between two lines of dashes.
     fn from_file(text: &str) -> Option<Self> {
         let lines: Vec<_> = text.lines().map(str::trim).collect();
         let mut blocks = lines.windows(3).filter_map(|lines| {

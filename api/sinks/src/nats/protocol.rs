@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-/// JetStream's error codes for a message, and for headers, above the stream's limit.
+/// JetStream's error codes for a message or headers that exceed the stream's size limit.
 const MESSAGE_TOO_LARGE: u64 = 10054;
 const HEADERS_TOO_LARGE: u64 = 10097;
 
@@ -16,7 +16,8 @@ pub(super) struct ServerInfo {
     pub(super) tls_required: bool,
 }
 
-/// A stream's response to a publish. An error has `stream` and `seq` too, so it is tried first.
+/// A stream's response to a publish. An error response also has `stream` and `seq`, so `Failed` must be the first
+/// variant.
 #[derive(Deserialize)]
 #[serde(untagged)]
 pub(super) enum PublishResponse {
@@ -44,7 +45,8 @@ impl StreamError {
         matches!(self.err_code, MESSAGE_TOO_LARGE | HEADERS_TOO_LARGE)
     }
 
-    /// Includes 503, which a full stream returns if it discards new messages.
+    /// Returns whether the server is throttling. This includes 503, which a full stream returns if it discards new
+    /// messages.
     pub(super) fn is_throttled(&self) -> bool {
         matches!(self.code, 429 | 503)
     }

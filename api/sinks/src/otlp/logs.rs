@@ -1,4 +1,4 @@
-//! Operations as an `ExportLogsServiceRequest` in JSON.
+//! Encodes operations as an `ExportLogsServiceRequest` in JSON.
 //!
 //! Source: OpenTelemetry Protocol Specification, "JSON Protobuf Encoding": field names are in lower camel case,
 //! enumerations are numbers, and 64-bit integers are strings.

@@ -45,7 +45,7 @@ impl Settings {
 }
 
 /// Applies a URL parameter. TLS always verifies the server's certificate and name. `connect_timeout` is ignored,
-/// because the route worker has its own.
+/// because the route worker has its own timeout.
 fn apply(config: &mut Config, name: &str, value: &str) -> Result<(), InvalidSetting> {
     match (name, value) {
         ("sslmode", "disable") => config.ssl_mode(SslMode::Disable),

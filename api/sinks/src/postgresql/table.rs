@@ -45,7 +45,7 @@ pub(super) struct Table {
 /// The column in which bodies are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BodyFormat {
-    /// Into `body` if `jsonb` can hold them, else into `body_bytes`.
+    /// Stores a body in `body` if `jsonb` can hold it, and otherwise in `body_bytes`.
     AsJson,
     AsBytes,
 }

@@ -22,7 +22,7 @@ impl TrustedCertificates {
     /// Creates a verifier that trusts `certificates`.
     ///
     /// # Errors
-    /// None of them can be parsed.
+    /// Fails if none of the certificates can be parsed.
     pub fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, VerifierBuilderError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());

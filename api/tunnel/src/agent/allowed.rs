@@ -10,7 +10,7 @@ use roost_model::limits::MAX_STREAM_NAME_CHARS;
 pub struct Allowed {
     /// The name that services request. Defaults to the entry's text.
     pub name: String,
-    /// `host:port`.
+    /// The target's address, as `host:port`.
     pub address: String,
 }
 

@@ -1,4 +1,4 @@
-//! The MQTT topics of a request for a stream, and of its response.
+//! The MQTT topics for stream requests and responses.
 
 use percent_encoding::percent_decode_str;
 use roost_model::device_stream::MULTIPLEX_PARAMETER;

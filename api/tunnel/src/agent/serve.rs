@@ -23,7 +23,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The status and message with which a connection is refused.
 type Refusal = (Status, String);
 
-/// Serves the stream of `roost tunnel`.
+/// Serves a stream opened by `roost tunnel`, which carries many connections.
 pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str) {
     tracing::info!(stream = id, "tunnel opened");
     let close_state = socket.close_state();
@@ -49,7 +49,8 @@ pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str
     let _ = timeout(DRAIN_TIMEOUT, connections.join_all()).await;
 }
 
-/// Serves the stream of an Azure SDK: its name selects the target, and an unknown name selects the first one.
+/// Serves a stream opened by an Azure SDK, which carries one connection. The stream's name selects the target; an
+/// unknown name selects the first allowed target.
 pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, name: &str) {
     let named = allowed.iter().find(|target| target.name == name);
     let Some(target) = named.or(allowed.first()) else {

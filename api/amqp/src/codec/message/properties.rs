@@ -30,7 +30,7 @@ composite! {
         absolute_expiry_time: Option<Timestamp> => optional,
         /// The creation time.
         creation_time: Option<Timestamp> => optional,
-        /// The group it belongs to.
+        /// The group that the message belongs to.
         group_id: Option<String> => optional,
         /// The sequence number within the group.
         group_sequence: Option<SequenceNo> => optional,

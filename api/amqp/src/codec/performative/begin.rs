@@ -12,7 +12,7 @@ composite! {
         next_outgoing_id: SequenceNo => required,
         /// The number of transfer frames that this side can currently receive.
         incoming_window: u32 => required,
-        /// Transfer frames that this side may have to send.
+        /// The maximum number of transfer frames that this side can currently send.
         outgoing_window: u32 => required,
         /// Highest handle that this side accepts.
         handle_max: u32 => default(u32::MAX),

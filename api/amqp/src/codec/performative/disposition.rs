@@ -11,11 +11,11 @@ composite! {
         role: Role => required,
         /// The first delivery.
         first: SequenceNo => required,
-        /// The last delivery; null for the first alone.
+        /// The last delivery in the range, or null if the range contains only `first`.
         last: Option<SequenceNo> => optional,
         /// Whether this side has settled the deliveries.
         settled: bool => default(false),
-        /// Their state; null for none.
+        /// The state of the deliveries, if any.
         state: Option<DeliveryState> => optional,
         /// Whether the peer may delay its response.
         batchable: bool => default(false),

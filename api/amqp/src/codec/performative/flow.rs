@@ -1,18 +1,18 @@
-//! Windows of a session and credit of a link [2.7.4].
+//! The `flow` performative, which updates session windows and link credit [2.7.4].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, SequenceNo};
 
 composite! {
-    /// State of a session and, with a handle, of a link.
+    /// The flow control state of a session, and of one link if `handle` is set.
     pub struct Flow = FLOW {
-        /// Transfer frame that this side expects next; null before it has seen the peer's begin.
+        /// The id of the transfer frame that this side expects next; null before it has seen the peer's begin.
         next_incoming_id: Option<SequenceNo> => optional,
         /// The number of transfer frames that this side accepts, counted from `next_incoming_id`.
         incoming_window: u32 => required,
-        /// Transfer frame that this side sends next.
+        /// The id of the transfer frame that this side sends next.
         next_outgoing_id: SequenceNo => required,
-        /// Transfer frames that this side may have to send.
+        /// The maximum number of transfer frames that this side can currently send.
         outgoing_window: u32 => required,
         /// This side's handle for the link, or null for a session-only flow.
         handle: Option<u32> => optional,
@@ -20,7 +20,7 @@ composite! {
         delivery_count: Option<SequenceNo> => optional,
         /// The number of deliveries that the receiver accepts, counted from `delivery_count`.
         link_credit: Option<u32> => optional,
-        /// Deliveries that wait at the sender.
+        /// The number of deliveries that are waiting for credit at the sender.
         available: Option<u32> => optional,
         /// Whether the sender must use or return all credit immediately.
         drain: bool => default(false),

@@ -24,7 +24,7 @@ composite! {
         offered_capabilities: Symbols => default(Symbols::default()),
         /// The extensions that this side may use if the peer supports them.
         desired_capabilities: Symbols => default(Symbols::default()),
-        /// Product, version, platform.
+        /// Connection properties, such as the product, version and platform.
         properties: Option<Map> => optional,
     }
 }

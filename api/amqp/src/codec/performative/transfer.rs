@@ -1,4 +1,4 @@
-//! A delivery or a part of one [2.7.5].
+//! The `transfer` performative [2.7.5].
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ composite! {
         delivery_id: Option<SequenceNo> => optional,
         /// The delivery's tag on the link. May be null in continuation frames.
         delivery_tag: Option<Bytes> => optional,
-        /// Zero for an ordinary message.
+        /// The message format code, which is zero for an ordinary message.
         message_format: Option<u32> => optional,
         /// Whether the sender has settled the delivery. Null keeps the previous frame's value, initially false.
         settled: Option<bool> => optional,

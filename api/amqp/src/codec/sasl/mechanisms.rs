@@ -4,7 +4,7 @@ use crate::codec::Symbols;
 use crate::codec::composite::composite;
 
 composite! {
-    /// The mechanisms, as an array even when there is one.
+    /// The `sasl-mechanisms` frame. The list is encoded as an array even if it has a single entry.
     pub struct SaslMechanisms = SASL_MECHANISMS {
         /// At least one name. A server that requires no authentication offers `ANONYMOUS`.
         sasl_server_mechanisms: Symbols => required_some,

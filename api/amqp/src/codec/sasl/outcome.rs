@@ -6,7 +6,7 @@ use crate::codec::composite::composite;
 use crate::codec::{Decode, DecodeError, Encode, Reader};
 
 composite! {
-    /// The last frame of the layer.
+    /// The `sasl-outcome` frame, which ends the SASL exchange.
     pub struct SaslOutcome = SASL_OUTCOME {
         /// The result code.
         code: SaslCode => required,

@@ -7,7 +7,7 @@ composite! {
     /// The source terminus of a link.
     #[derive(Default)]
     pub struct Source = SOURCE {
-        /// The node.
+        /// The address of the node.
         address: Option<Value> => optional,
         /// The state that is stored durably: 0 for none, 1 for configuration, 2 for unsettled deliveries too.
         durable: u32 => default(0),
@@ -21,13 +21,13 @@ composite! {
         dynamic_node_properties: Option<Map> => optional,
         /// `move` or `copy`.
         distribution_mode: Option<Symbol> => optional,
-        /// Names and described filters.
+        /// The message filters, by name.
         filter: Option<Map> => optional,
         /// The outcome of deliveries that are settled without one, as a described value.
         default_outcome: Option<Value> => optional,
         /// The supported outcomes.
         outcomes: Symbols => default(Symbols::default()),
-        /// Extensions.
+        /// The extensions that this terminus supports or requests.
         capabilities: Symbols => default(Symbols::default()),
     }
 }

@@ -7,7 +7,7 @@ composite! {
     /// A node to which messages go.
     #[derive(Default)]
     pub struct Target = TARGET {
-        /// The node.
+        /// The address of the node.
         address: Option<Value> => optional,
         /// The state that is stored durably: 0 for none, 1 for configuration, 2 for unsettled deliveries too.
         durable: u32 => default(0),
@@ -19,7 +19,7 @@ composite! {
         dynamic: bool => default(false),
         /// Properties of a dynamically created node.
         dynamic_node_properties: Option<Map> => optional,
-        /// Extensions.
+        /// The extensions that this terminus supports or requests.
         capabilities: Symbols => default(Symbols::default()),
     }
 }

@@ -55,7 +55,7 @@ fn wide(value: &Value, out: &mut BytesMut) {
     element(value, out);
 }
 
-/// Returns the constructor with which each value of the type can be written.
+/// Returns the widest constructor for the type of `value`, which can represent every value of that type.
 fn wide_code(value: &Value) -> u8 {
     match value {
         Value::Null => code::NULL,

@@ -12,7 +12,8 @@ use crate::message;
 const MAX_LOCKED_MESSAGES: usize = 48;
 
 impl Connection {
-    /// Sends a cloud-to-device message. If the device has no link for it, it stays queued and its lock expires.
+    /// Sends a cloud-to-device message. If the device has no receiving link, the message stays queued and its lock
+    /// expires.
     pub(super) fn send_devicebound(&mut self, identity: &Identity, received: &ReceivedMessage) {
         let Some(device) = self.devices.get_mut(identity) else {
             return;
@@ -24,7 +25,8 @@ impl Connection {
             return;
         }
         if let Some(link) = self.links.get_mut(&link) {
-            // Drop an earlier copy whose lock expired while it waited for credit: the device could not complete it.
+            // Drop an earlier delivery of this message whose lock expired while it waited for credit: the device could
+            // not complete it.
             link.outbox.retain(|(waiting, _)| {
                 let lock = device.messages.get(&waiting.token);
                 let expired = lock.is_some_and(|lock| lock.sequence() == received.lock.sequence());

@@ -26,7 +26,7 @@ impl Connection {
         let id = *Uuid::new_v4().as_bytes();
         let message = Message {
             properties: Some(Properties {
-                // C, C# and Java look for a uuid.
+                // The C, C# and Java SDKs require the correlation id to be a UUID.
                 correlation_id: Some(MessageId::Uuid(id)),
                 ..Properties::default()
             }),

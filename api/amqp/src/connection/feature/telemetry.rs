@@ -1,4 +1,4 @@
-//! Telemetry of devices, single or in batches.
+//! Receives device telemetry, as single messages or batches.
 
 use futures::future::try_join_all;
 use roost_edge::{Receipt, Refusal, Session};

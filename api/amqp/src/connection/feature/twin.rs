@@ -1,4 +1,4 @@
-//! Twins over a pair of links.
+//! Twin requests, responses and notifications, which use one link in each direction.
 //!
 //! Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp_twin_client.ts`.
 

@@ -38,7 +38,7 @@ impl Accept {
 }
 
 impl Engine {
-    /// Attaches a link of [`Event::Attaching`](super::super::Event::Attaching). A client that sends
+    /// Accepts a link requested by [`Event::Attaching`](super::super::Event::Attaching). A client that sends
     /// still needs [credit](Engine::grant).
     ///
     /// # Errors
@@ -83,7 +83,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Refuses a link of [`Event::Attaching`](super::super::Event::Attaching): attaches it without
+    /// Refuses a link requested by [`Event::Attaching`](super::super::Event::Attaching): attaches it without
     /// source and target and detaches it [2.6.3].
     ///
     /// # Errors

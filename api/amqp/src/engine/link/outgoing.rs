@@ -15,7 +15,7 @@ pub struct Outgoing {
     pub tag: Option<[u8; 16]>,
     /// An opaque value that is returned with each disposition.
     pub token: u64,
-    /// Zero for an ordinary message.
+    /// The message format code, which is zero for an ordinary message.
     pub message_format: u32,
     /// Whether to send the delivery settled. Applies only in the `mixed` settle mode.
     pub settled: bool,
@@ -51,7 +51,7 @@ pub(in crate::engine) struct Waiting {
     pub(in crate::engine) token: u64,
     message_format: u32,
     pub(in crate::engine) settled: bool,
-    /// Whether its outcome is awaited.
+    /// Whether the engine waits for the client's outcome.
     pub(in crate::engine) tracked: bool,
     head: Bytes,
     payload: Bytes,
@@ -73,7 +73,7 @@ impl Waiting {
         }
     }
 
-    /// Returns whether no frame of it has been written.
+    /// Returns `true` if no frame of this delivery has been written yet.
     pub(in crate::engine) fn is_new(&self) -> bool {
         self.frames == 0
     }

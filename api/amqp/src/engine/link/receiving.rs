@@ -8,7 +8,7 @@ use crate::codec::performative::{Flow, Transfer};
 /// The client's credit and its partial delivery, if any.
 #[derive(Debug)]
 pub(in crate::engine) struct Receiving {
-    /// Deliveries of the client so far.
+    /// The client's delivery count, which advances with each credit that it uses.
     delivery_count: SequenceNo,
     credit: u32,
     draining: bool,
@@ -23,7 +23,7 @@ pub(in crate::engine) struct Partial {
     pub(in crate::engine) tag: Bytes,
     pub(in crate::engine) message_format: u32,
     pub(in crate::engine) settled: bool,
-    /// Copied, because a slice would keep the whole read buffer alive.
+    /// The bytes received so far. They are copied, because a slice would keep the whole read buffer alive.
     pub(in crate::engine) payload: BytesMut,
 }
 

@@ -11,7 +11,7 @@ use crate::limits;
 /// it, so honouring it would stop their readers permanently at the first larger event.
 const UNENFORCED_MESSAGE_SIZE: u64 = 1 << 20;
 
-/// Credit that the client has given, and deliveries that wait for its window.
+/// Credit that the client has given, and deliveries that are waiting for the session window to open.
 #[derive(Debug)]
 pub(in crate::engine) struct Sending {
     delivery_count: SequenceNo,
@@ -136,7 +136,7 @@ impl Sending {
     /// Applies the client's link credit [2.6.7]. Returns `true` if the host must be notified of a drain request.
     pub(in crate::engine) fn update(&mut self, flow: &Flow) -> bool {
         if let Some(credit) = flow.link_credit {
-            // Without a count the client has not seen our attach, in which the count was zero.
+            // A missing count means that the client has not seen our attach yet. The count in that attach was zero.
             let peer_count = flow.delivery_count.unwrap_or_default();
             let in_flight = self.delivery_count.ahead_of(peer_count);
             self.credit = credit.saturating_sub(in_flight);

@@ -1,4 +1,4 @@
-//! Attach [2.7.3].
+//! Handles the client's `attach` frame [2.7.3].
 
 use super::super::event::{Attaching, Event};
 use super::super::fault::{Fault, Handled};

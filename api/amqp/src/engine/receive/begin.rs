@@ -1,4 +1,4 @@
-//! Begin [2.7.2].
+//! Handles the client's `begin` frame [2.7.2].
 
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};

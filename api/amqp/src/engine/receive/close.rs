@@ -1,4 +1,4 @@
-//! Close [2.7.9].
+//! Handles the client's `close` frame [2.7.9].
 
 use super::super::event::Side;
 use super::super::fault::Handled;

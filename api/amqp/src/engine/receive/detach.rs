@@ -1,4 +1,4 @@
-//! Detach [2.7.7], and server-initiated detaches.
+//! Handles the client's `detach` frame [2.7.7], and server-initiated detaches.
 
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};
@@ -56,7 +56,8 @@ impl Engine {
         });
     }
 
-    /// Writes our detach, after an attach if there was none, and waits for the client's.
+    /// Writes our `detach` frame, preceded by our `attach` if that was not sent yet. The link remains until the client
+    /// detaches it too.
     pub(in crate::engine) fn detach_link(
         &mut self,
         channel: u16,

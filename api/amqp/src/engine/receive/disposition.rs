@@ -1,4 +1,4 @@
-//! Disposition [2.7.6].
+//! Handles the client's `disposition` frame [2.7.6].
 //!
 //! Deliveries are removed from their table as they are handled, so repeating a range causes no further work.
 

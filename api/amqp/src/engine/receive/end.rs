@@ -1,4 +1,4 @@
-//! End [2.7.8], and server-initiated session ends.
+//! Handles the client's `end` frame [2.7.8], and server-initiated session ends.
 
 use super::super::event::Event;
 use super::super::link::LinkState;
@@ -36,7 +36,7 @@ impl Engine {
         self.events.push_back(Event::Ended { session, error });
     }
 
-    /// Writes our end and waits for the client's.
+    /// Writes our `end` frame. The session remains until the client ends it too.
     pub(in crate::engine) fn end_session(&mut self, channel: u16, error: Option<AmqpError>) {
         self.output
             .closing_frame(channel, error, |error| End { error });

@@ -1,4 +1,4 @@
-//! Flow [2.7.4].
+//! Handles the client's `flow` frame [2.7.4].
 
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};

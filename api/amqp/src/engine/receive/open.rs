@@ -1,4 +1,4 @@
-//! Open [2.7.1].
+//! Handles the client's `open` frame [2.7.1].
 
 use std::time::Duration;
 

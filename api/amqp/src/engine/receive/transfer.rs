@@ -1,4 +1,4 @@
-//! Transfer [2.7.5].
+//! Handles the client's `transfer` frame [2.7.5].
 
 use bytes::{Bytes, BytesMut};
 

@@ -15,7 +15,7 @@ const FIRST_OUTGOING_ID: SequenceNo = SequenceNo(0);
 pub(in crate::engine) struct Outbound {
     next_outgoing_id: SequenceNo,
     remote_window: u32,
-    /// Clients rely on consecutive ids.
+    /// The id of the next delivery. Clients rely on these ids being consecutive.
     next_delivery_id: SequenceNo,
     /// Deliveries without an outcome, with the host's tokens.
     pub(in crate::engine) undecided: Unsettled<u64>,

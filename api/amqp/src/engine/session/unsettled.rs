@@ -13,7 +13,7 @@ use crate::engine::id::LinkId;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Unsettled<T> {
     deliveries: BTreeMap<SequenceNo, (LinkId, T)>,
-    /// Entries that the last sweep kept.
+    /// The number of entries that the last sweep kept.
     survivors: usize,
 }
 

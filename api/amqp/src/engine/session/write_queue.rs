@@ -1,4 +1,4 @@
-//! The links of a session that wait for its window.
+//! The queue of links that are waiting for the session's flow control window to open.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ impl WriteQueue {
         self.positions.len()
     }
 
-    /// A handle that is queued already keeps its position.
+    /// Appends `handle`. A handle that is already queued keeps its position.
     pub(super) fn push_back(&mut self, handle: u32) {
         let end = self
             .by_position

@@ -1,4 +1,4 @@
-//! Decodes the packets of a broker.
+//! Decodes the packets that a broker sends.
 
 use bytes::{Buf, Bytes, BytesMut};
 

@@ -1,4 +1,4 @@
-//! Encodes the packets of the client.
+//! Encodes the packets that the client sends.
 
 use bytes::{BufMut, BytesMut};
 
@@ -96,7 +96,7 @@ pub(in crate::client) fn puback(out: &mut BytesMut, id: u16) {
     out.put_u16(id);
 }
 
-/// Nothing is written on an error.
+/// Appends the packet to `out`. Writes nothing if it returns an error.
 pub(in crate::client) fn subscribe(
     out: &mut BytesMut,
     id: u16,
@@ -118,7 +118,7 @@ pub(in crate::client) fn subscribe(
     Ok(())
 }
 
-/// Nothing is written on an error.
+/// Appends the packet to `out`. Writes nothing if it returns an error.
 pub(in crate::client) fn unsubscribe(
     out: &mut BytesMut,
     id: u16,

@@ -1,4 +1,4 @@
-//! Inputs of modules. A module may subscribe to them; the hub routes nothing there.
+//! Module input topics. A module may subscribe to them, but the hub never publishes to them.
 
 use roost_model::Channel;
 

@@ -31,7 +31,7 @@ pub(crate) fn properties(bag: &str, retain: bool) -> Bag {
     bag
 }
 
-/// Returns the event of a complete PUBLISH, or `None` if it is not valid telemetry of `identity`.
+/// Converts a fully received PUBLISH to an event. Returns `None` if it is not valid telemetry from `identity`.
 pub(crate) fn parse(
     packet: &v3::codec::Publish,
     payload: &[u8],

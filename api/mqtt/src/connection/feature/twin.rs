@@ -65,7 +65,7 @@ pub(super) fn parse_topic(topic: &str) -> Option<TwinRequest> {
     })
 }
 
-/// Serves a request and sends its response. Reports reach the hub in the order of their arrival.
+/// Serves a request and sends its response. Reported-property patches reach the hub in the order of their arrival.
 pub(super) async fn on_request(
     connection: &Connection,
     packet: v3::Publish,
@@ -104,7 +104,7 @@ async fn get(connection: &Connection, rid: &str) {
     response.send(connection).await;
 }
 
-/// Parses a report, and the text of the `$version` that the device expects.
+/// Parses a reported-property patch, and the `$version` that the device expects.
 async fn parse_report(
     connection: &Connection,
     version: Option<&str>,
@@ -116,7 +116,7 @@ async fn parse_report(
     Ok((connection.session.parse_report(payload).await?, expected))
 }
 
-/// Answers a report.
+/// Sends the response to a reported-property patch.
 async fn respond_to_report(connection: &Connection, rid: &str, reported: Result<u64, Refusal>) {
     let response = match reported {
         Ok(version) => TwinResponse::new(204, rid, Some(version), Vec::new()),

@@ -20,7 +20,7 @@ use crate::plain::ending::{Ending, disconnect_code};
 pub(super) struct Pending {
     packet_id: Option<NonZeroU16>,
     qos: u8,
-    /// The bytes of its topic, payload and properties.
+    /// The total size of the topic, payload and properties, in bytes.
     size: usize,
     outcome: Outcome,
 }

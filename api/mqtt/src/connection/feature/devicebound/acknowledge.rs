@@ -10,7 +10,7 @@ use roost_model::Settlement;
 
 use crate::connection::Connection;
 
-/// Completes the message of a PUBACK.
+/// Completes the cloud-to-device message that a PUBACK acknowledges.
 pub(crate) fn acknowledge(connection: &Connection, packet_id: NonZeroU16) {
     connection.touch();
     // An unknown id is stale: its message was already acknowledged or will be redelivered.

@@ -2,7 +2,7 @@
 //!
 //! `devices/{d}/messages/devicebound/%24.to=…&%24.mid=…&iothub-ack=full&name=value`
 //!
-//! * There is always a slash and a bag after `devicebound`, and no slash within the bag.
+//! * There is always a slash and a property bag after `devicebound`, and no slash within the bag.
 //! * Every system property begins with the exact text `%24.`, system properties come first, and the
 //!   first one is `%24.to`, which is always there: the Java SDK looks for the first `%24`.
 //! * Every pair has an equals sign and a value: the Java SDK fails on others, so a property without a
