@@ -2,7 +2,7 @@
 
 use crate::table::TableId;
 
-/// Changes in order; applied by [`crate::StateStore::write`].
+/// An ordered list of changes, which [`crate::StateStore::write`] applies atomically.
 #[derive(Debug, Default, Clone)]
 pub struct Batch {
     /// Concatenated keys and values, which avoids two allocations per row.
@@ -10,7 +10,7 @@ pub struct Batch {
     parts: Vec<Part>,
 }
 
-/// Describes the next `first + second` bytes of a batch.
+/// One change in a batch. `first` and `second` are the lengths of its key and value, or of its two range bounds.
 #[derive(Debug, Clone, Copy)]
 struct Part {
     kind: Kind,
@@ -58,7 +58,7 @@ impl Batch {
         self.push(Kind::Delete, table, key, &[]);
     }
 
-    /// Removes the rows from `from` (inclusive) to `to` (exclusive); nothing for an empty range.
+    /// Removes the rows from `from` (inclusive) to `to` (exclusive). Does nothing if the range is empty.
     pub fn delete_range(&mut self, table: TableId, from: &[u8], to: &[u8]) {
         if from < to {
             self.push(Kind::DeleteRange, table, from, to);
@@ -70,12 +70,12 @@ impl Batch {
         self.parts.is_empty()
     }
 
-    /// Bytes of all keys and values.
+    /// Returns the total size of all keys and values, in bytes.
     pub(crate) fn byte_len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Returns a capacity that holds the batch in RocksDB's encoding, which adds a header to it and to each change.
+    /// Returns an upper bound on the batch's size in RocksDB's encoding, including the batch and per-change headers.
     pub(crate) fn encoded_len_hint(&self) -> usize {
         const MAX_HEADER_BYTES: usize = 16;
         self.bytes.len() + (1 + self.parts.len()) * MAX_HEADER_BYTES

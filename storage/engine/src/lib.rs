@@ -1,11 +1,11 @@
-//! Bytes on disk: the two databases of a node.
+//! The storage engine: a node's log database and state database.
 //!
 //! | | [`LogStore`] | [`StateStore`] |
 //! |---|---|---|
 //! | holds | Raft logs and votes of all groups | tables of all partitions |
-//! | durable | when a completion runs: one fsync for many groups | after [`StateStore::flush`] |
+//! | durable | when a write's callback runs; groups share fsyncs | after [`StateStore::flush`] |
 //! | write-ahead log | on, synced | off: the Raft log is replayed instead |
-//! | after a crash | everything whose completion ran | a prefix of the writes, consistent across tables |
+//! | after a crash | every write whose callback ran | a prefix of the writes, consistent across tables |
 //!
 //! No crate above this one uses RocksDB directly.
 

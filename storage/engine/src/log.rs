@@ -1,4 +1,4 @@
-//! The log database: Raft logs and votes of every group, one flusher thread, one fsync for many.
+//! The log database, which holds every Raft group's log and vote. A single flusher thread writes them in batches.
 //!
 //! ```text
 //!  group 1 append ─┐
@@ -6,7 +6,7 @@
 //!  group 1 append ─┘
 //! ```
 //!
-//! Entries can be read as soon as they are appended; they are durable when their completion runs. Changes
+//! Entries can be read as soon as they are appended; they are durable when their completion callback runs. Changes
 //! that are queued during an fsync go into the next batch, so batches grow with load and no timer is
 //! involved.
 
@@ -52,7 +52,7 @@ use tail::{Change, Tail};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u32);
 
-/// The log database of a node. Cheap to clone; closed with its last handle, [`GroupLog`]s included.
+/// The log database of a node. Cheap to clone. It is closed when the last clone or [`GroupLog`] is dropped.
 #[derive(Clone)]
 pub struct LogStore {
     inner: Arc<Inner>,
@@ -98,8 +98,9 @@ impl LogStore {
         .map(|(store, ())| store)
     }
 
-    /// Like [`LogStore::open`], without a thread: only the drive writes. The queue has no bound then, because
-    /// back-pressure would block the thread that drains it. The files are [disposable](LogOptions::disposable).
+    /// Like [`LogStore::open`], but without a flusher thread: the returned [`LogDrive`] performs the writes. The queue
+    /// is unbounded, because back-pressure would block the thread that drains it. The files are
+    /// [disposable](LogOptions::disposable).
     ///
     /// # Errors
     /// As [`LogStore::open`].
@@ -156,7 +157,7 @@ impl LogStore {
         Ok((LogStore { inner }, output))
     }
 
-    /// The log of a group; empty if there is none yet.
+    /// Returns a handle to a group's log. The log of an unknown group is empty.
     ///
     /// # Errors
     /// [`EngineError::Poisoned`] when the store is out of service.
@@ -250,7 +251,7 @@ impl LogStore {
         Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
     }
 
-    /// Resolves when a write or fsync has failed. Everything queued and later completes with
+    /// Resolves when a write or fsync has failed. From then on, all queued and future changes complete with
     /// [`EngineError::Poisoned`], and the node must restart.
     pub fn failed(&self) -> Failed {
         self.inner.failure.failed()
@@ -265,7 +266,7 @@ impl LogStore {
     }
 
     /// Writes the queued changes and stops the flusher. Later changes complete at once, on the caller's
-    /// thread, with [`EngineError::Closed`]. Blocks for the writes that are queued.
+    /// thread, with [`EngineError::Closed`]. Blocks until the queued changes are written.
     pub fn close(&self) {
         self.inner.close();
     }
@@ -274,7 +275,8 @@ impl LogStore {
 // === impl Inner ===
 
 impl Inner {
-    /// Queues the last change of a group's log. `end` returns the tail that later handles start with, and the change.
+    /// Queues the last change of a group's log. `end` returns the in-memory state for handles that are created later,
+    /// and the change to write.
     fn queue_end_of_group(
         &self,
         id: GroupId,

@@ -14,7 +14,7 @@ const STATE_FLUSHES: &str = "roost_state_flushes_total";
 const STATE_FLUSH_SECONDS: &str = "roost_state_flush_seconds";
 const STATE_BYTES: &str = "roost_state_bytes_total";
 
-/// Registers names, units and meanings, for the endpoint's HELP lines.
+/// Registers each metric's unit and description, which appear in the Prometheus HELP lines.
 pub fn describe() {
     describe_counter!(LOG_SYNCS, Unit::Count, "synced writes of the log database");
     describe_histogram!(

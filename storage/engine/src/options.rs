@@ -17,8 +17,8 @@ const SYNC_STEP_BYTES: u64 = 1 << 20;
 /// second and more on a slow disk; a flush that cannot keep up with clients stalls all writes for seconds.
 /// The rate starts at half the ceiling, so that the flush during crash recovery is not slowed.
 const MAX_BACKGROUND_RATE: i64 = 1280 << 20;
-/// The log's write rate, in bytes per second, while its flushes are behind: half their lowest rate, so that they catch
-/// up. This slows a flooding client, whereas a write stop would block all clients for a second.
+/// The log's write rate, in bytes per second, while memtable flushes are behind. It is half the minimum flush rate, so
+/// that flushes can catch up. This slows a flooding client, whereas a write stop would block all clients for a second.
 const DELAYED_WRITE_RATE: i64 = MAX_BACKGROUND_RATE / 40;
 /// The refill period of the rate limiter. RocksDB tunes the rate after a hundred of them.
 const REFILL_PERIOD: Duration = Duration::from_millis(4);
@@ -50,7 +50,7 @@ const STATE_PREFIX_BYTES: usize = 8;
 pub struct LogOptions {
     /// Size of the memtable. Most entries are purged before it is flushed.
     pub write_buffer_bytes: usize,
-    /// Durable entries kept in memory for reading, all groups together; each gets an equal share.
+    /// Total size of the read cache for durable entries. Each group gets an equal share.
     /// Entries that are not durable yet are kept in any case and do not count.
     pub cache_bytes: usize,
     /// Capacity of the flusher's queue; when it is full, changes block (back-pressure).
@@ -63,7 +63,7 @@ pub struct LogOptions {
 /// Options of the state database. Sizes are in bytes.
 #[derive(Debug, Clone)]
 pub struct StateOptions {
-    /// Cache for blocks and large values, of all tables together.
+    /// Size of the cache for blocks and large values, which all tables share.
     pub cache_bytes: usize,
     /// All tables are flushed when one table has this many unflushed bytes.
     pub write_buffer_bytes: usize,
@@ -93,8 +93,8 @@ impl LogOptions {
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
         // `records` truncates a torn write before the database opens. Any other corruption must be an error, because a
-        // log that silently ends early could lose acknowledged entries. The two are distinguishable only in fresh
-        // files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode).
+        // log that silently ends early could lose acknowledged entries. Torn writes and corruption are distinguishable
+        // only in fresh files, so WAL files are not recycled (RocksDB ignores `recycle_log_file_num` in this mode).
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // Detects a log file that is missing or truncated, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
@@ -109,7 +109,7 @@ impl LogOptions {
         let mut options = with_insert_hints(LOG_PREFIX_BYTES);
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
-        // With more than three, RocksDB slows writes down one memtable before it would stop them.
+        // With more than three memtables, RocksDB slows writes down one memtable before it would stop them.
         options.set_max_write_buffer_number(4);
         options.set_compression_type(DBCompressionType::None);
         options
@@ -154,7 +154,7 @@ impl StateOptions {
         options.set_compression_type(DBCompressionType::Lz4);
         if spec.large_values {
             // Values stay where they were first written: compaction moves keys only, and a blob file is deleted once
-            // nothing refers to it. Values that are in blob files already can be read in any case.
+            // nothing refers to it. Values that are in blob files already stay readable even if this is disabled.
             options.set_enable_blob_files(!cfg!(uncorrected_rocksdb));
             options.set_min_blob_size(256);
             options.set_blob_file_size(256 << 20);
@@ -183,7 +183,7 @@ fn open_files_per_database(process_limit: Option<u64>) -> u16 {
     (process_limit.unwrap_or(u64::MAX) / 32).clamp(20, 512) as u16
 }
 
-/// Returns options with which an insert into a memtable searches from the previous one with the same key prefix.
+/// Returns options that make each memtable insert start its search at the previous insert with the same key prefix.
 fn with_insert_hints(prefix_bytes: usize) -> Options {
     let hints = format!("memtable_insert_with_hint_prefix_extractor=capped:{prefix_bytes}");
     // Hints affect only speed.
@@ -204,7 +204,8 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
     options.set_max_background_jobs(2);
-    // RocksDB would start one thread of each kind, and the state would stall behind the compaction of a long log.
+    // By default both databases share one flush thread and one compaction thread, so the state database would stall
+    // while a long log is compacted.
     let mut threads = Env::new()?;
     threads.set_background_threads(DATABASES);
     threads.set_high_priority_background_threads(DATABASES);

@@ -48,7 +48,7 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
     if find_torn_writes(database)?.is_empty() {
         return Ok(());
     }
-    // Another process that has the database open may be writing them just now.
+    // Another process that has the database open may still be writing these records.
     let _lock = lock(database)?;
     for write in find_torn_writes(database)? {
         write.truncate()?;

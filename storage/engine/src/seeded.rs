@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The planted bug, counted from 1; 0 for none.
+/// The discriminant of the enabled bug plus one, or 0 if no bug is enabled.
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
 /// A deliberate violation of a guarantee.
@@ -17,7 +17,7 @@ pub enum SeededBug {
     UnfencedProposal,
     /// Events of a superseded session are stored.
     UnfencedSession,
-    /// A leader answers reads without a read barrier.
+    /// A leader serves reads without confirming with a quorum that it is still the leader.
     StaleRead,
     /// The log is purged before the state that replaces it is on disk.
     LostPurgeBound,

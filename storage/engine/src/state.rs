@@ -40,7 +40,7 @@ use view::Views;
 const UNFLUSHED_BUFFERS: &str = "rocksdb.num-immutable-mem-table";
 
 /// Creates the block cache. A file's index and its filter are single blocks that can exceed a megabyte, so in small
-/// shards they would evict each other.
+/// cache shards they would evict each other.
 fn block_cache(bytes: usize) -> Cache {
     const MIN_SHARD_BYTES: usize = 16 << 20;
     const MAX_SHARDS: usize = 64;
@@ -50,8 +50,7 @@ fn block_cache(bytes: usize) -> Cache {
     Cache::new_lru_cache_opts(&options)
 }
 
-/// The state database of a node. Cheap to clone; closed with its last handle, [`View`]s included,
-/// which flushes it.
+/// The state database of a node. Cheap to clone. It is flushed and closed when the last clone or [`View`] is dropped.
 #[derive(Clone)]
 pub struct StateStore {
     inner: Arc<Inner>,
@@ -65,7 +64,7 @@ struct Inner {
     cache: Cache,
     failure: Arc<Failure>,
     views: Arc<Views>,
-    /// Writes so far.
+    /// The number of batches written since the store was opened.
     writes: AtomicU64,
     written_bytes: ::metrics::Counter,
     /// The value of `writes` that the last flush covered. Locked during a flush.
@@ -73,7 +72,7 @@ struct Inner {
     stall_wrapper: OnceLock<StallWrapper>,
 }
 
-/// Calls its argument once.
+/// A function that runs a stalled write, by calling its argument exactly once.
 type StallWrapper = fn(&mut dyn FnMut());
 
 impl std::fmt::Debug for StateStore {
@@ -118,7 +117,7 @@ impl StateStore {
     /// Applies a batch atomically; readable when this returns, durable after the next flush.
     ///
     /// # Errors
-    /// [`EngineError::Refused`] for an unknown table, and then nothing has changed; any other puts the store
+    /// [`EngineError::Refused`] for an unknown table, and then nothing has changed; any other error puts the store
     /// out of service.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         self.inner.failure.check()?;
@@ -143,7 +142,7 @@ impl StateStore {
         self.inner.stall_wrapper.get_or_init(|| wrapper);
     }
 
-    /// Without `may_wait`, a write that would be stalled changes nothing and fails as incomplete.
+    /// Writes `batch`. Unless `may_wait` is set, a write that would be stalled changes nothing and fails as incomplete.
     fn write_rows(
         &self,
         batch: &Batch,
@@ -242,7 +241,7 @@ impl StateStore {
         options.set_wait(true);
         let started = Instant::now();
         self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
-        // An uncorrected RocksDB may have waited for a flush in progress, and not for this one.
+        // An unpatched RocksDB may have waited for a flush in progress, and not for this one.
         while cfg!(uncorrected_rocksdb) && self.is_flushing(&families)? {
             self.poison_on_error(self.db().flush_cfs_opt(&families, &options))?;
         }
@@ -282,9 +281,9 @@ impl StateStore {
         self.inner.families.for_key(table, key)
     }
 
-    /// Keeps shards from being created or dropped. Every call that may flush holds it: RocksDB lists the column
-    /// families first and stops writes later, so it would flush a batch without its rows in a shard that is newer than
-    /// the list. Does not queue behind a waiting creation, which may wait for a long compaction.
+    /// Returns a guard that keeps shards from being created or dropped. Every call that may flush must hold it: RocksDB
+    /// lists the column families before it stops writes, so a flush would miss a batch's rows in a shard created in
+    /// between. Taking the guard does not wait for a pending shard creation, which a long compaction may be blocking.
     fn freeze_family_set(&self) -> RwLockReadGuard<'_, ()> {
         self.inner.family_set.read_recursive()
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 const MAX_SAMPLES: usize = 2048;
-/// Older writes do not count.
+/// Samples older than this are ignored.
 const SAMPLE_WINDOW: Duration = Duration::from_secs(30);
 
 /// End time and duration in microseconds of each write. Process-wide, like the metrics.

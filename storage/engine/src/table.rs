@@ -9,8 +9,8 @@ pub struct TableId(pub usize);
 pub struct TableSpec {
     /// Name of the column family; never given to another kind of row.
     pub name: &'static str,
-    /// Values of kilobytes that are written once and read in order. They are kept in files of
-    /// their own, which compaction does not rewrite.
+    /// Whether the table has values of several kilobytes that are written once and read in order. Such values are kept
+    /// in files of their own, which compaction does not rewrite.
     pub large_values: bool,
 }
 

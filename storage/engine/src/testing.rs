@@ -15,7 +15,7 @@ pub(crate) fn child_dir() -> PathBuf {
     dir.into()
 }
 
-/// This test binary, set to run one test as a child.
+/// Returns a command that runs one test of this binary in a child process.
 pub(crate) fn child(test: &str, dir: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     as_child(&mut command, test, dir);
@@ -48,8 +48,8 @@ pub(crate) fn reports(
 /// Size of a page in the page cache, which reaches the disk completely or not at all.
 const PAGE: usize = 4096;
 
-/// Copies the files of a database over those of another one. An open one may delete obsolete files meanwhile, but must
-/// not compact.
+/// Copies the files of a database over those of another. If the source database is open, it may delete obsolete files
+/// meanwhile, but must not compact.
 pub(crate) fn copy_files(from: &Path, to: &Path) {
     for file in fs::read_dir(from).unwrap() {
         let file = file.unwrap();

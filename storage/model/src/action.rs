@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 
 macro_rules! actions {
     ($($(#[$doc:meta])* $action:ident $name:literal,)*) => {
-        /// A permission that an HTTP route or an AMQP address requires. The order is the encoding: append only.
+        /// A permission that an HTTP route or an AMQP address requires. Variants are encoded by position: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
         #[non_exhaustive]
         pub enum Action {
@@ -28,7 +28,7 @@ macro_rules! actions {
 }
 
 actions! {
-    /// Reading identities and enrollments without their keys, connections, statistics and profiles.
+    /// Reading identities and enrollments (without their keys), as well as connections, statistics and profiles.
     ReadDevices "read-devices",
     /// Reading the keys of devices and modules.
     ReadKeys "read-keys",

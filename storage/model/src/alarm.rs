@@ -26,7 +26,7 @@ pub struct Alarm {
     pub last_message_at: Timestamp,
 }
 
-/// Why an alarm was cleared. The order of variants is the encoding: append only.
+/// Why an alarm was cleared. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Encode, Decode)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

@@ -29,7 +29,7 @@ pub enum CodecError {
     TrailingBytes(usize),
 }
 
-/// Encodes a value in the layout of a version (1 to 255).
+/// Encodes a value, prefixed with its layout version (1 to 255).
 ///
 /// # Panics
 ///
@@ -41,7 +41,7 @@ pub fn encode<T: bincode::Encode>(version: u8, value: &T) -> Vec<u8> {
     out
 }
 
-/// The version that bytes were written in, as a decoder's context.
+/// The layout version of the input, which decoders receive as their context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub u8);
 
@@ -66,8 +66,8 @@ pub fn decode_versioned<T: bincode::Decode<Version>>(
     decode_with(newest, bytes, MEMORY_PER_BYTE, Version).map(|(_, value)| value)
 }
 
-/// Returns whether the releases before level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`] for any
-/// input.
+/// Returns whether releases older than cluster level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`]
+/// for any input.
 pub fn is_within_fixed_limit<T: bincode::Decode<Version>>(bytes: &[u8]) -> bool {
     bytes.len() <= DECODE_LIMIT / MEMORY_PER_BYTE
         || decode_with::<_, T>(u8::MAX, bytes, 0, Version).is_ok()

@@ -186,7 +186,7 @@ fn from_json(text: &str) -> Option<String> {
     Some(output.connection_string)
 }
 
-/// The known pairs.
+/// The values of the recognized `name=value` pairs in a connection string.
 #[derive(Default)]
 struct Pairs<'a> {
     host: Option<&'a str>,

@@ -22,7 +22,7 @@ pub struct DeviceCredential {
     pub expires_at: Option<Timestamp>,
 }
 
-/// The credential of a back end or a person. The order of variants is the encoding: append only.
+/// The credential of a back end or a person. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum ServiceCredential {

@@ -75,7 +75,7 @@ pub trait Document: Encode + Decode<Version> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct DocumentKey {
     pub kind: DocumentKind,
-    /// Empty for singleton kinds.
+    /// Empty if a hub has only one document of this kind.
     pub id: String,
 }
 
@@ -84,7 +84,7 @@ pub struct DocumentKey {
 pub struct StoredDocument {
     /// The revision of the hub's settings that wrote it.
     pub etag: ETag,
-    /// Its versioned encoding.
+    /// The encoded content, prefixed with its layout version.
     pub bytes: Arc<[u8]>,
 }
 
@@ -133,7 +133,7 @@ macro_rules! kinds {
     (@validate $kind:ident $stored:ident) => { Document::validate(&$stored.read::<$kind>()?) };
     (@validate $kind:ident $stored:ident opaque) => { Ok(()) };
     ($($kind:ident $name:literal $(as $opaque:ident)?, since $level:expr;)*) => {
-        /// The kinds of documents, each named after its content type. Their order is the encoding: append only.
+        /// The kinds of documents, each named after its content type. Variants are encoded by position: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
         #[non_exhaustive]
         pub enum DocumentKind {

@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::id::{DeviceId, Generation};
 
-/// The module of the Edge runtime that runs the others.
+/// The module of the Edge runtime that runs the other modules.
 pub const EDGE_AGENT: &str = "$edgeAgent";
 /// The module of the Edge runtime that connects on behalf of child devices and modules.
 pub const EDGE_HUB: &str = "$edgeHub";

@@ -1,7 +1,7 @@
 //! Events: their content, their origin, and the encoded record.
 //!
-//! An event is encoded once, at the edge that received it; the same bytes are replicated, stored
-//! and read:
+//! An event is encoded once, at the edge (the node that holds the client's connection); the same bytes are replicated,
+//! stored and read:
 //!
 //! ```text
 //! edge: Event + Origin ──encode_record──▶ record ─┐

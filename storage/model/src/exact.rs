@@ -32,7 +32,7 @@ pub struct InexactInteger {
 /// precision. Invalid JSON is left to the parser.
 ///
 /// # Errors
-/// Returns an error for the first such number, with its path.
+/// Returns an error for the first integer that would lose precision, with its path.
 ///
 /// ```
 /// # use roost_model::exact::check_integers;

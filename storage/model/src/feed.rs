@@ -1,4 +1,4 @@
-//! The records of the feed of operations.
+//! Records of the operations feed, the diagnostic log that `roost events` shows.
 //!
 //! Source of the categories: "Monitoring Azure IoT Hub data reference", resource logs.
 
@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 /// Longer strings are truncated to bound the size of a record.
 const MAX_TEXT_BYTES: usize = 512;
 
-/// The order of variants is the encoding: append only.
+/// The category of an operation. Variants are encoded by position: append only.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Encode, Decode,
 )]
@@ -58,7 +58,7 @@ pub struct Operation {
     pub time: Timestamp,
     pub node: u64,
     pub category: Category,
-    /// Such as `deviceConnect`.
+    /// The operation's name, such as `deviceConnect`.
     pub operation: String,
     pub level: Severity,
     pub device_id: Option<String>,
@@ -81,9 +81,9 @@ pub struct Operation {
 /// A cursor into one node's feed. Defaults to the beginning.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct FeedPosition {
-    /// The node's incarnation. The feed restarts with each one.
+    /// The number of times that the node has started. Its feed is reset on every start.
     pub incarnation: u64,
-    /// The number of the last record that was read; the first has 1.
+    /// The number of the last record that was read. Records are numbered from 1.
     pub sequence: u64,
 }
 
@@ -118,7 +118,7 @@ impl Category {
 }
 
 impl FeedPosition {
-    /// Reading from here returns no records and the position after the newest.
+    /// Reading from here returns no records and the position after the newest record.
     pub const END: Self = Self {
         incarnation: u64::MAX,
         sequence: u64::MAX,

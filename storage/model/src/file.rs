@@ -1,8 +1,8 @@
 //! Files that devices upload, or that back ends store for them.
 //!
-//! An [`Upload`] is the permission to write one name. Its bytes go to the nodes' disks, outside the log; a commit then
-//! makes a [`FileContent`] the [`StoredFile`] of that name. When the device reports success, the back end gets a
-//! [`FileNotification`].
+//! An [`Upload`] is the permission to write the file with a given name. Its bytes go to the nodes' disks, outside the
+//! log; a commit then makes a [`FileContent`] the [`StoredFile`] of that name. When the device reports success, the
+//! back end gets a [`FileNotification`].
 //!
 //! Source: IoT Hub developer guide, "Upload files with IoT Hub".
 

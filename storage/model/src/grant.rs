@@ -36,9 +36,9 @@ pub struct GatewayGrant {
 /// How a gateway authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
 pub enum GatewayProof {
-    /// A key that may sign for its `$edgeHub`.
+    /// With a key that may sign tokens for the gateway's `$edgeHub` module.
     Key(KeyFingerprint),
-    /// Its plain MQTT session.
+    /// Through the gateway's own plain MQTT session.
     Session(ConnectionEpoch),
 }
 

@@ -28,11 +28,11 @@ pub struct Connection {
     pub credential: CredentialKind,
     /// The client id of a plain MQTT device that may have many connections.
     pub client: Option<ModuleId>,
-    /// `None` while connected.
+    /// When and why the connection ended; `None` while it is open.
     pub end: Option<(Timestamp, ConnectionEnd)>,
 }
 
-/// The kind of credential that authenticated a connection. The order of variants is the encoding: append only.
+/// The kind of credential that authenticated a connection. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum CredentialKind {

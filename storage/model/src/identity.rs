@@ -189,10 +189,10 @@ pub struct IdentityRecord {
     pub parent_scopes: Vec<String>,
     pub created_at: Timestamp,
     pub connection_state_updated_at: Timestamp,
-    /// The last connect, receive or send over MQTT.
+    /// When the identity last connected, received or sent over MQTT.
     pub last_activity_at: Timestamp,
-    /// The subscriptions of its last connection, if that asked for a persistent session (MQTT 3.1.1,
-    /// 3.1.2.4). An attached session has the current ones.
+    /// The subscriptions of the last connection, if it asked for a persistent session (MQTT 3.1.1, 3.1.2.4). While the
+    /// identity is connected, its session record has the current subscriptions.
     pub subscriptions: Option<Channels>,
     /// How the last session ended, if there was one.
     pub last_ending: Option<Ending>,

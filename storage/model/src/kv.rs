@@ -11,7 +11,7 @@ use crate::id::DeviceId;
 /// The first byte of a group's key in [`Keyspace::SharedSubscription`].
 pub const SHARED_GROUP_TAG: u8 = b'g';
 
-/// The namespace of an entry. The order of variants is the encoding: append only.
+/// The namespace of an entry. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[non_exhaustive]
 pub enum Keyspace {
@@ -19,7 +19,7 @@ pub enum Keyspace {
     Partition,
     /// The last connections of each identity.
     History,
-    /// The devices below each Edge scope.
+    /// The child devices of each IoT Edge device, by the parent's scope.
     Child,
     /// Profiles and passwords of plain MQTT devices.
     Login,
@@ -61,7 +61,7 @@ pub enum Keyspace {
     LinkCredentials,
     /// Why the connections in an identity's history were closed. Deleted with the identity. Written only from level 7.
     CloseCauses,
-    /// The time of each device's last telemetry, apart from that of its current sessions. Written only from level 7.
+    /// The time of each device's last telemetry, not counting its current sessions. Written only from level 7.
     LastMessage,
     /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.
     Alarm,
@@ -94,7 +94,7 @@ pub struct Transaction {
 
 /// The entry that makes the twins and modules of a disabled device read-only while they are copied to another hub.
 ///
-/// Its value is the time when the device was disabled, so enabling the device releases it.
+/// Its value is the time when the device was disabled, so enabling the device releases the lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MoveLock {
     pub key: Key,
@@ -106,7 +106,7 @@ impl MoveLock {
         Key::new(Keyspace::MoveLock, device.as_str())
     }
 
-    /// Returns `None` for an enabled device, which cannot be locked.
+    /// Returns the lock for a disabled device, or `None` for an enabled device, which cannot be locked.
     pub fn of(device: &IdentityRecord) -> Option<Self> {
         (!device.is_enabled()).then(|| Self {
             key: Self::key(&device.identity.device),
@@ -128,8 +128,8 @@ impl Key {
         Self { keyspace, bytes }
     }
 
-    /// Returns the device's id, a zero byte and `suffix`. With an empty suffix it is the prefix of all keys of the
-    /// device.
+    /// Returns a key made of the device's id, a zero byte and `suffix`. With an empty suffix it is the prefix of all
+    /// keys of the device.
     pub fn of_device(keyspace: Keyspace, device: &DeviceId, suffix: &[u8]) -> Self {
         Self::new(
             keyspace,
@@ -180,7 +180,7 @@ impl Key {
         Some(name.to_owned())
     }
 
-    /// Returns the key of a child below a scope. Without a child it is the prefix of all of them.
+    /// Returns the key of a child device in an Edge scope. If `child` is `None`, returns the prefix of all such keys.
     pub fn of_child(scope: &str, child: Option<&DeviceId>) -> Self {
         let child = child.map_or("", DeviceId::as_str);
         Self::new(Keyspace::Child, [scope, "\0", child].concat())
@@ -188,7 +188,7 @@ impl Key {
 }
 
 impl Transaction {
-    /// Requires that the key has this version, or no entry.
+    /// Adds the condition that `key` has the version `etag`, or has no entry if `etag` is `None`.
     #[must_use]
     pub fn expect(mut self, key: Key, etag: Option<ETag>) -> Self {
         self.conditions.push((key, etag));

@@ -2,10 +2,10 @@
 //!
 //! Nodes are upgraded one by one, so two releases share a cluster for a while. Everything new in logs, rows and
 //! messages belongs to a level. A cluster works at the level that every node supports, and an operator raises it once
-//! the last node runs the new release. Until then each node can go back to the old one.
+//! the last node runs the new release. Until then each node can be rolled back to the old release.
 //!
-//! Every command of a log and every request between nodes names its level in an exhaustive match or in a column of
-//! its table. The function that proposes or sends it checks that level, so callers do not.
+//! Every log command and every request between nodes declares the level that it needs, either in an exhaustive match or
+//! in the table that defines it. The function that proposes or sends it checks that level, so callers do not.
 
 use std::fmt;
 
@@ -32,11 +32,11 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// The first level with several hubs in a cluster.
     pub const HUBS: Self = Self(3);
-    /// The first level with hubs that move, and have addresses.
+    /// The first level at which hubs can move between nodes and have their own IP addresses.
     pub const MOVES: Self = Self(4);
     /// The first level with routes.
     pub const ROUTES: Self = Self(5);
-    /// The first level with documents of hubs.
+    /// The first level with hub documents.
     pub const DOCUMENTS: Self = Self(6);
     /// The level of release 0.4: store health, superseded jobs, resumable uploads and MQTT QoS 2.
     pub const V0_4: Self = Self(7);

@@ -5,7 +5,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`id`] | device, module, hub, node, unit and partition ids, and fencing counters |
+//! | [`id`] | device, module, hub, node and partition ids, and fencing counters |
 //! | [`time`], [`etag`], [`sequence`] | timestamps, entity tags and preconditions, event positions |
 //! | [`event`] | an event's content, and the record that is replicated, stored and read as the same bytes |
 //! | [`channel`] | a device's subscriptions |
@@ -24,7 +24,7 @@
 //! | [`device_stream`] | ids, paths and summaries of device streams |
 //! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
 //! | [`digital_twin`] | the Plug and Play view of a twin |
-//! | [`history`], [`feed`], [`throttle`] | past connections, the feed of operations, shares of rate limits |
+//! | [`history`], [`feed`], [`throttle`] | past connections, the operations feed, shares of rate limits |
 //! | [`telemetry`] | queries over a device's stored events, their fields and aggregates |
 //! | [`kv`] | key-value entries in partitions |
 //! | [`quota`], [`pool`] | the bounds of each kind of stored row; hubs' shares of a node's pools |

@@ -66,7 +66,7 @@ pub const JWT_LEEWAY_SECONDS: u64 = 60;
 
 // Per-hub storage in the meta group. Roost-specific.
 
-/// Stored bytes of a hub's policies, certificate authorities, revocation lists and consumer groups together. It holds
+/// Maximum total stored size of a hub's policies, CAs, revocation lists and consumer groups. It has room for
 /// [`MAX_AUTHORITIES`] lists of [`MAX_CRL_BYTES`].
 pub const MAX_HUB_SETTINGS_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum stored size of one document of a hub.
@@ -224,10 +224,10 @@ pub const MAX_JOB_DEVICE_IDS: usize = 10_000;
 pub const MAX_JOB_ANSWER_BYTES: usize = 4096;
 /// Maximum linked files per job.
 pub const MAX_JOB_FILES: usize = 16;
-/// Custom metrics of one configuration. Source: "IoT Hub automatic device and module management".
+/// Maximum custom metrics per configuration. Source: "IoT Hub automatic device and module management".
 pub const MAX_CONFIGURATION_METRICS: usize = 5;
 
-/// Maximum length of a file's name, with the id of its device. Source: Azure Storage, "Naming and referencing blobs".
+/// Maximum length of a file's name, including the device id. Source: Azure Storage, "Naming and referencing blobs".
 pub const MAX_FILE_NAME_CHARS: usize = 1024;
 /// Maximum size of a file's content type, encoding and metadata together.
 pub const MAX_FILE_HEADER_BYTES: usize = 8 * 1024;

@@ -1,4 +1,4 @@
-//! OpenID Connect: the providers that a hub trusts, and the roles of their users.
+//! OpenID Connect: the identity providers that a hub trusts, and their users' roles.
 
 mod directory;
 mod issuer;

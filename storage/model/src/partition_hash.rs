@@ -26,11 +26,11 @@ pub fn partition_of(device: &DeviceId, count: u16) -> PartitionId {
     } else {
         remainder + (logical - boundary) / width
     };
-    // Less than `count`, which is a u16.
+    // The cast cannot truncate: `partition` is less than `count`, which is a u16.
     PartitionId(partition as u16)
 }
 
-/// `hashlittle2` with both seeds 0: its `*pc` and `*pb`.
+/// Computes `hashlittle2` with both seeds 0, and returns its outputs `*pc` and `*pb`.
 fn lookup3(bytes: &[u8]) -> (u32, u32) {
     let seed = 0xdead_beef_u32.wrapping_add(bytes.len() as u32);
     let mut state = [seed; 3];

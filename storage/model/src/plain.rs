@@ -25,7 +25,7 @@ pub const PROTOCOL: u8 = 6;
 pub const WEBSOCKET_PROTOCOL: u8 = 7;
 /// `managedBy` of a module that stands for one connection, and is deleted with it.
 pub const CLIENT_MODULE_OWNER: &str = "roost-mqtt";
-/// The layout of the values of this module in key-value entries.
+/// The layout version with which these types are stored in key-value entries.
 pub const VERSION: u8 = 1;
 
 /// Returns whether a session's protocol is the plain dialect.
@@ -76,7 +76,7 @@ impl Login {
         self.primary.iter().chain(&self.secondary)
     }
 
-    /// Returns whether it admits a connection with this profile and this password, or without a password.
+    /// Returns whether the login is valid for a connection that uses `profile` and, if given, `password`.
     pub fn admits(&self, profile: Option<&str>, password: Option<KeyFingerprint>) -> bool {
         let has = |used| self.passwords().any(|hash| hash.fingerprint() == used);
         profile.is_some() && self.profile.as_deref() == profile && password.is_none_or(has)

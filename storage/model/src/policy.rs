@@ -39,7 +39,7 @@ impl KeySlot {
 /// A named pair of keys, and the permissions of tokens signed with either.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SharedAccessPolicy {
-    /// `skn` of tokens, `SharedAccessKeyName` of connection strings.
+    /// The policy's name, which appears as `skn` in tokens and as `SharedAccessKeyName` in connection strings.
     pub name: String,
     pub primary: SymmetricKey,
     pub secondary: SymmetricKey,

@@ -12,8 +12,9 @@ const SHARES: usize = 8;
 
 /// A semaphore that one hub cannot exhaust for the others. Clones refer to the same pool.
 ///
-/// Any hub may use the whole capacity. When the pool is exhausted, a hub still gets up to an eighth of it from a
-/// reserve of the same size, so at most twice the capacity is in use. Hubs that wait are served round-robin.
+/// Any hub may use the whole capacity. When the pool is exhausted, each hub can still get up to an eighth of the
+/// capacity from a reserve that is as large as the pool, so at most twice the capacity is in use. Waiting hubs are
+/// served round-robin.
 #[derive(Debug, Clone)]
 pub struct SharedPool(Arc<Mutex<State>>);
 

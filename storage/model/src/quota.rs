@@ -10,11 +10,11 @@ use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 
 /// The factor of [`Quota::ScaledByIdentities`].
 pub const ROWS_PER_IDENTITY: u64 = 4;
-/// The limit on rows of ids and counters.
+/// The size limit for rows that hold only ids and counters.
 const SMALL: usize = 64 << 10;
-/// The limit on rows with a twin or a message, which may grow when they are encoded.
+/// The size limit for rows with a twin or a message, which may grow when they are encoded.
 const LARGE: usize = 2 * MAX_CONFIGURABLE_MESSAGE_BYTES;
-/// The limit on rows that may fill a log entry.
+/// The size limit for rows that may fill a log entry.
 const LOG_ENTRY: usize = 10 << 20;
 
 /// The bounds of one kind of row.
@@ -23,7 +23,7 @@ const LOG_ENTRY: usize = 10 << 20;
 pub struct RowBounds {
     /// The maximum size of a value, under any settings.
     pub max_bytes: usize,
-    /// The class of the operations that add rows; `None` for administration and the hub's own work.
+    /// The rate limit class of the operations that add rows; `None` for administration and the hub's own work.
     pub rate: Option<OperationClass>,
     pub quota: Quota,
 }
@@ -36,7 +36,7 @@ pub enum Quota {
     Setting(&'static str),
     /// [`ROWS_PER_IDENTITY`] times `limits.max_identities`, checked when a transaction adds rows.
     ScaledByIdentities,
-    /// The rows index those of another keyspace.
+    /// The rows are an index over another keyspace, whose quota bounds them.
     IndexOf(Keyspace),
     /// The hub's budget for documents.
     Documents,

@@ -75,7 +75,8 @@ impl Gcra {
             .map_err(|used| Duration::from_nanos(used - latest))
     }
 
-    /// Uses up `cost` of time unconditionally, and returns the new [`due`](Self::due). Idle time earns no credit.
+    /// Advances [`due`](Self::due) by `cost`, even if the rate is exceeded, and returns the new value. Idle time earns
+    /// no credit.
     pub fn charge(&self, cost: Duration, now: Duration) -> Duration {
         self.0.fetch_max(now.as_nanos() as u64, Ordering::Relaxed);
         Duration::from_nanos(self.0.fetch_add(cost.as_nanos() as u64, Ordering::Relaxed)) + cost

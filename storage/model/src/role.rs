@@ -50,7 +50,7 @@ const CONTRIBUTOR: Actions = CONSUMER
         Action::WriteConfigurations,
     ]));
 
-/// A named set of actions. No role connects as a device. The order is the encoding: append only.
+/// A named set of actions. No role allows connecting as a device. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[non_exhaustive]
 pub enum Role {

@@ -84,7 +84,7 @@ impl SasToken {
         })
     }
 
-    /// Returns the shared access policy whose key signed it (`skn`), or `None` for an identity's own key.
+    /// Returns the shared access policy whose key signed the token (`skn`), or `None` for an identity's own key.
     pub fn policy(&self) -> Option<&str> {
         self.policy.as_deref()
     }
@@ -113,7 +113,7 @@ impl SasToken {
     }
 
     /// Returns whether [`Self::endpoint`] permits a request for `resource`, such as `["devices", "d", "files"]`.
-    /// Endpoints are case-insensitive. Ids are left to [`Self::covers`].
+    /// Endpoints are case-insensitive. Ids are not compared here; [`Self::covers`] checks them.
     pub fn allows_endpoint_of(&self, resource: &[&str]) -> bool {
         let length = identity_len(resource);
         let mut requested = resource[length..].iter().flat_map(|part| part.split('/'));
@@ -203,7 +203,7 @@ fn identity_len(path: &[impl AsRef<str>]) -> usize {
     }
 }
 
-/// Percent-decoding only: `+` stays `+`.
+/// Percent-decodes `text`. Unlike form decoding, this leaves `+` unchanged.
 fn decode(text: &str) -> Result<String, SasError> {
     match percent_decode_str(text).decode_utf8() {
         Ok(text) => Ok(text.into_owned()),
@@ -237,7 +237,7 @@ const EVENT_HUBS: [&str; 3] = ["sb", "amqp", "amqps"];
 struct Resource {
     host: String,
     segments: Vec<String>,
-    /// Written with one of the schemes in [`EVENT_HUBS`].
+    /// Whether the resource has one of the schemes in [`EVENT_HUBS`].
     event_hubs: bool,
 }
 
@@ -323,7 +323,7 @@ pub fn sign(
     token
 }
 
-/// Returns the `sr` of a resource of a hub, given as decoded path segments: joined by `/`, then percent-encoded as one.
+/// Returns a token's `sr` field: the hub's name and the decoded path segments, joined by `/` and then percent-encoded.
 pub fn encode_resource(hub: &HubName, resource: &[&str]) -> String {
     let mut uri = hub.as_str().to_owned();
     for segment in resource {

@@ -26,7 +26,7 @@ impl OperationClass {
         Self::Job,
     ];
 
-    /// Returns the name of its limit in the section `throttle`, and its label in metrics.
+    /// Returns the name of the `throttle` setting that limits this class. It is also the class's label in metrics.
     pub const fn setting(self) -> &'static str {
         match self {
             Self::Telemetry => "telemetry_per_second",

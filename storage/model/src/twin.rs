@@ -18,7 +18,7 @@
 //!           node tags, node desired, node reported          each an object
 //! node    = u8 kind | flags, [varint ms since the Unix epoch], [varint $version], payload
 //! kind    = 0 null  1 false  2 true  3 integer  4 double  5 text  6 array  7 object
-//! flags   = 0x10 the time of the last change follows, 0x20 and the section's version at that time
+//! flags   = 0x10 the time of the last change follows, 0x20 the section's version at that time follows too
 //! payload = integer: zigzag varint    double: f64 LE     text: varint length, UTF-8
 //!           array: u32 LE length, nodes    object: u32 LE length, entries in ascending order of keys
 //! entry   = varint length, key, node

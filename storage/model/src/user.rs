@@ -21,7 +21,7 @@ pub struct User {
     pub name: String,
     /// The groups by which roles are looked up.
     pub groups: Vec<String>,
-    /// Whether the provider left the groups out of the token because of their number.
+    /// Whether the provider left the groups out of the token because there are too many.
     pub groups_omitted: bool,
     /// The generation of the issuer that verified the claims. Zero matches no issuer.
     pub generation: u64,

@@ -46,7 +46,7 @@ pub struct AlarmMonitor {
     next_event: SequenceNumber,
     devices: BTreeMap<DeviceId, DeviceState>,
     deadlines: BTreeSet<(Timestamp, DeviceId)>,
-    /// The devices with an open alarm, by their hash in the index.
+    /// The devices with an open alarm, keyed by the hash that the event index uses for them.
     silent: HashMap<u32, Vec<DeviceId>>,
     counts: Vec<AlarmCounts>,
 }
@@ -85,7 +85,7 @@ impl AlarmMonitor {
         })
     }
 
-    /// Returns the counts of each rule in the order of their names, or `None` until all devices have been examined.
+    /// Returns each rule's device counts, ordered by rule name, or `None` until all devices have been examined.
     pub fn counts(&self) -> Option<&[AlarmCounts]> {
         self.has_scanned.then_some(self.counts.as_slice())
     }
@@ -136,7 +136,7 @@ impl AlarmMonitor {
         let mut all = Vec::new();
         for (identity, (mut state, changes)) in identities.into_iter().zip(decisions) {
             if !changes.is_empty() {
-                // Apply may skip a change, so its result is read back.
+                // The state machine may skip a change, so examine the device again to see the result.
                 state.schedule(now);
             }
             self.track(identity.device, state, now);

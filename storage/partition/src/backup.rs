@@ -33,7 +33,7 @@ use crate::table::window::Window;
 use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event};
 use crate::unit;
 
-/// How far a partition's share of a backup has been read.
+/// Validates one partition's part of a backup, and tracks how much of it has been read.
 #[derive(Debug)]
 pub struct PartitionBackup {
     sequence: Sequence,
@@ -151,7 +151,7 @@ impl PartitionBackup {
         self.received.end..self.row.next
     }
 
-    /// Returns the last entry that the rows include.
+    /// Returns the position of the last log entry that the rows reflect.
     pub fn position(&self) -> Option<crate::position::Position> {
         self.row.position
     }
@@ -164,7 +164,7 @@ impl PartitionBackup {
         self.has_all_rows && (needed == self.row.next || has_events)
     }
 
-    /// Returns the files whose bytes belong to the rows.
+    /// Returns the files that the rows refer to, whose content the backup should contain.
     pub fn files(&self) -> &BackupFiles {
         &self.files
     }

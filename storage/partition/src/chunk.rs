@@ -1,4 +1,4 @@
-//! The pieces of a snapshot stream.
+//! The chunks of a snapshot stream. A row's *tail* is its key without the replica's prefix.
 //!
 //! ```text
 //! chunk = u8      version, 1

@@ -167,7 +167,7 @@ impl Command {
 
     /// Returns the approximate encoded size, used to cap the size of a log entry.
     pub fn size_hint(&self) -> usize {
-        /// Ids, keys and counters.
+        /// An estimate of the size of a command's ids, keys and counters.
         const OVERHEAD: usize = 256;
         OVERHEAD
             + match self {

@@ -38,11 +38,11 @@ use crate::transaction::Transaction;
 /// The state of one apply call. Each operation sees the writes of earlier ones.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
-    /// The envelope's time.
+    /// The time at which the leader proposed the current log entry.
     pub(crate) at: Timestamp,
-    /// The level by whose rules the envelope is applied.
+    /// The cluster level whose rules apply to the current log entry.
     pub(crate) level: Level,
-    /// The envelope's settings for the hub's own events.
+    /// The current log entry's settings for the events that the hub itself emits.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
     pub(crate) tx: Transaction<'a>,
@@ -55,10 +55,11 @@ pub(crate) struct Context<'a> {
     /// Changes to publish to the open change feeds.
     pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
-    /// Base sequence numbers of the batches, and the marks, that this apply has not yet written. Ascending.
+    /// The first sequence number of each event batch that this apply call has not yet written, in ascending order.
+    /// `new_marks` likewise holds the unwritten marks, which record the stream's size at a sequence number.
     new_batches: Vec<SequenceNumber>,
     new_marks: Vec<Mark>,
-    /// Records that wait for [`Context::store_announcements`].
+    /// The hub's own events, encoded and buffered until [`Context::store_announcements`] stores them.
     announced: BytesMut,
     announced_count: u32,
 }

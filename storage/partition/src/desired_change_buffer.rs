@@ -18,7 +18,7 @@ const OVERHEAD: usize = 128;
 /// A change of an identity's desired properties.
 #[derive(Debug)]
 pub(crate) struct BufferedChange {
-    /// Key of the identity.
+    /// The identity's key.
     pub(crate) key: Arc<[u8]>,
     /// `$version` before the change.
     pub(crate) from: u64,

@@ -17,8 +17,8 @@ use crate::table::{PARTITION, slot};
 /// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A consistent view of a partition, as a stream of chunks. Holds one chunk in memory at a time; while it
-/// lives, its rows stay on disk.
+/// A consistent view of a partition, as a stream of chunks. Holds one chunk in memory at a time; the exported rows stay
+/// on disk until it is dropped.
 #[derive(Debug)]
 pub struct Export {
     view: ReadView,
@@ -33,7 +33,7 @@ pub struct Export {
 /// The position at which the export resumes.
 #[derive(Debug)]
 enum Cursor {
-    /// At tail `from` of the table with index `table`.
+    /// At the key `from` (without the replica's prefix) in the table with index `table`.
     Rows {
         table: usize,
         from: Vec<u8>,
@@ -66,7 +66,7 @@ impl Export {
         })
     }
 
-    /// Omits the slots, which belong to this cluster's log.
+    /// Omits the continuous backup slots, because their log positions are valid only in this cluster.
     pub(crate) fn without_slots(mut self) -> Self {
         self.includes_slots = false;
         self

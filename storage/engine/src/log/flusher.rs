@@ -21,13 +21,13 @@ use crate::metrics::LogMetrics;
 /// A batch is closed once it reaches this size.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Runs on a thread of its own, or is driven; see [`LogDrive`](super::LogDrive).
+/// Writes queued changes to disk. Runs on its own thread, or is stepped manually by a [`LogDrive`](super::LogDrive).
 pub(super) struct Flusher {
     pub(super) db: Arc<DB>,
     pub(super) queue: Arc<Queue>,
     pub(super) failure: Arc<Failure>,
     pub(super) cache: Arc<CacheShare>,
-    /// Number of syncs of a driven log.
+    /// The number of fsyncs that `step` has performed.
     pub(super) syncs: AtomicU64,
     pub(super) metrics: LogMetrics,
 }
@@ -37,9 +37,9 @@ pub(super) struct Flusher {
 pub enum Step {
     /// The queue was empty.
     Idle,
-    /// Completed operations that needed no write.
+    /// The step completed only operations that needed no write.
     Written,
-    /// Wrote and, unless it failed, called fsync.
+    /// The step wrote a batch and, unless the write failed, called fsync.
     Synced,
 }
 

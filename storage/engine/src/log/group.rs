@@ -1,4 +1,4 @@
-//! The in-memory state of one group: the order of its changes and the tail of its log.
+//! The in-memory state of one Raft group, including its tail (the newest entries and the log's metadata).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -10,8 +10,8 @@ use super::tail::Tail;
 /// No group's share of the cache is smaller than this, in bytes.
 const MIN_SHARE_BYTES: usize = 64 << 10;
 
-/// One group. Two locks, because a change may wait for room in the queue and readers and the
-/// flusher must not wait with it.
+/// One Raft group's state. It has two locks, so that a writer waiting for room in the queue does not block readers or
+/// the flusher.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) id: GroupId,
@@ -57,7 +57,7 @@ impl CacheShare {
         self.groups.store(groups, Ordering::Relaxed);
     }
 
-    /// Bytes that each group may keep.
+    /// Returns the number of bytes that each group may cache.
     pub(super) fn bytes_per_group(&self) -> usize {
         let share = self.bytes / self.groups.load(Ordering::Relaxed).max(1);
         share.max(MIN_SHARE_BYTES.min(self.bytes))

@@ -67,7 +67,7 @@ impl GroupLog {
         }
     }
 
-    /// Returns the marker of the highest purged index.
+    /// Returns the marker that was passed to [`GroupLog::purge_to`] with the highest index.
     pub fn purged(&self) -> Option<Bytes> {
         self.group.tail.lock().purged()
     }
@@ -83,7 +83,7 @@ impl GroupLog {
         self.group.tail.lock().ended()
     }
 
-    /// The last committed marker that was saved; after a crash possibly an older one.
+    /// Returns the most recently saved commit position. After a crash, this may be an older position.
     pub fn committed(&self) -> Option<Bytes> {
         self.group.tail.lock().committed()
     }
@@ -97,7 +97,7 @@ impl GroupLog {
         self.submit(done, |tail| tail.append(first_index, entries));
     }
 
-    /// Returns the bytes of all groups' changes that have not been written yet.
+    /// Returns the total size in bytes of all groups' unwritten changes.
     pub fn queued_bytes(&self) -> usize {
         self.store.queue.bytes()
     }
@@ -112,8 +112,8 @@ impl GroupLog {
         self.submit(done, |tail| tail.save_vote(vote));
     }
 
-    /// Saves a committed marker, which goes to disk with the group's next change or when the store is
-    /// closed: after a crash an older one may be found, which only costs time.
+    /// Saves the commit position. It is written with the group's next change or when the store is closed. A crash may
+    /// therefore leave an older position, which only makes recovery slower.
     pub fn save_committed(&self, committed: Bytes) {
         self.group.tail.lock().set_committed(committed);
     }
@@ -148,7 +148,7 @@ impl GroupLog {
         }
     }
 
-    /// Returns `None` when a truncation or purge raced with the read, which may then mix two histories.
+    /// Returns `None` when a truncation or purge raced with the read, because the result could mix old and new entries.
     fn try_read(
         &self,
         range: &Range<u64>,

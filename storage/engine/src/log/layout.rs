@@ -19,7 +19,7 @@ const PURGED_VERSION: u8 = 1;
 /// Size of the version and index that precede the caller's marker in a purged row.
 const PURGED_HEADER: usize = 9;
 
-/// Kinds of marks; numbers are never reused.
+/// The kinds of marks, which are a group's metadata rows. The numbers are stored and never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Mark {

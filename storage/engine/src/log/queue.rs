@@ -13,7 +13,7 @@ use crate::error::EngineError;
 /// Bytes of memory that an operation takes beside its entries.
 const OPERATION_OVERHEAD: usize = 128;
 
-/// Runs exactly once; see [`GroupLog`](super::GroupLog).
+/// A callback that receives the result of a write. It runs exactly once; see [`GroupLog`](super::GroupLog).
 pub type Completion = Box<dyn FnOnce(Result<(), EngineError>) + Send>;
 
 /// One change of a group's log, with its completion.
@@ -99,7 +99,7 @@ impl Queue {
         }
     }
 
-    /// Appends an operation, after waiting for room. In a closed queue it completes at once.
+    /// Appends an operation, after waiting for room. If the queue is closed, the operation fails immediately.
     pub(super) fn push(&self, operation: Operation) {
         let cost = operation.cost();
         let mut state = self.state.lock();
@@ -134,7 +134,7 @@ impl Queue {
     }
 
     /// Waits for operations and moves them to `batch`, up to about `max_bytes`. Returns false when the queue is closed
-    /// and empty. The bytes stay in use until [`Queue::release`].
+    /// and empty. The operations count against the queue's limit until [`Queue::release`].
     pub(super) fn pop_batch(&self, batch: &mut Vec<Operation>, max_bytes: usize) -> bool {
         let mut state = self.state.lock();
         while state.pending.is_empty() {
@@ -157,7 +157,7 @@ impl Queue {
         self.state.lock().pending.is_empty()
     }
 
-    /// Closes, and discards the queued operations; their completions never run.
+    /// Closes the queue and discards the queued operations; their completions never run.
     pub(super) fn abandon(&self) {
         self.close();
         let pending = std::mem::take(&mut self.state.lock().pending);
@@ -175,7 +175,7 @@ impl Queue {
         watchers.into_iter().for_each(|done| done(Ok(())));
     }
 
-    /// Returns the bytes that are queued or being written.
+    /// Returns the number of bytes that are queued or being written.
     pub(super) fn bytes(&self) -> usize {
         self.state.lock().bytes
     }

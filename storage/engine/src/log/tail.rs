@@ -23,15 +23,15 @@ pub(super) struct Tail {
     /// The newest entries, up to the end of `range`: at least all that are not durable.
     newest: VecDeque<CachedEntry>,
     newest_bytes: usize,
-    /// Number of the last append, and of the last one that is durable. An index says nothing
-    /// about durability, because it can be truncated and appended again while the first is queued.
+    /// The sequence number of the last append; `durable` is that of the last durable one. Log indexes cannot track
+    /// durability, because an index can be truncated and appended again while its first append is still queued.
     appends: u64,
     durable: u64,
     /// Counts truncations and purges, so that a read from disk can detect a concurrent one.
     removals: u64,
     vote: Option<Bytes>,
     committed: Option<Bytes>,
-    /// `committed` is newer than the last queued one.
+    /// Whether `committed` has changed since it was last queued for writing.
     committed_unsaved: bool,
     purged: Option<Purged>,
     /// The end marker of the group's earlier, destroyed log.
@@ -80,7 +80,7 @@ pub(super) enum Change {
     Destroy {
         ended: Option<Bytes>,
     },
-    /// Removes the entries and all marks.
+    /// Removes the entries and all metadata, including the vote.
     Remove,
     Nothing,
     /// A rejected change, queued only to keep completions in order.
@@ -134,7 +134,7 @@ impl Tail {
         self.removals
     }
 
-    /// Returns whether the group has no entries and no marks.
+    /// Returns whether the group has no entries and no metadata.
     pub(super) fn is_empty(&self) -> bool {
         self.range.is_empty()
             && self.vote.is_none()
@@ -260,7 +260,7 @@ impl Tail {
             .as_ref()
             .is_some_and(|purged| upto < purged.upto)
         {
-            // Already removed; the later mark stays.
+            // These entries are already purged. Keep the marker of the higher index.
             return Ok(Change::Nothing);
         }
         self.removals += 1;

@@ -12,7 +12,7 @@ const DATABASE_ID: u64 = (1 << 13) + 1;
 pub(super) enum Contents {
     /// A write-ahead log: changes of rows. Each record is a write of its own.
     Changes,
-    /// A manifest: changes of the list of files. A flush of several tables writes one for each, and syncs them
+    /// A manifest: changes of the list of files. A flush of several tables writes one record per table, and syncs them
     /// together.
     Edits,
 }
@@ -20,8 +20,8 @@ pub(super) enum Contents {
 // === impl Contents ===
 
 impl Contents {
-    /// The number that distinguishes a record's write from later ones: the number of its first change, or the
-    /// database's next file number. Some edits at the start of a manifest have none.
+    /// Returns the number that distinguishes a record's write from later writes: the sequence number of its first
+    /// change, or the database's next file number. Some edits at the start of a manifest have none.
     pub(super) fn number(self, record: &[u8]) -> Option<u64> {
         match self {
             Contents::Changes => record

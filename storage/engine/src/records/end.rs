@@ -134,7 +134,7 @@ impl Reader {
     fn is_later(&mut self, record: Option<RecordStart>) -> bool {
         match (self.contents, record) {
             (Contents::Changes, Some(record)) => self.last.is_none_or(|last| {
-                // A device's payload may imitate a record, but the device does not know the number.
+                // A device's payload may imitate a record, but the device cannot predict RocksDB's sequence number.
                 let max_number = last.number.saturating_add(record.at - last.at);
                 last.number < record.number && record.number <= max_number
             }),

@@ -19,8 +19,8 @@ self_cell!(
     }
 );
 
-/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) ingests. Memory does not grow with the
-/// data. Files of a writer that is dropped unfinished stay in its directory, which is the caller's to remove.
+/// Writes sorted files, which [`StateStore::ingest`](super::StateStore::ingest) ingests. Memory use does not grow with
+/// the data. Files of a writer that is dropped unfinished stay in its directory, which is the caller's to remove.
 pub struct BulkWriter {
     dir: PathBuf,
     tables: Vec<Table>,
@@ -99,7 +99,7 @@ impl BulkWriter {
         Ok(files.filter(|(_, files)| !files.is_empty()).collect())
     }
 
-    /// The file for the next row of a table.
+    /// Returns the file for a table's next row, opening a new one if necessary.
     fn file(&mut self, table: TableId) -> Result<&mut OpenFile, EngineError> {
         let full = |file: &OpenFile| file.with_dependent(|_, file| file.file_size()) >= FILE_BYTES;
         if self

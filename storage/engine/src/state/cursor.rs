@@ -39,12 +39,12 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Key and value; `None` past the last row, or after an error.
+    /// Returns the current key and value, or `None` past the last row, or after an error.
     pub fn row(&self) -> Option<(&[u8], &[u8])> {
         self.rows.item()
     }
 
-    /// The key; `None` past the last row, or after an error.
+    /// Returns the current key, or `None` past the last row, or after an error.
     pub fn key(&self) -> Option<&[u8]> {
         self.rows.key()
     }

@@ -1,4 +1,4 @@
-//! The column families of the state database, and the choice of one for a key.
+//! The column families of the state database, and the mapping from keys to them.
 //!
 //! | column family | holds |
 //! |---|---|
@@ -154,7 +154,7 @@ impl Families {
         self.open.with_dependent(|db, handles| {
             db.drop_cf(&name)?;
             let family = handles.shards.write().remove(&shard);
-            // Deletes the files, and therefore happens outside of the lock.
+            // Dropping the handle deletes the files, so do it outside of the lock.
             drop(family);
             Ok(())
         })

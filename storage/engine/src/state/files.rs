@@ -36,7 +36,8 @@ impl StateStore {
         self.ingest_with_prefix(&[], files)
     }
 
-    /// Like [`StateStore::ingest`], for files whose keys all begin with `prefix`: it selects the shards.
+    /// Like [`StateStore::ingest`], for files whose keys all begin with `prefix`. The prefix selects each table's
+    /// shard.
     ///
     /// # Errors
     /// As [`StateStore::ingest`].

@@ -7,7 +7,7 @@ use super::families::{Database, Family};
 use crate::error::EngineError;
 use crate::failure::Failure;
 
-/// Key and value.
+/// A row's key and value.
 pub type Row = (Box<[u8]>, Bytes);
 
 /// The rows of a range, ascending. Ends after the first error. Sees the table as it was when the

@@ -5,11 +5,11 @@ use crate::error::EngineError;
 use crate::table::Shard;
 
 impl StateStore {
-    /// Creates a shard unless it exists; durable on return. Blocks, also for flushes and manual compactions in
-    /// progress.
+    /// Creates a shard unless it exists; durable on return. Blocks until flushes and manual compactions in progress
+    /// have finished.
     ///
-    /// Callers still name the table: a key selects its shard, and so does the first key of a range. A range must
-    /// therefore lie within one shard or outside of all.
+    /// Reads and writes still specify the table. The shard is selected by the key, or by the first key of a range, so a
+    /// range must not cross a shard boundary.
     ///
     /// # Errors
     /// [`EngineError::Refused`] when the table has no large values, or has rows with the prefix already; any other

@@ -125,7 +125,7 @@ fn set(object: &mut Value, name: &str, value: Option<Value>) -> Result<(), Strin
     Ok(())
 }
 
-/// Source: DTDL version 2, names of properties and components.
+/// Checks the name of a property or component against the rules of DTDL version 2.
 fn check_name(name: &str) -> Result<(), String> {
     let is_valid = name.len() <= MAX_NAME_CHARS
         && name.starts_with(|first: char| first.is_ascii_alphabetic())

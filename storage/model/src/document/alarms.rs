@@ -12,7 +12,7 @@ use crate::configuration::InvalidConfiguration;
 use crate::query::{Program, Source};
 use crate::time::Timestamp;
 
-/// Must not exceed 128, because a leader keeps each device's rules in a `u128`.
+/// The maximum number of rules per hub. Must not exceed 128, because a leader keeps each device's rules in a `u128`.
 const MAX_RULES: u32 = 100;
 const MAX_NAME_CHARS: usize = 64;
 const MAX_CONDITION_BYTES: usize = 4096;
@@ -39,7 +39,7 @@ pub struct AlarmRules {
 #[non_exhaustive]
 pub struct AlarmRule {
     pub silent_for: Duration,
-    /// Empty for all devices.
+    /// The condition that selects devices. An empty condition selects all of them.
     pub target_condition: String,
     /// Unique in the hub, so it distinguishes the rule from a deleted one of the same name.
     pub created_at: Timestamp,

@@ -189,7 +189,7 @@ impl Ceilings {
         above.collect()
     }
 
-    /// Returns the ceilings in the notation of their settings.
+    /// Returns the ceilings as JSON, each formatted like the setting that it limits.
     pub fn to_json(&self) -> Map<String, Value> {
         let all = self.0.iter();
         all.map(|(setting, limit)| (setting.clone(), format_value(setting, *limit)))
@@ -252,7 +252,7 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     limits.chain(retention).collect()
 }
 
-/// Returns the numbers and sizes of a section.
+/// Returns the values of a section's numeric and size settings, by setting name.
 fn section_values<S: SettingsSection>(section: &S) -> BTreeMap<String, u64> {
     let fields = serde_json::to_value(section).unwrap_or_default();
     let fields = fields.as_object().into_iter().flatten();

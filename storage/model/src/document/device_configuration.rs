@@ -39,11 +39,11 @@ pub struct DeviceConfiguration {
     /// A JSON object as it was given, with keys such as `properties.desired.interval`; in a deployment, such an object
     /// for each module. It never changes.
     pub content: String,
-    /// Empty for no target.
+    /// The condition that selects twins. An empty condition selects none.
     pub target_condition: String,
     /// On a conflicting path the higher priority wins; ties go to the newer configuration.
     pub priority: i32,
-    /// Queries by name, whose rows are counted.
+    /// Each metric's query, by name. A metric's value is the number of rows that its query returns.
     pub metrics: BTreeMap<String, String>,
     pub created_at: Timestamp,
     pub updated_at: Timestamp,
@@ -60,7 +60,7 @@ pub enum ContentKind {
     Modules,
 }
 
-/// The instances of the configurations that were deleted together with their settings, the newest last.
+/// The instance numbers of deleted configurations whose values must also be removed from twins, newest last.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ConfigurationRemovals(pub Vec<u64>);
 
@@ -68,9 +68,9 @@ pub struct ConfigurationRemovals(pub Vec<u64>);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ConfigurationCounts {
     pub targeted: u64,
-    /// Twins in which it has set at least one path.
+    /// The number of twins in which the configuration has set at least one path.
     pub applied: u64,
-    /// Twins that it would push over their limits.
+    /// The number of twins that would exceed their limits if the configuration were applied.
     pub refused: u64,
 }
 
@@ -108,7 +108,7 @@ impl Document for ConfigurationRemovals {
 }
 
 impl ContentKind {
-    /// Checks the size of `content` without building its values, which can take a hundred times its length.
+    /// Checks the size of `content` without parsing it into values, which can take a hundred times as much memory.
     ///
     /// # Errors
     /// Fails if it exceeds the document size limit, or has more objects than a twin can hold.

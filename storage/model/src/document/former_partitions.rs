@@ -1,4 +1,4 @@
-//! The partitions that a hub had before it was restored with more.
+//! The partitions that a hub had before it was restored with a higher partition count.
 
 use std::ops::Range;
 
@@ -19,13 +19,13 @@ pub struct FormerPartitions {
 }
 
 impl FormerPartitions {
-    /// Records a change from `ends.len()` partitions.
+    /// Records a change of the partition count. `ends` has the end of each old partition's event stream.
     pub fn push(&mut self, ends: Vec<SequenceNumber>) {
         self.ends.push(ends);
     }
 
-    /// Returns the ranges that can hold a device's events, newest first. The first is in its current partition among
-    /// `count`, and is unbounded.
+    /// Returns the ranges that can hold a device's events, newest first. `count` is the current number of partitions.
+    /// The first range is in the device's current partition and has no upper bound.
     pub fn ranges_of(
         &self,
         device: &DeviceId,

@@ -16,7 +16,7 @@ use crate::plain::RetainedLimits;
 const V1_SUBSCRIPTIONS: u32 = 256;
 /// The default of `max_stream_sessions` in version 1.
 const V1_STREAM_SESSIONS: u32 = 100;
-/// The maximum of both in version 1.
+/// The maximum of `max_subscriptions` and `max_stream_sessions` in version 1.
 const V1_MAXIMUM: u32 = 10_000;
 
 /// The section `mqtt` of the hub's settings, apart from its [`MqttLimits`](super::MqttLimits).
@@ -95,7 +95,8 @@ impl SettingsSection for MqttSettings {
         check_ranges(Self::NAME, &ranges)
     }
 
-    /// A document stores every field, so a value of version 1 that equals that version's default counts as not set.
+    /// Replaces the defaults of version 1 with the current ones, if `level` allows. A document stores every field, so a
+    /// value that equals the old default is treated as unset.
     fn resolve(
         stored: Option<&StoredDocument>,
         level: Level,

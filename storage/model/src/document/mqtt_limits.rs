@@ -68,8 +68,8 @@ impl SettingsSection for MqttLimits {
         check_ranges(Self::NAME, &ranges)
     }
 
-    /// Without a document, the corresponding value in `limits` applies if it was lowered, or raised past the default
-    /// here. Below [`Level::V0_4`] it always does.
+    /// Without a stored document, each limit inherits the corresponding value in `limits` if that is below its own
+    /// default or above the MQTT default. Below [`Level::V0_4`] the value is always inherited.
     fn resolve(
         stored: Option<&StoredDocument>,
         level: Level,

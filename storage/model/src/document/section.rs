@@ -18,7 +18,7 @@ use crate::limits::Limits;
 pub trait SettingsSection:
     Document + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static
 {
-    /// The part before the dot in the names of its settings. Several documents may share it.
+    /// The section's name, such as `mqtt` in `mqtt.plaintext`. Several documents may share it.
     const NAME: &'static str;
 
     /// Checks the ranges of its settings.

@@ -18,7 +18,7 @@ pub enum AuthKind {
     X509,
 }
 
-/// `iothub-connection-auth-method`: stamped on every event by the hub.
+/// The `iothub-connection-auth-method` annotation, which the hub adds to every event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub struct AuthMethod {
     pub scope: AuthScope,

@@ -37,7 +37,7 @@ pub struct BatchHeader {
     pub version: u8,
     /// The sequence number of the first event; the others follow without gaps.
     pub base_sequence: SequenceNumber,
-    /// Shared by all events of the batch.
+    /// The enqueue time of all events in the batch.
     pub enqueued_at: Timestamp,
     /// How many events the batch holds.
     pub count: u32,
@@ -46,7 +46,7 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// The newest layout, the one that is written.
     pub const VERSION: u8 = 1;
-    /// Bytes of an encoded header.
+    /// The size of an encoded header, in bytes.
     pub const LEN: usize = 21;
 
     pub fn new(base_sequence: SequenceNumber, enqueued_at: Timestamp, count: u32) -> Self {

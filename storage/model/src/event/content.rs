@@ -7,7 +7,7 @@ use super::SystemProperty;
 /// The content of an event: properties and a body. The sender is in [`super::Origin`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Event {
-    /// At most one of each; in the order in which they were sent.
+    /// System properties, in the order sent. Each occurs at most once.
     pub system: Vec<(SystemProperty, String)>,
     /// Application properties, in the order sent. A key without `=` in an MQTT property bag has no value.
     pub properties: Vec<(String, Option<String>)>,

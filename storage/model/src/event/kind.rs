@@ -1,10 +1,10 @@
-//! The extensible successor of [`MessageSource`].
+//! Event kinds: a superset of [`MessageSource`], which is exhaustive and so cannot gain variants.
 
 use super::coded_enum::coded_enum;
 use super::source::MessageSource;
 
 coded_enum! {
-    /// The annotation `iothub-message-source` of an event. It continues the codes of [`MessageSource`].
+    /// The annotation `iothub-message-source` of an event. Shared variants have the same codes as in [`MessageSource`].
     #[non_exhaustive]
     pub enum EventKind;
 

@@ -34,11 +34,11 @@ use crate::limits::MAX_ID_CHARS;
 
 /// The layout described above.
 const VERSION: u8 = 1;
-/// The length field in front of a record.
+/// The size of the length field in front of a record.
 const PREFIX_LEN: usize = 4;
-/// Length field and fixed header.
+/// The combined size of the length field and the fixed header.
 const HEADER_LEN: usize = 34;
-/// Two ids and a separator.
+/// The maximum size of an identity key: two ids and a separator.
 const MAX_KEY_LEN: usize = 2 * MAX_ID_CHARS + 1;
 /// Separates the device and module ids in an identity key. No id contains it.
 const KEY_SEPARATOR: u8 = 0;
@@ -84,7 +84,7 @@ fn key_len(identity: &Identity) -> usize {
     identity.device.as_str().len() + module
 }
 
-/// One record: the header is read when it is split off, the event on demand.
+/// One encoded event. [`Record::split`] decodes the header; the content is decoded on demand.
 ///
 /// Cloning is cheap; a record keeps the buffer alive that it was split from.
 #[derive(Clone, PartialEq, Eq)]
@@ -182,7 +182,7 @@ impl Record {
         Ok(Identity { device, module })
     }
 
-    /// Returns the sender's session; 0 if there was none.
+    /// Returns the epoch of the sender's session, or 0 if it had no session.
     pub fn epoch(&self) -> ConnectionEpoch {
         self.epoch
     }
@@ -200,7 +200,7 @@ impl Record {
         self.auth
     }
 
-    /// Returns the nearest source to [`Record::kind`].
+    /// Returns [`Record::kind`] converted to the closest [`MessageSource`].
     pub fn source(&self) -> MessageSource {
         self.source.source()
     }

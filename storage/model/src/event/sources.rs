@@ -29,8 +29,8 @@ impl EventSources {
     }
 }
 
-/// A new hub emits no events of its own, because back ends expect only device messages in its stream. The
-/// setting is stored, and hubs of earlier releases emit twin and registry events.
+/// A new hub emits no events of its own, because back ends expect only device messages in its stream. Hubs created by
+/// earlier releases keep their stored setting, which enables twin and registry events.
 impl Default for EventSources {
     fn default() -> Self {
         Self::NONE

@@ -36,7 +36,7 @@ coded_enum! {
 }
 
 impl SystemProperty {
-    /// Returns whether a device may set it on an event it sends. An edge refuses or drops the others.
+    /// Returns whether a device may set this property on its events. If not, the receiving node refuses or drops it.
     pub const fn is_device_settable(self) -> bool {
         !matches!(self, Self::DataSchema | Self::MqttDelivery)
     }

@@ -1,4 +1,4 @@
-//! Lengths inside records and twins: LEB128, one byte below 128.
+//! LEB128 varints, which encode the lengths inside records and twins. A value below 128 takes one byte.
 
 use bytes::BufMut;
 

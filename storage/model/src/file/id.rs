@@ -20,7 +20,7 @@ pub struct FileContent {
     pub upload: UploadId,
     /// The SHA-256 of the stored list of its blocks.
     pub manifest: [u8; 32],
-    /// In bytes.
+    /// The size in bytes.
     pub size: u64,
 }
 

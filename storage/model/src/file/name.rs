@@ -12,7 +12,7 @@ use crate::id::{DeviceId, HubName, PartitionId};
 use crate::limits::MAX_FILE_NAME_CHARS;
 use crate::partition_hash::partition_of;
 
-/// All but the unreserved characters of RFC 3986 and the slash.
+/// The characters to percent-encode: all but the unreserved characters of RFC 3986 and the slash.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -20,7 +20,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~')
     .remove(b'/');
 
-/// A case-sensitive path such as `thermostat-1/logs/boot.txt`. A device's files begin with its id.
+/// A case-sensitive path such as `thermostat-1/logs/boot.txt`. The names of a device's files begin with its id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct FileName(String);
 

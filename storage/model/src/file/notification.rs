@@ -8,7 +8,7 @@ use crate::id::{DeviceId, HubName};
 use crate::queue::Lock;
 use crate::time::Timestamp;
 
-/// A message of the hub's queue of file notifications.
+/// A message in the hub's file notification queue.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FileNotification {
     pub device: DeviceId,

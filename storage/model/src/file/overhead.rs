@@ -6,9 +6,9 @@ use bincode::{Decode, Encode};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct FileOverhead {
-    /// Blocks that belong to no committed file.
+    /// The size of the blocks that belong to no committed file.
     pub block_bytes: u64,
-    /// Names, headers and rows, and the padding of small blocks and files to a page.
+    /// The size of names, headers and rows, plus the padding that rounds small blocks and files up to a disk page.
     pub metadata_bytes: u64,
 }
 

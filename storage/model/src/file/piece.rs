@@ -4,7 +4,8 @@ use bytes::{Buf as _, Bytes};
 
 use super::FileContent;
 
-/// `Begin`, any number of `Bytes`, then `End` or `Unreadable`. A `Begin` in between discards the unfinished file.
+/// One piece of a file in a backup. A file is written as `Begin`, any number of `Bytes`, then `End` or `Unreadable`. A
+/// `Begin` in between discards the unfinished file.
 ///
 /// The encoding is a byte for the variant, then its content.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,8 +7,7 @@ use crate::byte_size::ByteSize;
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_FILE_HEADER_BYTES;
 
-/// The reason why an operation was refused. The operation had no effect. The order of variants is the encoding: append
-/// only.
+/// The reason why an operation was refused. The operation had no effect. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum FileRefusal {
@@ -46,7 +45,7 @@ pub enum FileRefusal {
     LockLost,
     #[error("a back end has stored a file of this name, and no device may replace it")]
     OfBackEnd,
-    /// Since level 7.
+    /// Returned only at cluster level 7 or higher.
     #[error("the credential that started the upload was revoked: ask the hub for a new upload")]
     Revoked,
 }

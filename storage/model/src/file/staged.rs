@@ -9,10 +9,10 @@ use bincode::{Decode, Encode};
 
 use super::UploadId;
 
-/// Maximum number of uncommitted blocks of one name, as in the Blob protocol.
+/// Maximum number of uncommitted blocks per file name, as in the Blob protocol.
 const MAX_RECORDS: usize = 100_000;
 
-/// Identifies one version of a block. Of two records with one id, the newer is the greater.
+/// Identifies one version of a block. Records with the same block id are ordered from oldest to newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[non_exhaustive]
 pub struct BlockRecord {
@@ -27,13 +27,13 @@ pub struct BlockRecord {
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct StagedUploads {
     uploads: Vec<UploadId>,
-    /// The newest stamp and its checksum, by the hash of the id.
+    /// Maps the hash of each block id to the stamp and checksum of its newest write.
     own: BTreeMap<u64, (u64, u32)>,
     others: BTreeMap<u64, (u64, u32)>,
 }
 
 impl BlockRecord {
-    /// `stamp` orders the writes of one id, and `checksum` is that of the block's bytes.
+    /// Creates a record. `stamp` increases with each write to a block id, and `checksum` covers the block's bytes.
     pub fn new(id_hash: u64, stamp: u64, checksum: u32) -> Self {
         Self {
             id_hash,
@@ -42,8 +42,8 @@ impl BlockRecord {
         }
     }
 
-    /// Returns whether this is the acknowledged block or a newer write. A copy may have lost its stamp, so an equal
-    /// checksum suffices. A newer write may not have been acknowledged.
+    /// Returns whether this is the acknowledged block or a newer write. A copy of the block may have lost its stamp, so
+    /// an equal checksum suffices. A newer write may not have been acknowledged.
     fn is_current(self, (stamp, checksum): (u64, u32)) -> bool {
         self.checksum == checksum || self.stamp > stamp
     }
@@ -71,14 +71,14 @@ impl StagedUploads {
         &self.uploads
     }
 
-    /// Returns whether a block of the upload being committed is the latest of its id.
+    /// Returns whether a block of the upload being committed is the latest write to its block id.
     pub fn allows_own(&self, block: BlockRecord) -> bool {
         let known = self.own.get(&block.id_hash);
         known.is_none_or(|known| block.is_current(*known))
     }
 
-    /// Returns whether a block of another upload is the latest of an id that the upload being committed has not
-    /// written.
+    /// Returns whether a block of another upload is the latest write to a block id that the upload being committed has
+    /// not written.
     pub fn allows_other(&self, block: BlockRecord) -> bool {
         let known = self.others.get(&block.id_hash);
         !self.own.contains_key(&block.id_hash)

@@ -26,7 +26,7 @@ pub struct StoredFile {
     pub headers: FileHeaders,
     /// The device that has uploaded it; `None` for a file of a back end.
     pub device: Option<DeviceId>,
-    /// Its copy in an object store. Once there is one, the nodes drop their bytes.
+    /// The file's copy in an object store. Once that exists, the nodes delete their local copies.
     pub object: Option<ObjectRef>,
     /// Whether the device has reported success, but the notification is delayed until the object store has the file.
     pub withholds_notification: bool,
@@ -38,7 +38,7 @@ pub struct FileHeaders {
     pub content_type: Option<String>,
     pub content_encoding: Option<String>,
     pub md5: Option<[u8; 16]>,
-    /// Known for files that a back end has stored.
+    /// The content's hash, which is known only for files that a back end has stored.
     pub sha256: Option<[u8; 32]>,
     /// The headers `x-ms-meta-*`, without that prefix.
     pub metadata: BTreeMap<String, String>,
@@ -48,7 +48,7 @@ pub struct FileHeaders {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ObjectRef {
     pub endpoint: String,
-    /// Relative to the endpoint's prefix.
+    /// The object's key, relative to the endpoint's prefix.
     pub key: String,
     /// The object's URL, without credentials.
     pub url: String,
@@ -84,7 +84,7 @@ pub struct FileTotals {
 }
 
 impl StoredFile {
-    /// Returns the action that reveals the same data as this file, if an export job wrote it.
+    /// If an export job wrote this file, returns the permission that is needed to read the exported data.
     pub fn export_action(&self) -> Option<Action> {
         let content = self.headers.metadata.get(EXPORT_METADATA)?;
         let action = if content == "keys" {

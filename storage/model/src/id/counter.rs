@@ -33,7 +33,7 @@ macro_rules! number_type {
         impl std::str::FromStr for $name {
             type Err = $crate::id::InvalidNumber;
 
-            /// Digits only: no sign, no space.
+            /// Parses decimal digits. Signs and spaces are not accepted.
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 if !text.bytes().all(|byte| byte.is_ascii_digit()) {
                     return Err($crate::id::InvalidNumber);
@@ -58,7 +58,7 @@ number_type! {
     PartitionId(u16)
 }
 number_type! {
-    /// How often a node has started. Fences off the node's earlier processes.
+    /// The number of times that a node has started. Used to reject requests from the node's earlier processes.
     Incarnation(u64)
 }
 number_type! {

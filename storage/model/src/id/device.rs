@@ -19,7 +19,8 @@ pub enum InvalidId {
     Character { character: char, position: usize },
 }
 
-/// Letters, digits and `- . + % _ # * ? ! ( ) , : = @ $ ' ;`, all ASCII.
+/// Returns whether an id may contain `byte`. Allowed are letters, digits and `- . + % _ # * ? ! ( ) , : = @ $ ' ;`, all
+/// ASCII.
 ///
 /// Source: IoT Hub developer guide, identity registry, "Device identity properties"; `:` and `;`
 /// come from the twin schema.
@@ -73,7 +74,7 @@ macro_rules! text_id {
         pub struct $name(Box<str>);
 
         impl $name {
-            /// Checks the id rule: 1 to 128 of the allowed ASCII characters. Case matters.
+            /// Parses an id, which has 1 to 128 of the allowed ASCII characters. Case matters.
             pub fn parse(text: &str) -> Result<Self, InvalidId> {
                 check(text)?;
                 Ok(Self(text.into()))
@@ -121,7 +122,7 @@ text_id! {
     DeviceId
 }
 text_id! {
-    /// The id of a module: unique in its device, the same rule as for a device id.
+    /// The id of a module: unique in its device, with the same syntax as a device id.
     ///
     /// Source: IoT Hub developer guide, module twins.
     ModuleId

@@ -33,7 +33,7 @@ pub enum InvalidHubName {
 pub struct HubName(Box<str>);
 
 impl HubName {
-    /// Letters, digits, `-` and `_` in labels joined by dots; at most 253 characters (RFC 1035).
+    /// Parses a host name: letters, digits, `-` and `_` in labels joined by dots; at most 253 characters (RFC 1035).
     pub fn parse(text: &str) -> Result<Self, InvalidHubName> {
         if text.is_empty() {
             return Err(InvalidHubName::Empty);

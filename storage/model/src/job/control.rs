@@ -1,4 +1,4 @@
-//! A job's catalog row: its phase, and pausing, resuming and cancelling.
+//! The hub-wide state of a job, and the operations that pause, resume and cancel it.
 
 use bincode::{Decode, Encode};
 
@@ -12,17 +12,17 @@ use crate::time::Timestamp;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Job {
     pub id: JobId,
-    /// Higher than that of every earlier job of the hub, also after a restore.
+    /// A serial number, higher than that of every earlier job in the hub, even after a restore.
     pub number: u64,
     pub kind: JobKind,
     pub created_at: Timestamp,
     pub revision: u64,
     pub phase: JobPhase,
     pub is_paused: bool,
-    /// Why it is paused or aborted.
+    /// Why the job is paused or aborted.
     pub reason: Option<String>,
     pub ended_at: Option<Timestamp>,
-    /// The counts at the last change. They are final once the job has ended.
+    /// The number of targets in each state at the job's last change. They are final once the job has ended.
     pub counts: JobCounts,
     /// The index of the current wave.
     pub wave: u32,
@@ -35,7 +35,7 @@ pub struct Job {
     pub(super) baseline: JobCounts,
 }
 
-/// The order of variants is the encoding: append only.
+/// The stage of a job's life cycle. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobPhase {
     /// Waiting for its start time; not yet sent to the partitions.
@@ -46,7 +46,7 @@ pub enum JobPhase {
     Ended(JobEnd),
 }
 
-/// The order of variants is the encoding: append only.
+/// The reason why a job ended. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobEnd {
     /// Every target has succeeded or failed.
@@ -71,7 +71,7 @@ pub enum RolloutState {
 }
 
 impl Job {
-    /// The reason of a job that a caller has paused. It is stored, so it must not change.
+    /// The `reason` that is recorded when a caller pauses a job. It is stored, so it must not change.
     pub const PAUSED_ON_REQUEST: &str = "paused on request";
 
     /// Creates a queued job. `partitions` is `Some` only for a rollout.

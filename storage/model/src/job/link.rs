@@ -34,12 +34,12 @@ pub struct JobFile {
 pub struct FileLink {
     pub url: String,
     pub size: u64,
-    /// In lower-case hex.
+    /// The file's hash, in lower-case hex.
     pub sha256: String,
     pub expires: String,
 }
 
-/// The last segment of a link: 58 characters of base64url that name a record, a file and an expiry.
+/// The last segment of a link: 58 characters of base64url that identify a job's target, a file and an expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct LinkToken {
     pub partition: PartitionId,
@@ -73,7 +73,7 @@ impl LinkToken {
         token
     }
 
-    /// Compares in constant time.
+    /// Returns whether `key` signed the token, comparing in constant time.
     pub fn is_signed_by(&self, key: &SymmetricKey) -> bool {
         is_prefix(&self.mac, key.sign(&self.signed_bytes()))
     }

@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 #[non_exhaustive]
 pub struct TransferOrigin {
     pub credential: ServiceCredential,
-    /// The job fails when the credential loses one of these.
+    /// The actions that the job needs. It fails if the credential no longer allows one of them.
     pub actions: Actions,
     /// Whether the token covered the whole hub.
     pub covers_hub: bool,
@@ -37,14 +37,15 @@ impl TransferOrigin {
         }
     }
 
-    /// Returns the [`TransferJob::checkpoint`] that holds this origin and a runner's state.
+    /// Returns the [`TransferJob::checkpoint`] that holds this origin and the state of the runner, the task that
+    /// executes the job.
     pub fn checkpoint(&self, runner_state: &[u8]) -> Vec<u8> {
         codec::encode(VERSION, &(self, runner_state))
     }
 }
 
 impl TransferJob {
-    /// Returns `None` if the job was created below level 7, or has ended.
+    /// Returns the job's origin, or `None` if the job was created below cluster level 7 or has ended.
     ///
     /// # Errors
     /// The checkpoint is corrupt.

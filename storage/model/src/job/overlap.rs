@@ -10,7 +10,7 @@ type Section = Map<String, Value>;
 /// Marks an object as a Plug and Play component. It has no meaning without other properties.
 const COMPONENT_MARKER: &str = "__t";
 
-/// The values that a job writes to twins. Empty for a method.
+/// The values that a job writes to twins. Empty for a job that invokes a direct method.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TwinWrites {
@@ -33,7 +33,8 @@ impl TwinWrites {
         self.tags.is_empty() && self.desired.is_empty()
     }
 
-    /// Returns whether both write different values to a path, or one replaces an object that the other writes into.
+    /// Returns whether the two jobs write different values to a path, or one replaces an object that the other writes
+    /// into.
     pub fn conflicts_with(&self, other: &Self) -> bool {
         conflict(&self.tags, &other.tags) || self.conflicts_in_desired(other)
     }
@@ -43,7 +44,8 @@ impl TwinWrites {
         conflict(&self.desired, &other.desired)
     }
 
-    /// Returns whether a twin's desired properties hold another value at a path of this job. Links are ignored.
+    /// Returns whether a twin's desired properties hold a different value at a path that this job writes. File links
+    /// are ignored.
     pub fn contradicts(&self, desired: ObjectRef<'_>) -> bool {
         let current = serde_json::json!(ValueRef::Object(desired));
         current

@@ -8,7 +8,7 @@ use crate::id::{Generation, Identity};
 use crate::limits::MAX_JOB_ANSWER_BYTES;
 use crate::time::Timestamp;
 
-/// The prefix of the description of a [`TargetFault::TwinUpdateRefused`] that a newer job has caused. It is stored, and
+/// Starts the description of a [`TargetFault::TwinUpdateRefused`] error if a newer job caused it. It is stored, and
 /// identifies such errors, so it must not change.
 const SUPERSEDED: &str = "superseded by job ";
 
@@ -22,7 +22,7 @@ pub struct TargetRecord {
     pub generation: Generation,
     pub state: TargetState,
     pub attempts: u8,
-    /// The wave of its first attempt, from 1; 0 without a rollout.
+    /// The wave in which the target was first attempted, numbered from 1; 0 if the job is not a rollout.
     pub wave: u32,
     pub created_at: Timestamp,
     /// When the latest attempt began.
@@ -33,7 +33,7 @@ pub struct TargetRecord {
     pub error: Option<TargetError>,
 }
 
-/// The order of variants is the encoding: append only.
+/// The progress of a job on one target. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum TargetState {
     Pending,
@@ -74,7 +74,7 @@ pub struct TargetError {
     pub description: String,
 }
 
-/// The `code` of a record's error. The order of variants is the encoding: append only.
+/// The `code` of a record's error. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 pub enum TargetFault {
     DeviceNotFound,
@@ -207,7 +207,7 @@ impl TargetRecord {
             && self.error.as_ref().is_some_and(TargetError::is_superseded)
     }
 
-    /// Source: IoT Hub developer guide, query language, "Job queries".
+    /// Returns the record as a row of `devices.jobs`. Source: IoT Hub developer guide, query language, "Job queries".
     pub fn to_json(&self, job: &JobId, identity: &Identity) -> Value {
         let outcome = self
             .response

@@ -18,7 +18,7 @@ const MAX_LINK_LIFETIME: u32 = 7 * 24 * 3600;
 /// 100 % in the unit of [`Wave::Share`].
 const FULL_SHARE: u32 = 10_000;
 
-/// The field `rollout` of a job. The order of fields is the encoding.
+/// The field `rollout` of a job. Fields are encoded by position: do not reorder them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Rollout {
@@ -33,7 +33,7 @@ pub struct Rollout {
     pub manual: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
-    /// A condition on the twin. A target is running until it holds.
+    /// A condition on the twin. A target counts as running until the condition is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub succeed_when: Option<String>,
     /// A condition that fails a target. Properties reported before the attempt began are ignored.
@@ -56,7 +56,7 @@ pub struct Rollout {
 #[serde(try_from = "serde_json::Value", into = "String")]
 pub enum Wave {
     Count(u64),
-    /// In hundredths of a percent.
+    /// A share of all targets, in hundredths of a percent.
     Share(u32),
 }
 
@@ -81,7 +81,7 @@ pub enum AbortAction {
     Cancel,
 }
 
-/// JSON has no NaN.
+/// `failed_percent` is parsed from JSON, so it is never NaN.
 impl Eq for Abort {}
 
 impl Abort {

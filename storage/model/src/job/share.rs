@@ -1,4 +1,4 @@
-//! A partition's share of a job, and the messages that it exchanges with the coordinator.
+//! A partition's share of a job, and its messages to and from the coordinator, which controls the job for the hub.
 
 use bincode::{Decode, Encode};
 
@@ -31,7 +31,7 @@ pub struct Directive {
     pub wave: u32,
 }
 
-/// The order of variants is the encoding: append only.
+/// What a partition does with its targets. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub enum ShareMode {
     /// No new targets start; running targets continue.
@@ -64,7 +64,8 @@ pub struct JobShare {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ShareReport {
     pub directive: Directive,
-    /// Whether the counts are complete: all targets are selected, and no soaking target has an unchecked report.
+    /// Whether the counts are complete: all targets are selected, and no target in its soak period (the wait between
+    /// waves) has reported properties that are still unchecked.
     pub is_selected: bool,
     pub counts: JobCounts,
     /// Pending targets that could start now, among those that the leader has scanned.
@@ -114,7 +115,7 @@ impl ShareMode {
 }
 
 impl JobShare {
-    /// Returns whether the partition has nothing left to do for it.
+    /// Returns whether the partition has nothing left to do for the job.
     pub fn is_done(&self) -> bool {
         let may_grow =
             self.directive.mode.is_open() && (self.cursor.is_some() || self.is_continuous);

@@ -37,7 +37,7 @@ pub struct JobSpec {
     pub link_key: SymmetricKey,
 }
 
-/// The order of variants is the encoding: append only.
+/// The devices or modules that a job applies to. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum JobTargets {
     /// A condition for [`Program::of_condition`](crate::query::Program::of_condition).
@@ -47,7 +47,7 @@ pub enum JobTargets {
     FailedOf(JobId),
 }
 
-/// The order of variants is the encoding: append only.
+/// The operation that a job performs on each target. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum JobAction {
     /// Each part is a JSON object, merged into its section.
@@ -63,7 +63,7 @@ pub enum JobAction {
     },
 }
 
-/// The order of variants is the encoding: append only.
+/// The type of a job's action. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobKind {
     UpdateTwin,
@@ -119,7 +119,7 @@ impl JobTargets {
 }
 
 impl JobSpec {
-    /// Returns the time limit.
+    /// Returns the time at which the job expires.
     pub fn end_at(&self) -> Timestamp {
         let limited = self
             .max_duration

@@ -1,7 +1,8 @@
 //! The coordinator's decisions: when a job starts and ends, and how many targets each partition may start.
 //!
-//! A partition never exceeds its allowance, and the coordinator allocates only capacity that no partition can use under
-//! the revision that all have confirmed. Without a coordinator a rollout stalls; it never overshoots.
+//! That number is the partition's allowance, and the partition never exceeds it. The coordinator reassigns unused
+//! allowance only after every partition has confirmed the current revision. So a rollout without a coordinator stalls,
+//! but never starts too many targets.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use super::share::{JobCounts, ShareReport};
 use super::spec::JobSpec;
 use crate::time::Timestamp;
 
-/// Allowances run at most this far ahead of the rate, in microseconds.
+/// How far ahead of the rate limit's schedule a start may be granted, in microseconds.
 const PACING_LEAD: u64 = 1_000_000;
 const MICROS_PER_MINUTE: u64 = 60_000_000;
 
@@ -106,7 +107,7 @@ impl Job {
         let since_resume =
             |count: fn(&JobCounts) -> u64| count(&counts).saturating_sub(count(&self.baseline));
         let failed = since_resume(JobCounts::failed_after_start);
-        // A target that succeeded before the resume can still fail in its soak.
+        // A target that succeeded before the resume can still fail during the wait between waves.
         let ended = since_resume(JobCounts::ended_after_start).max(failed);
         let is_significant = ended >= abort.min_devices || has_wave_ended;
         if !is_significant || failed as f64 * 100.0 <= abort.failed_percent * ended as f64 {

@@ -22,10 +22,10 @@ pub struct TransferJob {
     pub created_at: Timestamp,
     pub started_at: Option<Timestamp>,
     pub ended_at: Option<Timestamp>,
-    /// 0 to 100.
+    /// The percentage completed, from 0 to 100.
     pub progress: u8,
     pub failure_reason: Option<String>,
-    /// Opaque, versioned runner state from which a new coordinator resumes.
+    /// The job's saved progress, in an opaque, versioned format. After a failover the job resumes from it.
     pub checkpoint: Vec<u8>,
 }
 
@@ -44,7 +44,7 @@ pub struct TransferSpec {
     pub configurations_blob: Option<String>,
 }
 
-/// The order of variants is the encoding: append only.
+/// The direction of a transfer job. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TransferKind {
@@ -52,7 +52,7 @@ pub enum TransferKind {
     Export,
 }
 
-/// The order of variants is the encoding: append only.
+/// The status of an import or export job. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TransferStatus {

@@ -26,12 +26,12 @@ const CLOCK_CHANGE_MINUTES: u16 = 15;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Window {
-    /// The days on which it begins, such as `sat`. Empty means every day.
+    /// The days on which the window opens, such as `sat`. Empty means every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<String>,
-    /// `HH:MM`, inclusive.
+    /// The opening time as `HH:MM`, inclusive.
     pub from: String,
-    /// `HH:MM`, exclusive.
+    /// The closing time as `HH:MM`, exclusive.
     pub to: String,
     /// An IANA name or an offset such as `+03:00`; UTC by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]

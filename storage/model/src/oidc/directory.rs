@@ -1,4 +1,4 @@
-//! The document that holds a hub's issuers, keys, grants and blocks.
+//! The document that holds a hub's OpenID Connect issuers, signing keys, role grants and blocked users.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const MAX_NAME_BYTES: usize = 64;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct UserDirectory {
-    /// By name.
+    /// The issuers, by name.
     pub issuers: BTreeMap<String, Issuer>,
 }
 
@@ -57,7 +57,8 @@ impl UserDirectory {
         ))
     }
 
-    /// Returns the directory if `user` is an owner in it. Prevents a lockout of a hub that no policy can manage.
+    /// Returns the directory if `user` is an owner in it. This keeps owners from locking themselves out of a hub that
+    /// no shared access policy may manage.
     ///
     /// # Errors
     /// The user would be locked out.

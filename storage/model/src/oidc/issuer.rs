@@ -1,4 +1,4 @@
-//! One trusted provider, with the grants and blocks of its users.
+//! One trusted provider, with its role grants and blocked users.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::routing::Secret;
 pub struct Issuer {
     pub settings: IssuerSettings,
     pub provider: Provider,
-    /// Random and never zero. It changes when earlier sign-ins must end.
+    /// A random, non-zero number that each sign-in records. Changing it invalidates all earlier sign-ins.
     pub generation: u64,
     pub(super) secret: SymmetricKey,
     pub(super) groups: BTreeMap<String, Roles>,
@@ -38,7 +38,7 @@ pub struct IssuerSettings {
     pub client_secret: Option<Secret>,
     /// The scopes that a sign-in asks for, separated by spaces.
     pub scope: String,
-    /// A claim's name, or a path separated by dots.
+    /// The claim that lists a user's groups, as a name or a dot-separated path.
     pub groups_claim: String,
     /// The CAs of the provider's TLS certificate in PEM, instead of the system's.
     pub ca_certificate: Option<String>,

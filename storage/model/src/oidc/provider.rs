@@ -18,7 +18,7 @@ pub struct Provider {
     pub device_authorization_endpoint: Option<String>,
     /// Whether the token endpoint takes the client secret by HTTP Basic authentication. If not, it goes in the body.
     pub supports_basic: bool,
-    /// Sorted, so that a reordered key set compares equal.
+    /// The signing keys. They are sorted, so that a reordered key set compares equal.
     pub keys: Vec<SigningKey>,
 }
 
@@ -26,14 +26,14 @@ pub struct Provider {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[non_exhaustive]
 pub struct SigningKey {
-    /// Its `kid`, or empty.
+    /// The key id (`kid`), or an empty string if the key has none.
     pub id: String,
     /// The algorithm to which the provider restricts it.
     pub algorithm: Option<String>,
     pub public: PublicKey,
 }
 
-/// The order of variants is the encoding: append only.
+/// The public part of a signing key. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[non_exhaustive]
 pub enum PublicKey {

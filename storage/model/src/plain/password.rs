@@ -1,4 +1,4 @@
-//! Hashes of passwords, in the forms of mosquitto's password files.
+//! Password hashes, in the formats of mosquitto's password files.
 
 mod argon2id;
 
@@ -20,7 +20,8 @@ use crate::key::{KeyFingerprint, SymmetricKey};
 
 const HASH_BYTES: usize = 64;
 const MAX_SALT_BYTES: usize = 64;
-/// Low, because a random password needs no key stretching and a whole fleet may connect at once.
+/// The PBKDF2 iteration count for generated passwords. It is low, because a random password needs no key stretching and
+/// a whole fleet may connect at once.
 const GENERATED_ITERATIONS: u32 = 101;
 const CHOSEN_ITERATIONS: u32 = 10_000;
 /// Limits hashing to about 200 ms per connection.
@@ -28,7 +29,8 @@ const MAX_ITERATIONS: u32 = 250_000;
 /// An encoded hash begins with its iterations, or with this value if it is Argon2id.
 const ARGON2ID_TAG: u32 = u32::MAX;
 
-/// `$7$ITERATIONS$SALT$HASH`, which is PBKDF2-HMAC-SHA512; `$6$SALT$HASH`, one round of SHA-512; or
+/// A password hash in one of three formats: `$7$ITERATIONS$SALT$HASH`, which is PBKDF2-HMAC-SHA512; `$6$SALT$HASH`, one
+/// round of SHA-512; or
 /// `$argon2id$v=19$m=…,t=…,p=…$SALT$HASH`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordHash(Scheme);

@@ -1,4 +1,4 @@
-//! A publish of the plain dialect as an event.
+//! Converts between plain MQTT publishes and events.
 //!
 //! Readers and routes see topic, QoS and the other fields as application properties. Any device may send properties of
 //! those names, so subscribers trust them only in an event with [`SystemProperty::MqttDelivery`], set only by the hub.
@@ -102,7 +102,7 @@ impl Publish {
     }
 
     /// Returns the event of a will. A delayed will is not published when a new connection resumes its session
-    /// (MQTT 5, 3.1.3.2.2); the edge waits out the delay before it detaches.
+    /// (MQTT 5, 3.1.3.2.2); the connection's node waits out the delay before it ends the session.
     pub fn into_will(self, is_delayed: bool) -> Event {
         let mut event = self.into_event();
         event

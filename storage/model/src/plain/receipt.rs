@@ -1,6 +1,7 @@
 //! Receipts: key-value entries that are written atomically with an event. They make QoS 2 publishes exactly-once.
 //!
-//! The request is an extra leading [`SystemProperty::MqttDelivery`], which only the hub can set. It is not stored.
+//! An event requests a receipt with an extra leading [`SystemProperty::MqttDelivery`], which only the hub can set. It
+//! is not stored.
 
 use bytes::BytesMut;
 

@@ -7,7 +7,7 @@ use crate::event::Event;
 use crate::id::DeviceId;
 use crate::kv::{Key, Keyspace};
 
-/// A longer name does not fill `%u` or `%c`, which bounds the size of a connection's filters.
+/// The longest user name or client id that can replace `%u` or `%c`. This bounds the size of a connection's filters.
 const MAX_NAME_BYTES: usize = 256;
 
 /// The values of a template's placeholders.
@@ -32,7 +32,7 @@ const USER: &str = "%u";
 const CLIENT: &str = "%c";
 
 impl<'a> TopicNames<'a> {
-    /// Takes the values of `{device}`, `%u` and `%c`. A `client` of `None` stands for any client.
+    /// Creates the values for `{device}`, `%u` and `%c`. A `client` of `None` stands for any client.
     pub fn new(device: &'a str, user: &'a str, client: Option<&'a str>) -> Self {
         Self {
             device,
@@ -41,7 +41,8 @@ impl<'a> TopicNames<'a> {
         }
     }
 
-    /// Fills a template that grants access. Returns `None` if a name is unusable, or would select the hub's own topics.
+    /// Fills a template that grants access. Returns `None` if a name is unusable (it is too long or contains a
+    /// wildcard), or would select the hub's own topics.
     pub fn grant(&self, template: &str) -> Option<String> {
         let filter = self.fill(template)?;
         let first = template.split('/').next()?;

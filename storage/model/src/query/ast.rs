@@ -21,14 +21,14 @@ pub struct Query {
     pub filter: Option<Expr<Path>>,
     /// Empty without `GROUP BY`.
     pub group_by: Vec<Path>,
-    /// If empty, rows are ordered by partition and id.
+    /// The `ORDER BY` keys. Without any, rows are ordered by partition and id.
     pub order_by: Vec<OrderKey>,
 }
 
 /// The `SELECT` clause.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Select {
-    /// `*`: the twin.
+    /// `*`, which selects the whole twin.
     All,
     /// One or more columns with distinct names.
     Items(Vec<Item>),
@@ -79,7 +79,7 @@ pub enum Source {
     Devices,
     /// Twins of modules.
     Modules,
-    /// The records of jobs' targets.
+    /// The per-target records of jobs.
     Jobs,
 }
 

@@ -8,13 +8,13 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("line {line}, column {column}: {message}")]
 pub struct QueryError {
-    /// A phrase without a full stop.
+    /// A description of the error, without a trailing full stop.
     pub message: String,
-    /// Characters before the offending one, from the start of the text.
+    /// The error's 0-based offset in the query, in characters.
     pub offset: usize,
-    /// 1-based.
+    /// The 1-based line number.
     pub line: usize,
-    /// Characters from the start of the line, from 1.
+    /// The 1-based column number, in characters.
     pub column: usize,
 }
 

@@ -10,7 +10,7 @@ const BUCKET_WIDTH: u16 = 32;
 /// The exponent of the smallest positive double.
 const MIN_EXPONENT: i32 = -1074;
 
-/// The sum so far.
+/// An exact running sum of floating-point numbers.
 #[derive(Debug, Clone, PartialEq, Default, Encode, Decode)]
 pub(super) struct ExactSum {
     /// Sorted pairs of bucket index and sum, in units of the bucket's lowest power of two.
@@ -42,7 +42,7 @@ impl ExactSum {
         match self.parts.binary_search_by_key(&bucket, |part| part.0) {
             Ok(at) => self.parts[at].1 += count,
             Err(at) => {
-                // Most sums have one part.
+                // Most sums use a single bucket, so do not over-allocate.
                 self.parts.reserve_exact(1);
                 self.parts.insert(at, (bucket, count));
             }

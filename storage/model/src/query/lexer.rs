@@ -29,7 +29,7 @@ const KEYWORDS: [&str; 21] = [
     "UNDEFINED",
 ];
 
-/// Ordered longest first, for greedy matching.
+/// The recognized symbols, ordered longest first for greedy matching.
 const SYMBOLS: [&str; 19] = [
     "!=", "<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "%", "|", "(", ")", "[", "]", ",",
     ".",

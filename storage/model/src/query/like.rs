@@ -13,8 +13,8 @@ pub(super) enum InvalidPattern {
 
 /// A compiled pattern.
 ///
-/// Matching is bounded by the lengths of the text and the pattern even for adversarial input, because queries and twins
-/// come from different parties.
+/// Matching time is bounded by the lengths of the text and the pattern even for adversarial input, because queries and
+/// twins come from different parties.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LikePattern {
     text: String,

@@ -10,7 +10,7 @@ use super::eval::eval;
 use super::value::Value;
 use crate::id::DeviceId;
 
-/// The number of a path in [`Program::lookups`].
+/// The index of a path in [`Program::lookups`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Slot(pub usize);
 
@@ -33,9 +33,9 @@ pub struct Program {
 pub enum Output {
     /// Whole twins.
     Twins,
-    /// Values of each row.
+    /// The selected columns of each matching row.
     Rows(Vec<Column<Slot>>),
-    /// Values of groups of rows; one group of everything if there are no keys.
+    /// One result per group of rows. Without `keys`, all rows form a single group.
     Groups {
         keys: Vec<Slot>,
         aggregates: Vec<(AggregateFunction, Option<Slot>)>,
@@ -71,7 +71,7 @@ pub enum SortTerm {
     Group(GroupTerm),
 }
 
-/// The value at a path must be one of these primitives.
+/// A constraint that the value at `slot` equals one of `values`, which are all primitives.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Equality {
     pub slot: Slot,

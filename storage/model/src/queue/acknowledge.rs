@@ -9,11 +9,11 @@ use super::FeedbackStatus;
 pub enum Acknowledge {
     #[default]
     None,
-    /// When the device completed it.
+    /// Feedback if the device completes the message.
     Positive,
-    /// When it became a dead letter or was purged.
+    /// Feedback if the message is dead-lettered or purged.
     Negative,
-    /// For every outcome.
+    /// Feedback for every outcome.
     Full,
 }
 

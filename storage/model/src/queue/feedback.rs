@@ -11,7 +11,7 @@ pub struct FeedbackRecord {
     pub original_message_id: Option<String>,
     /// The message's addressee.
     pub identity: Identity,
-    /// The generation of the identity that it was sent to.
+    /// The generation of the identity that the message was sent to.
     pub generation: Generation,
     /// When the outcome occurred.
     pub at: Timestamp,
@@ -25,7 +25,7 @@ pub struct FeedbackBatch {
     pub at: Timestamp,
     /// When the batch is dropped unless it was completed.
     pub expires_at: Timestamp,
-    /// How often it was abandoned.
+    /// The number of times that the batch was abandoned.
     pub delivery_count: u8,
     pub lock: Option<Lock>,
     pub records: Vec<FeedbackRecord>,
@@ -41,7 +41,7 @@ pub enum BatchFate {
 }
 
 impl FeedbackBatch {
-    /// Returns whether a receiver may take it now.
+    /// Returns whether the batch can be delivered at time `at`.
     pub fn is_available(&self, at: Timestamp) -> bool {
         at < self.expires_at && self.lock.is_none_or(|lock| !lock.is_valid(at))
     }

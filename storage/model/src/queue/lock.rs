@@ -11,12 +11,12 @@ pub struct Lock {
     pub token: LockToken,
     /// The first moment at which the lock is no longer valid.
     pub until: Timestamp,
-    /// The session that received it; 0 for a request without a session (HTTPS).
+    /// The session that received the message; 0 for a request without a session (HTTPS).
     pub receiver: ConnectionEpoch,
 }
 
 impl Lock {
-    /// Returns whether a receiver may still settle with it.
+    /// Returns whether a receiver may still use this lock to settle the message.
     pub fn is_valid(&self, at: Timestamp) -> bool {
         at < self.until
     }

@@ -28,7 +28,7 @@ const TAG_MASK: u16 = 0x0fff;
 const VERSION: u16 = 0x8000;
 const SEED_MASK: u64 = u64::MAX >> 2;
 const VARIANT: u64 = 1 << 63;
-/// Digits of the five groups of the text form.
+/// The number of digits in each hyphen-separated group of the text form.
 const GROUPS: [usize; 5] = [8, 4, 4, 4, 12];
 
 impl LockToken {

@@ -10,12 +10,12 @@ use crate::time::Timestamp;
 /// The delivery state of a message. Its immutable content is stored separately.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct QueuedMessage {
-    /// The generation of the identity that it was sent to.
+    /// The generation of the identity that the message was sent to.
     pub generation: Generation,
     pub enqueued_at: Timestamp,
-    /// The first moment at which it is no longer delivered.
+    /// The time from which the message is no longer delivered.
     pub expires_at: Timestamp,
-    /// How often it was abandoned. A lock that times out does not count.
+    /// The number of times that the message was abandoned. A lock that times out does not count.
     pub delivery_count: u8,
     /// The outcomes for which the sender wants feedback.
     pub acknowledge: Acknowledge,

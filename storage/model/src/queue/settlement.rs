@@ -11,7 +11,7 @@ pub enum Settlement {
     Complete,
     /// The message should be redelivered.
     Abandon,
-    /// It cannot be processed.
+    /// The message cannot be processed.
     Reject,
 }
 

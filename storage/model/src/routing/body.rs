@@ -91,8 +91,8 @@ pub fn escaped_units(json: &str) -> impl Iterator<Item = (usize, u16)> {
     })
 }
 
-/// Replaces each escape of half a surrogate pair in JSON text by `\ufffd`. A string that was cut within an emoji has
-/// one. Borrows the text if there is none.
+/// Replaces each escape of half a surrogate pair in JSON text by `\ufffd`. Such escapes occur in strings that were
+/// truncated inside an emoji. Borrows the text if nothing is replaced.
 pub fn replace_lone_surrogates(json: &str) -> Cow<'_, str> {
     let mut repaired = Cow::Borrowed(json);
     let mut units = escaped_units(json).peekable();

@@ -1,4 +1,4 @@
-//! The language of routes' conditions: one three-valued expression over a message and its sender's twin.
+//! Route conditions. Each is an expression over a message and its sender's twin, and is true, false or undefined.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". See `docs/reference/conditions.md`.
 
@@ -25,7 +25,7 @@ use value::{Type, Value};
 pub struct Condition {
     expression: Expression,
     result: Type,
-    /// The names that it reads as system properties, without their `$`.
+    /// The names of the system properties that the condition reads, without their `$`.
     system_names: Vec<String>,
     reads_twin: bool,
 }
@@ -56,7 +56,7 @@ pub enum Truth {
 pub struct InvalidCondition {
     pub message: String,
     pub start: Place,
-    /// Just past the last character at fault.
+    /// The position just past the last offending character.
     pub end: Place,
 }
 
@@ -67,7 +67,7 @@ pub struct Place {
     pub column: usize,
 }
 
-/// An error with its range of bytes.
+/// An error message and its byte range in the condition.
 #[derive(Debug)]
 struct SpannedError(String, Range<usize>);
 

@@ -26,7 +26,7 @@ use crate::time::Timestamp;
 
 macro_rules! endpoint {
     ($($(#[$attribute:meta])* $field:ident $name:literal: $type:ty,)*) => {
-        /// A destination of routed messages. The order of fields is the encoding.
+        /// A destination of routed messages. Fields are encoded by position: do not reorder them.
         #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoint {
@@ -60,7 +60,7 @@ macro_rules! endpoint {
 }
 
 endpoint! {
-    /// A comma-separated list for Kafka and NATS. A webhook's query string is a secret.
+    /// The server's URL, or a comma-separated list of URLs for Kafka and NATS. A webhook's query string is a secret.
     #[serde(serialize_with = "secrets::serialize_url")]
     url "url": String,
     #[serde(serialize_with = "secrets::serialize_connection_string")]

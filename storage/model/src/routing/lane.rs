@@ -32,17 +32,17 @@ pub struct LaneStart {
 pub struct LaneRecord {
     /// The next event to process. Earlier ones were delivered, dead-lettered, lost or not selected.
     pub next: SequenceNumber,
-    /// The file that is being completed.
+    /// The range of events in the file that is being finalized, if there is one.
     pub seal: Option<Seal>,
     pub last_attempt_at: Timestamp,
     pub last_success_at: Timestamp,
-    /// The first failure since the last success.
+    /// The time of the first failure since the last success.
     pub failing_since: Option<Timestamp>,
     pub last_failure: Option<(Timestamp, Failure)>,
     /// The most recent dead letters, oldest first.
     pub set_aside: VecDeque<SetAside>,
     pub set_aside_count: u64,
-    /// Events that retention deleted before the worker read them.
+    /// The number of events that retention deleted before the worker read them.
     pub lost_count: u64,
     pub last_lost_at: Timestamp,
 }
@@ -76,7 +76,7 @@ pub struct Failure {
     pub retry_after: Option<Duration>,
 }
 
-/// IoT Hub's `lastKnownError`. The order of variants is the encoding: append only.
+/// IoT Hub's `lastKnownError`. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Encode, Decode)]
 pub enum FailureKind {
     Transient,
@@ -148,7 +148,7 @@ impl LaneRecord {
             self.next = begin;
             self.last_lost_at = now;
             self.lost_count += lost;
-            // The sealed file may already exist in full; a partial one must not overwrite it.
+            // The file for the range in `seal` may already exist in full; a partial one must not overwrite it.
             self.seal = None;
         }
     }

@@ -1,10 +1,10 @@
-//! Reads values of the routing document as templates and other tools write them.
+//! Lenient deserializers for routing documents that come from Azure templates and other tools.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
-/// Azure's tools write null for a list or a name that is empty.
+/// Deserializes null as the default value, because Azure's tools write null for an empty list or name.
 pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {

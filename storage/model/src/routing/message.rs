@@ -73,12 +73,12 @@ impl Message {
         })
     }
 
-    /// Returns the exact source, which the field `source` only approximates.
+    /// Returns the event's kind. Unlike the `source` field, it distinguishes alarm events.
     pub fn kind(&self) -> EventKind {
         self.kind
     }
 
-    /// Returns `{partition}-{sequence}`: unique in its hub, and the same whenever it is sent again.
+    /// Returns the message's id, `{partition}-{sequence}`, which is unique in the hub and stable across retries.
     pub fn id(&self) -> String {
         format!("{}-{}", self.partition, self.sequence)
     }
@@ -98,13 +98,13 @@ impl Message {
         self.application_property(TOPIC_PROPERTY)
     }
 
-    /// Returns whether endpoints format it as a plain MQTT publish: JSON needs no declaration, and the topic is part of
-    /// a time series' key.
+    /// Returns whether endpoints format the message as a plain MQTT publish: a JSON body needs no content type, and the
+    /// topic is part of a time series' key.
     pub fn is_plain(&self) -> bool {
         self.is_plain
     }
 
-    /// Returns a copy that endpoints format like telemetry of IoT Hub's dialect.
+    /// Returns a copy that endpoints format like IoT Hub telemetry, not like a plain MQTT publish.
     #[must_use]
     pub fn without_plain_format(&self) -> Self {
         Self {
@@ -182,7 +182,8 @@ const HUB_PROPERTIES: [(&str, ReadProperty); 5] = [
     }),
 ];
 
-/// Source: IoT Hub developer guide, "Create and read IoT Hub messages", keywords for routing queries.
+/// Returns a property's name in conditions. Source: IoT Hub developer guide, "Create and read IoT Hub messages",
+/// keywords for routing queries.
 fn routing_name(property: SystemProperty) -> &'static str {
     match property {
         SystemProperty::MessageId => "messageId",
@@ -260,7 +261,7 @@ impl std::ops::Deref for RoutedMessage {
     }
 }
 
-/// Returns the parts of a twin that `$twin` reaches.
+/// Returns the parts of a twin that conditions can read through `$twin`.
 pub fn twin_for_conditions(twin: TwinRef<'_>) -> Json {
     json!({
         "tags": twin.section(TwinSection::Tags),

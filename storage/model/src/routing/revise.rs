@@ -28,7 +28,8 @@ pub struct HubRouting {
     pub document: Routing,
     /// Grows with every change; zero for a hub whose routing was never set.
     pub etag: ETag,
-    /// Keyed by lower-case endpoint name. An entry outlives the endpoint's routes, so `startAt` applies only once.
+    /// The starting point of each endpoint's route workers (lanes), keyed by lower-case endpoint name. An entry
+    /// outlives the endpoint's routes, so `startAt` applies only once.
     ///
     /// The map also holds marker entries: for each [confined](confinement_mark) endpoint, for the endpoint with [short
     /// ids](short_ids_mark), and for each endpoint created at level 7 or later, which has the [plain
@@ -160,7 +161,8 @@ impl HubRouting {
     }
 
     /// Returns whether a NATS endpoint omits its name from message ids, as release 0.2 did, so that deduplication works
-    /// across the upgrade. Only the first NATS endpoint stored by 0.2 does; no other inherits this.
+    /// across the upgrade. Only the first NATS endpoint stored by 0.2 does so, and the behaviour never passes to
+    /// another endpoint.
     pub fn has_short_ids(&self, endpoint: &str) -> bool {
         if self.identity().is_some() {
             return self.lanes.contains_key(&short_ids_mark(endpoint));
@@ -170,8 +172,8 @@ impl HubRouting {
         first.is_some_and(|(_, first)| first.name.eq_ignore_ascii_case(endpoint))
     }
 
-    /// Returns whether an endpoint writes undeclared JSON of plain MQTT devices as JSON, and tags points with their
-    /// topic. Endpoints created below level 7 do not, so that their readers keep working.
+    /// Returns whether an endpoint treats plain MQTT payloads as JSON even without a content type, and tags time series
+    /// points with their topic. Endpoints created below level 7 do not, so that their readers keep working.
     pub fn has_plain_format(&self, endpoint: &str) -> bool {
         self.lanes.contains_key(&plain_format_mark(endpoint))
     }

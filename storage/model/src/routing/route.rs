@@ -10,7 +10,7 @@ use super::condition::{Condition, InvalidCondition};
 use super::lenient::null_as_default;
 use crate::event::{EventKind, MessageSource};
 
-/// The event stream itself. It receives every event, regardless of routes.
+/// The name of the built-in endpoint, which is the event stream itself. It receives every event, regardless of routes.
 pub const BUILT_IN_ENDPOINT: &str = "events";
 pub const FALLBACK_NAME: &str = "$fallback";
 
@@ -23,7 +23,7 @@ const ALARM_PREFIX: &str = "\0alarms:";
 #[serde(try_from = "RouteJson", into = "RouteJson")]
 pub struct Route {
     pub name: String,
-    /// The nearest source to [`Route::input`].
+    /// The stored source. It cannot represent alarm events, so use [`Route::input`] to get the actual source.
     pub source: RouteSource,
     /// The stored form of the condition; [`Route::compile`] reads it. `None` matches every message.
     pub condition: Option<String>,
@@ -52,7 +52,7 @@ struct RouteJson {
     is_enabled: bool,
 }
 
-/// The source of a route: the extensible successor of [`RouteSource`].
+/// The source of a route. Extends [`RouteSource`], which is exhaustive and so cannot gain variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 #[non_exhaustive]
@@ -62,7 +62,7 @@ pub enum RouteInput {
     DeviceAlarmEvents,
 }
 
-/// The order of variants is the encoding: append only.
+/// The kind of events that a route receives. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "String")]
 pub enum RouteSource {
@@ -217,7 +217,7 @@ impl From<Route> for RouteJson {
 }
 
 impl RouteInput {
-    /// Returns the kind of events that it selects.
+    /// Returns the kind of events that a route with this source receives.
     pub fn events(self) -> EventKind {
         match self {
             Self::Base(source) => source.events().into(),

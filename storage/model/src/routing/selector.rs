@@ -14,7 +14,8 @@ use crate::event::EventKind;
 #[derive(Debug)]
 pub struct Selector {
     routes: Vec<CompiledRoute>,
-    /// The fallback route, if it targets this endpoint, and all enabled routes, none of which may match.
+    /// The fallback route, if it targets this endpoint, and all enabled routes. The fallback applies only if none of
+    /// those match.
     fallback: Option<(CompiledRoute, Vec<CompiledRoute>)>,
     enrichments: Vec<CompiledEnrichment>,
 }

@@ -2,8 +2,8 @@
 
 /// Returns `text` as a CSV cell that a spreadsheet does not evaluate.
 ///
-/// An apostrophe is inserted where a formula could begin: at the start, and after the separators of other locales, in
-/// which the cell's quotes have no effect. A number is returned unchanged.
+/// An apostrophe is inserted where a formula could begin: at the start, and after each semicolon, tab or line break. In
+/// some locales a spreadsheet splits the cell there despite its quotes. A number is returned unchanged.
 pub fn csv_cell(text: &str) -> String {
     if text.parse::<f64>().is_ok_and(f64::is_finite) {
         return text.to_owned();

@@ -29,7 +29,7 @@ pub struct LatestValues {
 }
 
 impl LatestValues {
-    /// Adds the next older message. Returns `Break` when the message limit is reached.
+    /// Adds a message; call this from newest to oldest. Returns `Break` when the message limit is reached.
     pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
         let is_read = visit_fields(record, &mut |name, value| {
             if self.fields.contains_key(name) {

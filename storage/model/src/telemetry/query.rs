@@ -23,7 +23,7 @@ pub struct EventQuery {
     identity: Option<(Vec<u8>, Generation)>,
     /// Names of sources, such as `Telemetry`. An empty list matches all.
     pub sources: Vec<String>,
-    /// Enqueued times.
+    /// The range of enqueue times to select.
     pub times: Range<Timestamp>,
     /// The range to scan. A replica responds only after it has applied the whole range.
     pub sequences: Range<SequenceNumber>,
@@ -36,7 +36,7 @@ pub struct EventQuery {
 pub struct ScanSummary {
     /// The sequence numbers that remain to be scanned. Empty if the scan is complete.
     pub remaining: Range<SequenceNumber>,
-    /// If the budget was exhausted, a range of times that was scanned completely. It may be empty.
+    /// If the query reached its limit on events or bytes, a time range that was scanned completely. It may be empty.
     pub within_budget: Option<Range<Timestamp>>,
     /// The partition's oldest retained event.
     pub begin: SequenceNumber,
@@ -47,7 +47,8 @@ pub struct ScanSummary {
 }
 
 impl EventQuery {
-    /// Selects the events before `end` of these devices and their modules, including deleted ones, newest first.
+    /// Selects the events that these devices and their modules sent before `end`, newest first. Includes deleted
+    /// senders.
     pub fn of_devices(partition: PartitionId, devices: Vec<DeviceId>, end: SequenceNumber) -> Self {
         Self {
             partition,
@@ -60,8 +61,8 @@ impl EventQuery {
         }
     }
 
-    /// Selects the events before `end` of one generation of an identity, newest first. Those of a device include the
-    /// messages of its plain MQTT clients.
+    /// Selects the events that one generation of an identity sent before `end`, newest first. A device's events include
+    /// the messages of its plain MQTT clients.
     pub fn of_identity(
         partition: PartitionId,
         identity: &Identity,
@@ -90,8 +91,8 @@ impl EventQuery {
         };
         match record.identity_key().strip_prefix(key.as_slice()) {
             Some([]) => record.generation() == *generation,
-            // A client is a temporary module. Generations grow, so the clients of an earlier device with this id have
-            // lower ones.
+            // Each plain MQTT client is a temporary module. Generations only increase, so the clients of an earlier
+            // device with this id have lower generations.
             Some([0, ..]) => {
                 record.generation().get() >= generation.get()
                     && record

@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 
 /// The number of other field names that are remembered for suggestions.
 const MAX_OTHER_NAMES: usize = 256;
-/// A power of two that exceeds any number of values.
+/// The divisor that keeps a sum from overflowing: a power of two greater than any possible count of values.
 const SCALE: f64 = (1u64 << 40) as f64;
 
 /// The aggregates of some fields in each step that has a value. Steps are aligned to the Unix epoch.
@@ -23,7 +23,7 @@ const SCALE: f64 = (1u64 << 40) as f64;
 pub struct Series {
     fields: Vec<String>,
     step_ms: u64,
-    /// By the start of the step and the index in `fields`.
+    /// The aggregates, keyed by the step's start time and the field's index in `fields`.
     points: BTreeMap<(Timestamp, usize), Aggregates>,
     /// The indexes of the fields that some message has, whatever their type.
     seen: BTreeSet<usize>,
@@ -47,7 +47,7 @@ pub struct Aggregates {
 }
 
 impl Series {
-    /// The maximum number of points, over all fields.
+    /// The maximum total number of points. A point holds the aggregates of one field in one step.
     pub const MAX_POINTS: usize = 10_000;
     /// The maximum length of a field's name.
     pub const MAX_NAME_BYTES: usize = MAX_NAME_BYTES;
@@ -64,7 +64,7 @@ impl Series {
         }
     }
 
-    /// Adds the next older message. Returns `Break` once there are too many points.
+    /// Adds a message; call this from newest to oldest. Returns `Break` once there are too many points.
     pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
         let start = Timestamp(time.0 - time.0 % self.step_ms.max(1));
         let is_read = visit_fields(record, &mut |name, value| {

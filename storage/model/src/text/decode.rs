@@ -80,7 +80,7 @@ impl Decoder {
         self.begin(false, out)
     }
 
-    /// Appends the buffered rest at the end of the input.
+    /// Signals the end of the input, and decodes any buffered bytes into `out`.
     ///
     /// # Errors
     /// Fails like [`decode`], or if the last character is incomplete.

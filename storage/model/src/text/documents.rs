@@ -101,7 +101,7 @@ enum Mode {
 // === impl Documents ===
 
 impl Documents {
-    /// Creates a parser whose tables have the columns of enrollments. The default parser reads devices.
+    /// Creates a parser for enrollments, which have their own table columns. The default parser reads devices.
     pub fn of_enrollments() -> Self {
         Self {
             subject: Subject::Enrollments,
@@ -109,7 +109,7 @@ impl Documents {
         }
     }
 
-    /// Formats an error with the examples and column names that fit this parser's documents.
+    /// Formats an error with the examples and column names for this parser's kind of document.
     pub fn explain(&self, error: &Unreadable) -> String {
         match (self.subject, error) {
             (Subject::Enrollments, Unreadable::Neither { line }) => format!(
@@ -425,7 +425,7 @@ impl Documents {
                 Ok(read) => read,
                 Err(ValueError::Incomplete(_)) if !ended => return None,
                 Err(ValueError::Incomplete(fault) | ValueError::Invalid(fault)) => {
-                    // The start of the next part is unknown.
+                    // Recovery is impossible, because the start of the next entry is unknown.
                     state.abort();
                     self.cursor.advance(remaining);
                     return Some(Found::Fault(fault));

@@ -1,4 +1,4 @@
-//! Values that were copied from somewhere: a terminal, a dialog, a table, a configuration file.
+//! Cleans up values that were pasted from a terminal, a dialog, a table or a configuration file.
 
 /// Quote pairs to strip, including the typographic ones that editors substitute.
 const QUOTES: [(char, char); 7] = [

@@ -7,7 +7,7 @@ use super::{LAST_PRINTABLE, Timestamp};
 /// A smaller number is a time before 1974 in milliseconds, and almost certainly means seconds.
 const MIN_MILLISECONDS: u64 = 100_000_000_000;
 
-/// The error returned by [`Timestamp::parse_strict`]. Its text follows the name of the parameter.
+/// The error returned by [`Timestamp::parse_strict`]. Its message is worded to follow a parameter's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InvalidTime {

@@ -8,11 +8,11 @@ const MAX_NESTING: usize = 128;
 /// The context of an object, which determines what it may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ObjectKind {
-    /// In a patch: nulls, no stamps.
+    /// An object in a patch. It may have nulls, but no stamps (last-updated metadata).
     Patch,
-    /// In a section of a twin: stamps, no nulls.
+    /// An object in a twin's section. It may have stamps, but no nulls.
     Section,
-    /// In an array: neither.
+    /// An object in an array. It may have neither nulls nor stamps.
     Array,
 }
 

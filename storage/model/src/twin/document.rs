@@ -1,4 +1,4 @@
-//! A whole twin.
+//! An encoded twin, and a zero-copy view of its counters and sections.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use super::view::{ObjectRef, ValueRef};
 use crate::etag::ETag;
 use crate::event::varint;
 
-/// The layout drawn in [`super`].
+/// The version of the layout that is described in [`super`].
 pub(super) const VERSION: u8 = 1;
 
 /// A twin decoding error.
@@ -102,7 +102,7 @@ impl Twin {
         put_counters(&mut out, counters.map(raise));
         for section in TwinSection::ALL.map(|section| twin.section(section)) {
             put_head(&mut out, OBJECT, section.stamp);
-            // Fits, because it was decoded from a `u32` length.
+            // The cast cannot truncate: the length was decoded from a `u32`.
             out.extend_from_slice(&(section.body.len() as u32).to_le_bytes());
             out.extend_from_slice(section.body);
         }

@@ -1,4 +1,4 @@
-//! Node encoding. See [`super`] for the layout.
+//! The encoding of a twin's nodes, each a JSON value with an optional last-updated stamp. See [`super`] for the layout.
 
 use super::stamp::Stamp;
 use super::value::{Object, Value};
@@ -43,7 +43,7 @@ pub(super) struct RawEntry<'a> {
     pub(super) raw: &'a [u8],
 }
 
-/// Reads from the front of bytes.
+/// A reader that consumes a byte slice from the front.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor<'a>(pub(super) &'a [u8]);
 
@@ -178,7 +178,7 @@ pub(super) fn put_key(out: &mut Vec<u8>, key: &[u8]) {
 ///
 /// # Panics
 ///
-/// At 4 GiB; documents are limited to a few hundred KiB.
+/// Panics if the block reaches 4 GiB. Twins are limited to a few hundred KiB.
 pub(super) fn put_block<E>(
     out: &mut Vec<u8>,
     fill: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,

@@ -1,4 +1,4 @@
-//! Bounds the memory of parsed JSON, in which an object of six bytes takes about 600.
+//! Limits the memory that parsing JSON can use. Six bytes of input can become an object that takes about 600 bytes.
 
 use thiserror::Error;
 
@@ -19,10 +19,10 @@ pub struct TooManyObjects {
     max_bytes: usize,
 }
 
-/// Checks, without parsing it, an update of sections whose size limits add up to `max_bytes`.
+/// Checks the number of objects in an update without parsing it. `max_bytes` is the sections' combined size limit.
 ///
 /// # Errors
-/// The text consists of more small objects than fit, at one byte each.
+/// Fails if the update has so many small objects that it would exceed `max_bytes` even at one byte per object.
 pub fn check_object_count(json: &str, max_bytes: usize) -> Result<(), TooManyObjects> {
     if json.len() <= max_bytes {
         return Ok(());
@@ -34,7 +34,7 @@ pub fn check_object_count(json: &str, max_bytes: usize) -> Result<(), TooManyObj
     Ok(())
 }
 
-/// Counts the objects of a JSON text that are not empty.
+/// Counts the non-empty objects in a JSON text.
 pub fn count_objects(json: &str) -> usize {
     let mut count = 0;
     let mut previous = 0;

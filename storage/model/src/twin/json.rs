@@ -24,7 +24,7 @@ pub struct SectionJson<'a> {
     pub object: ObjectRef<'a>,
     /// `$version`.
     pub version: u64,
-    /// Devices get their twin without `$metadata`.
+    /// Whether to include `$metadata`. Devices get their twin without it.
     pub metadata: bool,
 }
 
@@ -130,7 +130,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// Returns `$lastUpdatedVersion`, of desired properties only.
+    /// Returns `$lastUpdatedVersion`, which only desired properties have.
     pub fn last_updated_version(&self) -> Option<u64> {
         self.stamp?.version
     }

@@ -5,8 +5,8 @@ use super::stamp::Stamp;
 
 /// Merges the entries of `patch` into those of `old`, appending the resulting object to `out`.
 ///
-/// Changed properties and their enclosing objects get the stamp; the others are copied. The depth of
-/// recursion is that of the patch.
+/// Changed properties and their enclosing objects get `stamp` as their last-updated metadata; the others are copied.
+/// The depth of recursion is that of the patch.
 pub(super) fn object(
     out: &mut Vec<u8>,
     old: &[u8],
@@ -23,7 +23,7 @@ pub(super) fn object(
             match (before, change) {
                 (None, None) => return Ok(()),
                 (Some(kept), None) => {
-                    // Nothing else changes: the rest is one run of bytes.
+                    // The patch is exhausted, so copy the remaining entries in one piece.
                     out.extend_from_slice(kept.raw);
                     out.extend_from_slice(old_entries.0);
                     return Ok(());

@@ -14,14 +14,14 @@ use super::value::Object;
 use super::view::ObjectRef;
 use crate::limits::Limits;
 
-/// The keys that the hub itself writes into the root of a section; ignored when a client sends it.
+/// The keys that the hub itself writes into the root of a section; ignored when a client sends them.
 pub(super) const HUB_KEYS: [&str; 2] = ["$version", "$metadata"];
 
 /// A JSON merge patch of a section (RFC 7396), encoded and checked: objects merge, other values
 /// replace, null removes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Patch {
-    /// An object node without stamps.
+    /// The encoded object, without last-updated metadata.
     bytes: Box<[u8]>,
 }
 
@@ -62,7 +62,7 @@ impl Patch {
         Ok(bytes.into())
     }
 
-    /// Returns the patch without nulls: the content of a section that it replaces.
+    /// Returns the patch without its nulls, which is a section's content after the patch replaces it.
     pub(super) fn stripped(&self) -> Result<Self, Malformed> {
         let mut bytes = Vec::with_capacity(self.bytes.len());
         merge::object(&mut bytes, &[], self.body()?, None)?;

@@ -17,14 +17,14 @@ use crate::time::Timestamp;
 /// An exported section, with its timestamps.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoredSection {
-    /// An object node with stamps.
+    /// The encoded object, with last-updated metadata.
     bytes: Box<[u8]>,
     /// `$version`.
     version: u64,
 }
 
 impl StoredSection {
-    /// Reads an exported section. `None` when it has no timestamp: it is an ordinary replacement then.
+    /// Reads an exported section. Returns `None` if it has no timestamp, in which case it is an ordinary replacement.
     /// Properties without a timestamp inherit that of their parent.
     ///
     /// # Errors
@@ -65,7 +65,7 @@ impl StoredSection {
         }
     }
 
-    /// Returns `$version` when it was exported.
+    /// Returns the section's `$version` at the time of the export.
     pub fn version(&self) -> u64 {
         self.version
     }

@@ -7,6 +7,6 @@ use crate::time::Timestamp;
 pub struct Stamp {
     /// `$lastUpdated`.
     pub at: Timestamp,
-    /// `$lastUpdatedVersion`: the section's `$version` after that change. Of desired properties only.
+    /// `$lastUpdatedVersion`: the section's `$version` after that change. Only desired properties have it.
     pub version: Option<u64>,
 }

@@ -71,8 +71,8 @@ impl<'a> ObjectRef<'a> {
         self.body.is_empty()
     }
 
-    /// Returns when anything in it was last changed, removals included; unknown in tags and patches, and in a section
-    /// that was never written.
+    /// Returns when anything in the object was last changed or removed. Returns `None` in tags and patches, and in a
+    /// section that was never written.
     pub fn stamp(&self) -> Option<Stamp> {
         self.stamp
     }
@@ -82,7 +82,7 @@ impl<'a> ObjectRef<'a> {
         self.find(key)?.value()
     }
 
-    /// Returns a property with its stamp.
+    /// Returns a property with its last-updated metadata.
     pub fn entry(&self, key: &str) -> Option<Entry<'a>> {
         self.iter().find(|entry| entry.key == key)
     }

@@ -39,12 +39,12 @@ pub enum InvalidAuthority {
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct CertificateAuthority {
     pub name: String,
-    /// DER.
+    /// The CA's certificate, in DER.
     pub certificate: Vec<u8>,
     pub facts: CertificateFacts,
     /// Whether possession of the key was proven.
     pub verified: bool,
-    /// The common name that a proof of possession must carry; a new one with each request.
+    /// The common name that a proof of possession must carry. Each request for a code replaces it.
     pub verification_code: Option<String>,
     pub revoked: Option<RevocationList>,
     pub etag: ETag,

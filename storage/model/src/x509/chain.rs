@@ -6,7 +6,7 @@ use thiserror::Error;
 use crate::codec;
 use crate::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
 
-/// The layout of stored intermediates.
+/// The layout version of stored intermediate certificates.
 const INTERMEDIATES_VERSION: u8 = 1;
 
 /// Why certificates cannot be a chain.
@@ -34,7 +34,7 @@ impl CertificateChain {
         Self::from_der(certificates.map(|der| der.as_ref().to_vec()).collect())
     }
 
-    /// Takes certificates in DER, the peer's own first.
+    /// Creates a chain from DER certificates. The peer's own certificate must come first.
     pub fn from_der(certificates: Vec<Vec<u8>>) -> Result<Self, InvalidChain> {
         let bytes = certificates.iter().map(Vec::len).sum();
         if certificates.is_empty() {

@@ -17,7 +17,7 @@ pub struct CertificateFacts {
     pub issuer: String,
     /// The subject's common name; `None` when there is not exactly one.
     pub common_name: Option<String>,
-    /// Hexadecimal digits.
+    /// The serial number, in hexadecimal.
     pub serial: String,
     pub not_before: Timestamp,
     pub not_after: Timestamp,

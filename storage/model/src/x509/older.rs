@@ -36,7 +36,7 @@ pub(super) struct OriginalBodyVerifier<'a> {
 // === impl OlderCertificate ===
 
 impl OlderCertificate {
-    /// Returns `None` for a certificate of version 3, and for one that cannot be read.
+    /// Re-encodes a certificate as version 3. Returns `None` if it is malformed or already version 3.
     pub(super) fn read(der: &[u8]) -> Option<Self> {
         let certificate = parse(der).ok()?;
         if certificate.version() == X509Version::V3 {

@@ -4,7 +4,7 @@ use webpki::Error;
 
 use super::CertificateError;
 
-/// Names the cause that webpki found.
+/// Converts a webpki error to one that describes the cause in plain words.
 pub(super) fn path_error(error: Error) -> CertificateError {
     let cause = match error {
         Error::CaUsedAsEndEntity => "it is the certificate of an authority, not of a device",

@@ -114,7 +114,8 @@ impl Section<'_> {
     }
 }
 
-/// Splits PEM into sections regardless of line breaks: configuration files indent lines, and variables join them.
+/// Splits PEM into sections regardless of line breaks: configuration files indent lines, and environment variables join
+/// them.
 fn sections(text: &str) -> Result<Vec<Section<'_>>, InvalidPem> {
     let mut found = Vec::new();
     let mut rest = text;

@@ -56,7 +56,7 @@ pub struct AuthorityGrant {
 pub struct IssuedCertificate {
     /// The first half of the SHA-256 of the issuer's name.
     pub issuer: [u8; 16],
-    /// Without leading zeros.
+    /// The serial number, without leading zeros.
     pub serial: Vec<u8>,
 }
 

@@ -33,7 +33,7 @@ struct CompiledRule {
     condition: Option<Program>,
 }
 
-/// The in-memory state of a device. Bit `i` of a set stands for rule `i`.
+/// The in-memory state of a device. `matched` and `open` are bit sets, in which bit `i` stands for rule `i`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct DeviceState {
     pub(super) matched: u128,

@@ -13,10 +13,10 @@ use crate::table::{
     feedback, file, job, membership, queue_expiry, session, window,
 };
 
-/// Far above any real counter, and low enough that counters cannot overflow.
+/// The highest accepted counter value. It is far above any real one, and low enough that counters cannot overflow.
 const MAX_COUNTER: u64 = 1 << 62;
 
-/// Decodes a row of any table but those of identities and twins.
+/// Checks that a row decodes. Skips identity and twin rows. `tail` is the row's key without the replica's prefix.
 pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
     match table {
         // `PartitionBackup::read_rows` has already decoded this row.

@@ -11,7 +11,7 @@ use crate::table::file::{self, Kind};
 use crate::table::rows::Rows;
 use crate::transaction::Transaction;
 
-/// The files of one partition's rows. Those in an object store are not among them.
+/// The files that one partition's rows refer to, excluding files in an object store.
 #[derive(Debug, Default)]
 pub struct BackupFiles {
     missing: BTreeSet<FileContent>,
@@ -30,7 +30,7 @@ impl BackupFiles {
         self.missing_names.values()
     }
 
-    /// Returns the number of contents received.
+    /// Returns the number of files whose content has been received.
     pub fn received(&self) -> u64 {
         self.received
     }

@@ -51,7 +51,8 @@ pub fn suspend_jobs(
     postpone_attempts(&rows, downtime.end.since(downtime.start))
 }
 
-/// Postpones the targets that wait for `succeedWhen`. The leader postpones retries itself while a job is paused.
+/// Postpones the deadlines of the targets that wait for `succeedWhen`. The leader postpones retries itself while a job
+/// is paused.
 fn postpone_attempts(rows: &Rows, delay: Duration) -> Result<(), PartitionError> {
     let records = Kind::Record.all();
     for row in rows.scan(PARTITION, &records.start, &records.end) {

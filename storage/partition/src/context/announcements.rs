@@ -20,10 +20,11 @@ use crate::hub_events::HubEvents;
 /// These events are attributed to the hub, not the device.
 const HUB_AUTH: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
 
-/// Flush threshold for pending events, because a row is transferred whole. A row exceeds it by at most one event.
+/// The size at which pending events are stored as a row, because a row cannot be split for transfer. A row exceeds this
+/// size by at most one event.
 const ROW_BYTES: usize = 1 << 20;
 
-/// One event of the hub about an identity.
+/// An event that the hub emits about an identity.
 struct Announcement<'a> {
     identity: &'a Identity,
     generation: Generation,
@@ -80,7 +81,8 @@ impl Context<'_> {
         )
     }
 
-    /// Emits a digital twin change event if the model changed. For a first model, it contains the whole digital twin.
+    /// Emits a digital twin change event if the model changed. If the device had no model before, the event contains
+    /// the whole digital twin.
     pub(crate) fn announce_model_change(
         &mut self,
         record: &IdentityRecord,
@@ -329,7 +331,7 @@ impl Context<'_> {
             generation: announcement.generation,
             auth: HUB_AUTH,
             source,
-            // Not one of a session's numbered events.
+            // The event belongs to no session, so it has no epoch or sequence number.
             epoch: ConnectionEpoch(0),
             sequence: 0,
         };

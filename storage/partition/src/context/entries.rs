@@ -1,4 +1,4 @@
-//! Key-value entries, and those that belong to identities.
+//! Reads and writes key-value entries, including those that are kept for each identity.
 
 use bincode::{Decode, Encode};
 use roost_model::kv::{Key, Keyspace, MoveLock};
@@ -44,7 +44,7 @@ impl Context<'_> {
             .collect())
     }
 
-    /// Moves a device in the index of children, if there is one.
+    /// Updates the index of child devices, if it exists, after a device's parent scopes have changed.
     pub(crate) fn reparent(
         &mut self,
         device: &DeviceId,
@@ -67,7 +67,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Replaces a device's login, and counts the devices of each profile.
+    /// Replaces a device's login, and updates the number of devices per profile.
     pub(crate) fn put_login(
         &mut self,
         device: &DeviceId,

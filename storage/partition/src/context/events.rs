@@ -1,4 +1,4 @@
-//! The event stream.
+//! Appends to and trims the event stream.
 
 use roost_model::{BatchError, BatchHeader, Level, SequenceNumber, Timestamp};
 
@@ -43,7 +43,8 @@ impl Context<'_> {
         Ok(base)
     }
 
-    /// Writes the dirty session rows and a [`Mark`], and closes the window of the index.
+    /// Writes the dirty session rows and a [`Mark`], and closes the current window (a range of events) of the
+    /// per-device event index.
     fn write_sessions(&mut self) {
         let tx = &mut self.tx;
         self.sessions.write().write_dirty(|key, state| {
@@ -70,8 +71,8 @@ impl Context<'_> {
         }
     }
 
-    /// Deletes the windows of the index that end at or before `end`. Deletes by key, because a range tombstone for each
-    /// bucket at every trim would slow down reads of the whole table.
+    /// Deletes the event index's windows that end at or before `end`. Deletes by key, because a range tombstone for
+    /// each bucket at every trim would slow down reads of the whole table.
     fn trim_windows(&mut self, end: SequenceNumber) -> Result<(), PartitionError> {
         let from = window::tail(self.row.begin);
         let to = window::tail(end.next());

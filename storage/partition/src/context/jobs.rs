@@ -22,7 +22,7 @@ impl Context<'_> {
         self.tx.put(PARTITION, tail, job::encode(value));
     }
 
-    /// Writes a job of the catalog.
+    /// Writes a job's hub-wide state, and lists it as active or ended.
     pub(crate) fn put_job(&mut self, job: &Job) {
         self.put_job_row(&Kind::Job.of(&job.id), job);
         match job::ended_tail(job) {
@@ -53,7 +53,7 @@ impl Context<'_> {
         }
     }
 
-    /// Removes a share with all its records.
+    /// Removes the partition's share of a job, including all its target records.
     pub(crate) fn delete_share(&mut self, share: &JobShare) {
         for kind in [Kind::Share, Kind::ShareSpec, Kind::OpenShare] {
             self.tx.delete(PARTITION, &kind.of(&share.id));

@@ -94,7 +94,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Publishes the pending wills of a device and its clients, so that none follows the revocation of its access.
+    /// Publishes the pending wills of a device and its clients, so that none is published after its access is revoked.
     pub(crate) fn flush_pending_wills(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
         if self.level < Level::V0_4 {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The event stream.
+//! Appends to and trims the event stream.
 
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 

@@ -128,7 +128,8 @@ fn items<'a>(value: &'a Value, expected: &str) -> Result<Vec<&'a str>, String> {
     Ok(items)
 }
 
-/// Refuses host bits: `10.0.0.5/8` is more likely a mistake than a way to allow 16 million addresses.
+/// Parses a network, and refuses it if host bits are set: `10.0.0.5/8` is more likely a mistake than a way to allow 16
+/// million addresses.
 fn parse_network(text: &str) -> Result<Network, String> {
     let network = text.parse::<Network>().map_err(|error| error.to_string())?;
     let masked = network.without_host_bits();

@@ -15,14 +15,14 @@ pub struct AppliedConfiguration {
     pub id: String,
     pub instance: u64,
     pub status: ConfigurationStatus,
-    /// The dot-separated paths that it set; for a deployment, each as `module/path`. A last entry `$overwritten` is not
-    /// a path: see [`AppliedConfiguration::is_overwritten`].
+    /// The dot-separated paths that the configuration set; for a deployment, each as `module/path`. A last entry
+    /// `$overwritten` is not a path: see [`AppliedConfiguration::is_overwritten`].
     pub paths: Vec<String>,
-    /// Whether it writes to the device's module twins instead of the device twin.
+    /// Whether the configuration writes to the device's module twins instead of the device twin.
     pub is_deployment: bool,
 }
 
-/// The order of variants is the encoding: append only.
+/// The state of a configuration in one twin. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, serde::Serialize)]
 pub enum ConfigurationStatus {
     /// All of its paths are overridden by other configurations, or the twin no longer has one of its values.
@@ -48,7 +48,7 @@ impl AppliedConfiguration {
         self.paths.last().is_some_and(|path| path == OVERWRITTEN)
     }
 
-    /// Returns whether it was applied, even if it has been overwritten since.
+    /// Returns whether the configuration was applied, even if it has been overwritten since.
     pub fn was_applied(&self) -> bool {
         self.status == ConfigurationStatus::Applied || self.is_overwritten()
     }
@@ -77,7 +77,7 @@ impl AppliedConfiguration {
         }
     }
 
-    /// Returns the paths that it set.
+    /// Returns the paths that the configuration set.
     pub(super) fn written_paths(&self) -> &[String] {
         &self.paths[..self.paths.len() - usize::from(self.is_overwritten())]
     }
@@ -87,7 +87,7 @@ impl AppliedConfiguration {
         self.paths.iter().filter_map(|path| path.split_once('/'))
     }
 
-    /// Returns whether it was neither refused nor invalidated.
+    /// Returns whether the configuration was neither refused nor invalidated.
     pub(super) fn is_settled(&self) -> bool {
         match self.status {
             ConfigurationStatus::Targeted => self.paths.is_empty() || self.is_overwritten(),

@@ -1,4 +1,5 @@
-//! Deployments of IoT Edge: configurations that set the twins of an Edge device's modules.
+//! IoT Edge deployments: configurations that set the twins of an Edge device's modules. A base deployment replaces all
+//! desired properties of `$edgeAgent`; a layer sets individual paths on top of a base.
 //!
 //! Source: "Understand IoT Edge automatic deployments for single devices or at scale".
 

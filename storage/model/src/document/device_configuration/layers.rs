@@ -27,7 +27,7 @@ pub struct Layering {
     pub layers: Vec<Layer>,
     /// Configurations with `modulesContent`.
     pub deployments: Vec<Deployment>,
-    /// Instances of configurations that were deleted together with their settings.
+    /// The instance numbers of deleted configurations whose values must also be removed from twins.
     removals: Vec<u64>,
 }
 
@@ -35,7 +35,7 @@ pub struct Layering {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PathOwner {
-    /// Such as `properties.desired.interval`.
+    /// The full path, such as `properties.desired.interval`.
     pub path: String,
     pub configuration: String,
     pub priority: i32,
@@ -88,7 +88,7 @@ impl Layering {
     /// Returns the merge patch that applies `matches` to the desired properties, and the new statuses.
     ///
     /// Paths set by a configuration that no longer matches are removed. Paths of a deleted configuration remain, unless
-    /// it was deleted with its settings.
+    /// the deletion asked for their removal.
     pub fn reconcile(
         &self,
         matches: &[&Layer],
@@ -134,7 +134,8 @@ impl Layering {
         (merge_patch(&current, target, values), statuses.collect())
     }
 
-    /// Updates settled statuses, so that a configuration is `Applied` only while the twin has its values.
+    /// Updates the statuses of applied configurations, so that a configuration is `Applied` only while the twin has its
+    /// values.
     pub fn refresh(
         matches: &[&Layer],
         applied: &mut [AppliedConfiguration],
@@ -155,8 +156,8 @@ impl Layering {
         }
     }
 
-    /// Returns the deployments of `before` whose values must be removed from the module twins: those deleted with their
-    /// settings and, if a base still applies, layers that no longer match.
+    /// Returns the deployments of `before` whose values must be removed from the module twins: those whose deletion
+    /// asked for it and, if a base deployment still applies, layers that no longer match.
     pub fn withdrawn_deployments(
         &self,
         matches: &[&Deployment],

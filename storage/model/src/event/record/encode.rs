@@ -13,7 +13,7 @@ pub struct Origin<'a> {
     pub generation: Generation,
     pub auth: AuthMethod,
     pub source: MessageSource,
-    /// 0 means no session (a one-shot HTTPS request).
+    /// The epoch of the sender's session, or 0 if it has none (a one-shot HTTPS request).
     pub epoch: ConnectionEpoch,
     /// The event's sequence number in its session, for deduplication. 0 without a session.
     pub sequence: u64,
@@ -45,7 +45,7 @@ pub fn encode_record_as(out: &mut BytesMut, origin: &Origin<'_>, source: EventKi
     out.put_u64_le(origin.epoch.get());
     out.put_u64_le(origin.sequence);
     out.put_u64_le(origin.generation.get());
-    // Two ids of at most 128 bytes each.
+    // The cast cannot truncate: the key holds two ids of at most 128 bytes each.
     out.put_u16_le(key_len(origin.identity) as u16);
     out.put_slice(origin.identity.device.as_str().as_bytes());
     if let Some(module) = &origin.identity.module {

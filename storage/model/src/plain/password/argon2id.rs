@@ -9,9 +9,9 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bincode::{Decode, Encode};
 
 pub(super) const PREFIX: &str = "$argon2id$v=19$";
-/// 256 MiB. mosquitto uses 46 MiB and one pass.
+/// The maximum memory cost, 256 MiB. mosquitto uses 46 MiB and one pass.
 pub(super) const MAX_MEMORY_KIB: u32 = 1 << 18;
-/// The limit of memory times passes, to which the time of a hash is proportional.
+/// The maximum product of memory cost and passes. Hashing time is proportional to this product.
 pub(super) const MAX_WORK_KIB: u32 = 1 << 20;
 const SALT_BYTES: RangeInclusive<usize> = 8..=64;
 const HASH_BYTES: RangeInclusive<usize> = 16..=64;

@@ -5,7 +5,7 @@ use super::super::number::Number;
 
 pub(in crate::query) const ARRAY_CONTAINS: &str = "ARRAY_CONTAINS";
 
-/// An expression over values at paths, `P`.
+/// An expression. `P` is the type with which it refers to a value in a row: a path, or a slot once compiled.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Expr<P> {
     Literal(Literal),

@@ -21,7 +21,7 @@ impl Path {
         self.names.last().map_or("", String::as_str)
     }
 
-    /// Returns the index of the column that a path of one name refers to.
+    /// Returns the index of the column that this path names, if the path has a single segment.
     pub(in crate::query) fn column_index(&self, columns: &[String]) -> Option<usize> {
         match self.names() {
             [name] => columns.iter().position(|column| column == name),

@@ -70,7 +70,7 @@ impl Display for Path {
             if index > 0 {
                 f.write_char('.')?;
             }
-            // Unquoted, it would be taken for the collection's name.
+            // Unquoted, a leading `devices` would be parsed as the collection's name.
             if index == 0 && segment == "devices" {
                 f.write_str("[[devices]]")?;
             } else {

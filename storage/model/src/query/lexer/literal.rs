@@ -2,7 +2,7 @@
 
 use super::{Kind, LexError, Number, continues_word};
 
-/// Digits of an escape, `\uXXXX`.
+/// The number of digits in a `\uXXXX` escape.
 const UNICODE_DIGITS: usize = 4;
 
 /// Lexes `12`, `1.5`, `2e9` or `0x1F`. A sign is a separate token.
@@ -107,7 +107,7 @@ fn escape(text: &str) -> Result<(char, usize), &'static str> {
     }
 }
 
-/// Returns the sixteen bits of `\uXXXX`.
+/// Parses a `\uXXXX` escape into a UTF-16 code unit.
 fn utf16_unit(text: &str) -> Option<u16> {
     let digits = text.strip_prefix("\\u")?.get(..UNICODE_DIGITS)?;
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {

@@ -31,7 +31,7 @@ const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
 /// The name of the device id in the samples of the C# SDK.
 const ID: &str = "id";
 
-/// Names as they were written.
+/// A path's segments as they were written, before validation.
 pub(super) struct RawPath {
     names: Vec<String>,
     /// The byte offset of each name.

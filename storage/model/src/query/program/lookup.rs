@@ -23,7 +23,7 @@ pub enum Lookup {
 
 macro_rules! root_fields {
     ($($(#[$doc:meta])* $variant:ident = $($path:literal)|+;)*) => {
-        /// A value of the twin document's root.
+        /// A top-level field of a twin, or a subfield of one.
         ///
         /// Source: IoT Hub service API, `Twin`; query language, device twin properties.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -66,14 +66,14 @@ root_fields! {
     DeviceScope = "deviceScope";
     ParentScopes = "parentScopes";
     ModelId = "modelId";
-    /// The object with both sections.
+    /// The object that contains the desired and reported properties.
     Properties = "properties";
 }
 
 impl Lookup {
     pub(crate) const LAST_MESSAGE_TIME: &'static str = "lastMessageTime";
 
-    /// Returns whether it is the top-level field `lastMessageTime`, which has no [`RootField`].
+    /// Returns whether the path is the top-level field `lastMessageTime`, which has no [`RootField`].
     pub fn is_last_message_time(&self) -> bool {
         matches!(self, Self::Record(names) if names == &[Self::LAST_MESSAGE_TIME])
     }
@@ -98,8 +98,8 @@ impl Lookup {
         }
     }
 
-    /// Returns whether it is a property, which a new twin does not have. System fields such as `$version` are not
-    /// properties.
+    /// Returns whether the path names a user-defined property, and so is undefined in a new twin. System fields such as
+    /// `$version` are not properties.
     pub fn is_property(&self) -> bool {
         match self {
             Self::Tags(names) | Self::Desired(names) | Self::Reported(names) => {

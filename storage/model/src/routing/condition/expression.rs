@@ -53,7 +53,7 @@ impl Operator {
     /// The precedence of unary `+` and `-`.
     pub(super) const SIGN: u8 = 8;
 
-    /// Higher binds tighter.
+    /// Returns the operator's precedence. A higher value binds tighter.
     pub(super) fn precedence(self) -> u8 {
         match self {
             Self::Coalesce => 0,

@@ -1,4 +1,4 @@
-//! The functions of conditions. Positions and lengths count UTF-16 units, as IoT Hub's do.
+//! The functions that conditions can call. Positions and lengths count UTF-16 code units, as IoT Hub's do.
 
 use super::value::{Type, Value};
 use crate::nearest::{Reach, nearest};

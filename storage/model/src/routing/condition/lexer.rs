@@ -19,10 +19,10 @@ pub(super) enum Token<'t> {
     Punctuation(char),
 }
 
-/// A token with its range of bytes.
+/// A token and its byte range in the condition.
 pub(super) type Spanned<'t> = (Token<'t>, Range<usize>);
 
-/// Ordered longest first, for greedy matching.
+/// The recognized symbols, ordered longest first for greedy matching.
 const OPERATORS: &[(&str, Operator)] = &[
     ("??", Operator::Coalesce),
     ("||", Operator::Concatenate),

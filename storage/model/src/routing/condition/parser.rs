@@ -27,7 +27,7 @@ struct Parser<'p> {
     system_names: Vec<String>,
 }
 
-/// An expression with its type and its range of bytes.
+/// An expression with its type and its byte range in the condition.
 struct Typed(Expression, Type, Range<usize>);
 
 pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, SpannedError> {

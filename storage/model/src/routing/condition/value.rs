@@ -1,4 +1,4 @@
-//! Values while a condition is evaluated, and their types while it is parsed.
+//! The run-time values and static types of conditions.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -15,7 +15,7 @@ pub(super) enum Value<'a> {
     /// Never NaN.
     Number(f64),
     Text(Cow<'a, str>),
-    /// Paths reach into arrays and objects; nothing else reads their content.
+    /// Arrays and objects carry no content, because only paths can look inside them.
     Array,
     Object,
 }

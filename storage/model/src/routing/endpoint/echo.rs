@@ -4,7 +4,8 @@ use crate::routing::secret::MASK;
 
 /// Shorter secrets are not masked: they would too often match by chance.
 const MIN_SECRET_BYTES: usize = 4;
-/// Two, because a proxy may re-escape its upstream's response as JSON or HTML.
+/// The number of nested escapings that are recognized. It is two because a proxy may re-escape its upstream's response
+/// as JSON or HTML.
 const MAX_ESCAPE_LAYERS: usize = 2;
 /// The length of the longest escape: `\ud83d\udd11` with each byte escaped again.
 const MAX_ESCAPE_BYTES: usize = 36;
@@ -17,7 +18,7 @@ pub(super) fn mask(text: &str, secret: &str) -> String {
     if secret.len() < MIN_SECRET_BYTES {
         return text.to_owned();
     }
-    // A secret may itself look as if it had escapes.
+    // Mask exact matches first, because a secret may contain text that looks like an escape.
     let text = text.replace(secret, MASK);
     let mut masked = String::new();
     let mut rest = text.as_str();

@@ -20,11 +20,11 @@ const TOKENS: [&str; 7] = [
     "{HH}",
     "{mm}",
 ];
-/// IoT Hub's minimums are 60 s and 10 MiB.
+/// The allowed time spans and sizes of a file. IoT Hub's minimums are higher: 60 s and 10 MiB.
 const SECONDS: RangeInclusive<u64> = 1..=720;
 const CHUNK_BYTES: RangeInclusive<u64> = 1 << 20..=500 << 20;
 
-/// The order of variants is the encoding: append only.
+/// The format in which an endpoint writes messages. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "String")]
 pub enum Encoding {

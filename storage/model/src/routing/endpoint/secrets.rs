@@ -28,7 +28,7 @@ const PUBLIC_PARAMETERS: [&str; 10] = [
 /// Masking takes time for each secret and each byte, so both are limited.
 const MAX_MASKED_SECRETS: usize = 100;
 const MAX_MASKED_BYTES: usize = 1024;
-/// Shorter parts of a key file are its labels and field names.
+/// The shortest part of a key file that is masked. Shorter parts are labels and field names.
 const MIN_KEY_LINE_BYTES: usize = 32;
 
 impl Endpoint {

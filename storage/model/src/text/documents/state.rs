@@ -17,7 +17,8 @@ use crate::id::DeviceId;
 
 /// The top-level keys of an export.
 const TOP_LEVEL_KEYS: [&str; 3] = ["arm", "configurations", "devices"];
-/// Distinguishes the scope of an Edge device from an earlier device's of the same id. The document has none.
+/// The number in every imported Edge scope. It normally distinguishes devices with the same id, but the export omits
+/// it.
 const SCOPE_NUMBER: u64 = 1;
 
 /// The state of the export parser.
@@ -157,7 +158,7 @@ impl State {
         let value = value(rest, line, false)?;
         let bytes = from + value.len();
         if self.position == Position::TopLevel {
-            // `{}` and `[]` hold nothing.
+            // Do not report an empty `{}` or `[]` as skipped.
             if value.len() > 2 {
                 self.passed_over.push(name);
             }

@@ -120,7 +120,7 @@ pub(super) struct Table {
     delimiter: char,
     /// The header's cells.
     names: Vec<String>,
-    /// `None` where a column has no name: its cells must be empty.
+    /// Each column's field path, or `None` for an unnamed column, whose cells must be empty.
     columns: Vec<Option<&'static [&'static str]>>,
 }
 

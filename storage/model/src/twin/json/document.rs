@@ -7,7 +7,7 @@ use crate::identity::{Authentication, IdentityRecord, Status};
 use crate::time::Timestamp;
 use crate::twin::document::TwinRef;
 
-/// `GET /twins/{id}`, a row of `SELECT * FROM devices`, the body of a lifecycle event.
+/// The JSON form of a twin in `GET /twins/{id}`, in `SELECT * FROM devices` and in lifecycle events.
 ///
 /// Source: IoT Hub service API 2021-04-12, `Twin`.
 #[derive(Debug, Clone, Copy)]

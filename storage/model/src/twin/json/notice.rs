@@ -8,7 +8,7 @@ use crate::twin::patch::Patch;
 use crate::twin::stamp::Stamp;
 use crate::twin::view::{ObjectRef, ValueRef};
 
-/// The body of a desired notification: the patch and `$version`, without which SDKs can't order it.
+/// The body of a desired properties notification: the patch, and the `$version` by which SDKs order notifications.
 #[derive(Debug, Clone, Copy)]
 pub struct DesiredNotice<'a> {
     pub patch: ObjectRef<'a>,

@@ -42,7 +42,8 @@ pub enum InvalidRevocationList {
 pub struct RevocationList {
     /// The first half of the SHA-256 of the CA's name.
     pub(in crate::x509) issuer: [u8; 16],
-    /// Sorted, without leading zeros. In an `Arc` because every change clones the hub's settings.
+    /// The revoked serial numbers, sorted and without leading zeros. They are in an `Arc` because every change clones
+    /// the hub's settings.
     pub(in crate::x509) serials: Arc<Vec<Vec<u8>>>,
     /// The CRL number, if there is one; big-endian without leading zeros.
     pub number: Option<Vec<u8>>,
@@ -90,7 +91,7 @@ impl RevocationList {
         self.serials.is_empty()
     }
 
-    /// Returns whether a certificate of this issuer (half a digest of its name) is revoked.
+    /// Returns whether the list revokes a certificate. `issuer` is the first half of the SHA-256 of its issuer's name.
     pub(in crate::x509) fn revokes(&self, issuer: &[u8; 16], serial: &[u8]) -> bool {
         self.issuer == *issuer
             && self
@@ -127,7 +128,7 @@ impl RevocationList {
         }
     }
 
-    /// Compares by CRL number if both have one, and by date otherwise.
+    /// Returns whether this list predates `other`, by CRL number if both have one, and by issue time otherwise.
     pub fn is_older_than(&self, other: &Self) -> bool {
         match (&self.number, &other.number) {
             (Some(mine), Some(theirs)) => (mine.len(), mine) < (theirs.len(), theirs),
