@@ -73,13 +73,13 @@ pub trait Admin: Send + Sync {
 pub struct RestoreOptions {
     /// A new name for the hub, which then has no aliases.
     pub name: Option<HubName>,
-    /// The nodes that may host it; any node if empty.
+    /// The nodes that may host the hub. If the set is empty, any node may.
     pub nodes: BTreeSet<NodeId>,
-    /// Whether to place it on the nodes recorded in the backup.
+    /// Whether to place the hub on the nodes recorded in the backup.
     pub homes: bool,
-    /// Whether it gets the floating IPs that the backup names.
+    /// Whether the hub gets the floating IPs recorded in the backup.
     pub addresses: bool,
-    /// Whether all its endpoints are paused.
+    /// Whether to pause all routing endpoints of the restored hub.
     pub pause_routes: bool,
 }
 
@@ -92,7 +92,7 @@ pub enum AdminError {
     /// There is no such node (404).
     #[error("{0}")]
     UnknownNode(String),
-    /// The cluster's present state forbids it, for instance another change is in progress (409).
+    /// The cluster's current state forbids the change, for instance because another change is in progress (409).
     #[error("{0}")]
     Conflict(String),
     /// No majority is reachable; the request can be retried (503).

@@ -31,7 +31,7 @@ const MAX_NAME_CHARS: usize = 256;
 /// Longer details are truncated in the log.
 const MAX_DETAILS_CHARS: usize = 4096;
 
-/// Global, because the process has a single log.
+/// Whether the audit log is full. The flag is global because the process has a single log.
 static LOG_IS_FULL: AtomicBool = AtomicBool::new(false);
 
 /// The audit record of a requested change, stored in the request's extensions.
@@ -42,13 +42,13 @@ pub(crate) struct Record {
     name: String,
     /// New values, granted permissions and the like; never a secret.
     details: Option<String>,
-    /// None for a change of the cluster.
+    /// The affected hub, or `None` for a cluster-wide change.
     hub: Option<String>,
     /// The policy or device whose credential was accepted.
     by: Option<String>,
     peer: String,
     counts: Option<Counts>,
-    /// The items of a bulk change, which become its details.
+    /// The items of a bulk change, which are logged as the record's details.
     items: Vec<ChangedItem>,
     is_operator_route: bool,
     /// Set by [`Record::take`].
@@ -72,7 +72,7 @@ pub(crate) struct JobAudit {
     edge: Option<Edge>,
 }
 
-/// The policy or device whose credential was accepted, kept with every request.
+/// The policy or device whose credential was accepted. It is stored in the request's extensions.
 #[derive(Debug)]
 pub(crate) struct Accepted(pub(crate) String);
 
@@ -99,7 +99,7 @@ pub fn set_audit_log_full(is_full: bool) {
     LOG_IS_FULL.store(is_full, Ordering::Relaxed);
 }
 
-/// Errors: ServiceUnavailable while the log has no room for the line of an audited request.
+/// Fails with ServiceUnavailable while the log has no room for the line of an audited request.
 pub(crate) fn check_capacity() -> Result<(), ApiError> {
     if !LOG_IS_FULL.load(Ordering::Relaxed) {
         return Ok(());
@@ -251,7 +251,7 @@ impl Record {
         })
     }
 
-    /// Writes the line for a change with a streamed response. `abort_reason` is the reason if the change was aborted.
+    /// Writes the line for a change with a streamed response. `abort_reason` is set if the change was aborted.
     pub(crate) fn end(mut self, succeeded: u64, failed: u64, abort_reason: Option<&str>) {
         self.counts = Some(Counts { succeeded, failed });
         let result = abort_reason.map_or_else(|| self.result(), |_| "broken off");
@@ -386,7 +386,8 @@ impl Refused {
     }
 }
 
-/// Names a policy, or a user by subject and issuer. The display name is last, because users can choose it.
+/// Formats the caller: a policy by name, or a user by subject and issuer. A user's display name comes last, because
+/// users can choose it.
 fn caller_name(principal: &Principal) -> String {
     let Some(user) = principal.user() else {
         return format!("policy {}", principal.policy);

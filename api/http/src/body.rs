@@ -12,7 +12,7 @@ use crate::error::ApiError;
 /// The limits on one request's body.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BodyLimits {
-    /// Bytes.
+    /// The maximum size in bytes.
     pub(crate) size: usize,
     /// The time allowed between the request head and the end of the body.
     pub(crate) time: Duration,
@@ -47,8 +47,8 @@ pub(crate) async fn read(
 }
 
 /// Reads a JSON body. A request without `Content-Type` is assumed to be JSON.
-///
-/// Errors: as [`read`]; unsupported media type, ArgumentNull for no body.
+/// Errors: those of [`read`], unsupported media type if the body is not declared as JSON, and ArgumentNull if it is
+/// empty.
 pub(crate) async fn read_json(
     request: &HttpRequest,
     payload: web::Payload,

@@ -1,4 +1,4 @@
-//! The bounds that every route declares: `bounds(size, rate, quota)`.
+//! The limits that every route declares: `bounds(size, rate, quota)`.
 
 use roost_model::throttle::OperationClass;
 
@@ -47,7 +47,7 @@ pub(crate) enum Quota {
     Nothing,
     /// Devices and modules, with their twins and logins.
     Identities,
-    /// The day's device-to-cloud messages.
+    /// Device-to-cloud messages per day.
     Messages,
     /// A device's queue of cloud-to-device messages.
     Queue,
@@ -55,7 +55,7 @@ pub(crate) enum Quota {
     Jobs,
     /// Enrollments and registrations.
     Enrollments,
-    /// The hub's documents, and the lists in its record.
+    /// The hub's configuration documents, and the lists in its settings, such as policies and consumer groups.
     Documents,
     Tunnels,
     Slots,
@@ -64,7 +64,7 @@ pub(crate) enum Quota {
 }
 
 impl Rate {
-    /// Returns the class that is charged once for each request, before its handler runs.
+    /// Returns the throttling class that is charged once for each request, before its handler runs.
     pub(crate) fn class(self) -> Option<OperationClass> {
         match self {
             Self::Twin => Some(OperationClass::Twin),

@@ -38,7 +38,7 @@ pub(crate) struct Call {
     pub(crate) unknown_fields: UnknownFields,
     /// The limit that the route declares for the body. Without one, the body cannot be read.
     pub(crate) size: Option<Size>,
-    /// Pinned to the request's hub; the first hub on cluster routes.
+    /// The edge handle for the request's hub, or for the first hub on cluster routes.
     edge: Edge,
     payload: Option<web::Payload>,
     shared: web::Data<Shared>,
@@ -102,7 +102,7 @@ impl Caller {
         }
     }
 
-    /// Returns whether the caller is a policy or user with the action.
+    /// Returns whether the caller is a policy or user that may perform `action`.
     pub(crate) fn allows(&self, action: Action) -> bool {
         self.principal
             .as_ref()
@@ -157,7 +157,7 @@ impl Call {
         }
     }
 
-    /// Returns whether the caller is a policy or user with the action.
+    /// Returns whether the caller is a policy or user that may perform `action`.
     pub(crate) fn allows(&self, action: Action) -> bool {
         let is_hidden =
             action == Action::ReadKeys && self.request.extensions().contains::<HideKeys>();
@@ -168,9 +168,9 @@ impl Call {
                 .is_some_and(|principal| principal.allows(action))
     }
 
-    /// Checks an action that the request needs besides that of its route.
+    /// Checks that the caller may perform `action`, in addition to the action that the route requires.
     ///
-    /// Errors: IotHubUnauthorizedAccess, naming a role that has the action.
+    /// Errors: IotHubUnauthorizedAccess, naming a role that grants the action.
     pub(crate) fn require(&self, action: Action) -> Result<(), ApiError> {
         let Some(principal) = &self.principal else {
             let text = format!("this needs {}", action.requirement());
@@ -188,7 +188,8 @@ impl Call {
         })
     }
 
-    /// Makes a long-running request end if its caller loses one of these actions. Call it before [`Call::caller`].
+    /// Makes a long-running request end if its caller loses permission for one of `actions`. Call this before
+    /// [`Call::caller`].
     pub(crate) fn rely_on(&mut self, actions: Actions) {
         if let Some(principal) = &mut self.principal {
             principal.rely_on(actions);
@@ -212,7 +213,7 @@ impl Call {
         })
     }
 
-    /// Makes the named hub the subject of an operator's request; 404 if there is none.
+    /// Selects the named hub as the target of an operator's request. Fails with 404 if there is no such hub.
     pub(crate) fn select_hub(&mut self, name: &str) -> Result<(), ApiError> {
         self.edge = self
             .edge
@@ -224,7 +225,7 @@ impl Call {
         Ok(())
     }
 
-    /// Makes the hub of `edge` the subject of the request and of its log lines.
+    /// Selects the hub of `edge` as the request's target, and attributes the request's log lines to that hub.
     pub(crate) fn set_edge(&mut self, edge: Edge) {
         self.request.extensions_mut().insert(edge.clone());
         self.edge = edge;
@@ -313,7 +314,7 @@ impl Call {
         self.json_as(Ok).await
     }
 
-    /// Parses the JSON body and converts it with `read`. Both steps are offloaded for a large body.
+    /// Parses the JSON body and converts it with `read`. For a large body, both steps run on another thread.
     pub(crate) async fn json_as<T: DeserializeOwned, U: Send + 'static>(
         &mut self,
         read: impl FnOnce(T) -> Result<U, ApiError> + Send + 'static,

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use roost_model::Timestamp;
 
-/// The wall clock for the tracking line of an error body. Nothing stored or decided depends on it.
+/// Returns the wall-clock time for the tracking line of an error body. No stored data or decision depends on it.
 #[expect(
     clippy::disallowed_methods,
     reason = "a timestamp for matching a response with the log; it is never replicated"

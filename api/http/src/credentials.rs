@@ -1,4 +1,4 @@
-//! Credentials of updated identities, and of new hubs.
+//! Determines the credentials of updated identities, and generates keys for new hubs.
 
 use actix_web::http::header::USER_AGENT;
 use roost_actors::{BulkOperation, HubClient, PutMode};
@@ -59,7 +59,7 @@ pub(crate) async fn for_update(
     })))
 }
 
-/// Generates keys for an update whose caller chose `sas` without giving keys, unless the identity has some.
+/// Generates keys for an update whose caller chose `sas` without giving keys, unless the identity already has keys.
 pub(crate) async fn switch_to_keys(
     hub: &HubClient,
     operation: &mut BulkOperation,
@@ -100,7 +100,7 @@ pub(crate) fn new_policies() -> Result<Vec<SharedAccessPolicy>, ApiError> {
     Ok(policies)
 }
 
-/// A policy's connection string, with its primary key.
+/// Returns a policy's connection string, with its primary key.
 pub(crate) fn connection_string(hub: &HubName, policy: &SharedAccessPolicy) -> String {
     ConnectionString::policy(hub.clone(), &policy.name, policy.primary.clone()).to_string()
 }

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! request ─ gate ─┬─ /, /ui/app.js, …   assets
-//!   same origin?  ├─ /ui/session        a signed token in, a cookie out
-//!                 ├─ /ui/oidc/…         a sign-in at a provider, a cookie out
+//!   same origin?  ├─ /ui/session        exchanges a signed token for a cookie
+//!                 ├─ /ui/oidc/…         signs in at an identity provider and sets a cookie
 //!                 └─ /ui/api/…          offered route? ─ cookie to caller ─ dispatch, without keys
 //! ```
-//!
-//! It has its own port because the device port requests a client certificate, which makes browsers prompt the user.
+//! The dashboard has its own port because the device port requests a client certificate, which makes browsers prompt
+//! the user.
 //! Only this listener accepts cookies.
 
 mod api;
@@ -51,8 +51,8 @@ struct Dashboard {
 }
 
 /// Starts the dashboard's listener, unless `config` names no address. It serves until `shutdown` fires.
-///
-/// It presents the certificates of `tls` and asks for none, and takes its timeouts from `https`.
+/// The listener presents the certificates of `tls`, requests no client certificate, and takes its timeouts from
+/// `https`.
 ///
 /// Errors: [`StartError`], before anything is served.
 pub fn serve_dashboard(

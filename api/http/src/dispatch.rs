@@ -41,7 +41,7 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Han
     outcome
 }
 
-/// Begins the audit record, if the route has an action.
+/// Begins the audit record, if the route is audited.
 pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pending> {
     let is_update = request.headers().contains_key(header::IF_MATCH);
     let action = found.route.audited_action(is_update)?;
@@ -139,7 +139,8 @@ fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Op
     }
 }
 
-/// Adds the expiry time to the error for an expired token. It follows from the token alone, so it reveals nothing.
+/// Adds the expiry time to the error for an expired token. The time is read from the token itself, so it reveals
+/// nothing.
 fn explain_expiry(error: ApiError, token: Option<&header::HeaderValue>, edge: &Edge) -> ApiError {
     if error.code().number == ErrorCode::IotHubUnauthorized.number()
         && let Some(token) = token.and_then(|token| SasToken::parse(token.to_str().ok()?).ok())
@@ -240,7 +241,7 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     Ok(query)
 }
 
-/// Checks that the caller has the action that the route requires. A device that manages its own modules
+/// Checks that the caller may perform the action that the route requires. A device that manages its own modules
 /// is authenticated by its device credential instead.
 async fn guard(
     request: &HttpRequest,
@@ -280,12 +281,13 @@ async fn guard(
             edge.authorize_actions(authorization, &resource, Actions::NONE)?
         }
     };
-    // The audit log also names a caller who lacks the action.
+    // Record the caller first, so that the audit log names it even if permission is denied.
     Record::set_caller(request, Some(&principal), "");
     Ok(Some(principal.require(needed)?))
 }
 
-/// Refuses a token that is limited to another endpoint of a device or module. The identity's leader checks the rest.
+/// Refuses a token that is limited to another endpoint of a device or module. All other checks are made by the leader
+/// of the identity's partition.
 fn check_token_endpoint(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
     let resource = router::resource(found.route.template, &found.params);
     let token = authorization(request).and_then(|token| SasToken::parse(token).ok());
@@ -327,7 +329,8 @@ async fn authorize_module_owner(
     })
 }
 
-/// Checks the token of a gateway's `$edgeHub`. A policy's token is not accepted: DeviceConnect gives no right to keys.
+/// Checks the token of a gateway's `$edgeHub`. A policy's token is not accepted: DeviceConnect does not permit reading
+/// keys.
 async fn authorize_gateway(
     request: &HttpRequest,
     found: &Match,

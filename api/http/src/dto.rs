@@ -1,5 +1,5 @@
-//! The JSON documents of the routes, one per file. Those of a single resource may be children of its module in
-//! [`route`](crate::route) instead. Those of the admin routes are in `roost_admin`.
+//! The JSON documents of the routes, one per file. Documents that only one resource uses may be in that resource's
+//! module in [`route`](crate::route) instead. Those of the admin routes are in `roost_admin`.
 //!
 //! Requests are read by [`json`](crate::json), which ignores unknown fields on IoT Hub's routes and refuses them on
 //! Roost's own; `extra_members` has the exceptions. Values that are used are checked strictly.

@@ -32,7 +32,7 @@ pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
     }
 }
 
-/// Fails with a message about the first field of `text` whose value a `T` would lose.
+/// Fails with a message about the first field of `text` that would be ignored when parsing it as a `T`.
 pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String> {
     let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     remove_unused_fields(&mut content);

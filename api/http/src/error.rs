@@ -51,7 +51,7 @@ pub(crate) struct ApiError {
     format: BodyFormat,
 }
 
-/// The fields of an error's JSON body.
+/// Selects which service's fields an error's JSON body contains.
 #[derive(Debug, Clone, Copy)]
 enum BodyFormat {
     Hub,
@@ -187,7 +187,7 @@ impl ApiError {
     }
 }
 
-/// The reason for the log.
+/// Formats the error for the log, including details that the client must not see.
 impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.reason.as_deref().unwrap_or(&self.text))

@@ -17,10 +17,10 @@ use crate::dto::{Contents, ExportLine};
 use crate::error::ApiError;
 use crate::{metrics, offload};
 
-/// Response chunks buffered ahead of the socket.
+/// The number of response chunks buffered ahead of the socket.
 const BUFFERED_CHUNKS: usize = 4;
 
-/// Estimated bytes of a line without a twin.
+/// The estimated size in bytes of a line without a twin.
 const RECORD_BYTES: usize = 512;
 
 /// Starts an export and returns the response body.

@@ -1,4 +1,4 @@
-//! Records back-end requests in the operations feed. Audited ones reach it through their audit record.
+//! Records back-end requests in the operations feed. Audited requests reach the feed through their audit record.
 
 use std::time::Instant;
 

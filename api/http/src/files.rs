@@ -29,7 +29,7 @@ pub(crate) async fn find(call: &Call) -> Result<StoredFile, FileFailure> {
     Ok(file.ok_or(FileRefusal::NotFound)?)
 }
 
-/// Deletes the file that the path names, under the request's conditions.
+/// Deletes the file that the path names, if the request's conditional headers allow it.
 pub(crate) async fn delete(call: &Call) -> Result<(), FileFailure> {
     let file = find(call).await?;
     let condition = write_condition(call.headers(), Some(&file))?;

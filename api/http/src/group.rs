@@ -24,8 +24,8 @@ pub(crate) fn existing(hub: &HubClient, name: &str) -> Result<String, ApiError> 
         })
 }
 
-/// Checks the name of a new group: 1 to 50 of letters, digits, dot, dash and underscore, the first and last a letter or
-/// digit.
+/// Checks the name of a new group: it must have 1 to 50 letters, digits, dots, dashes or underscores, and start and end
+/// with a letter or digit.
 pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
     let bytes = name.as_bytes();
     let first_and_last = [bytes.first(), bytes.last()];

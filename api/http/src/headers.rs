@@ -6,7 +6,8 @@ use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};
 
 use crate::error::ApiError;
 
-/// The pagination token. A response has it if there may be more, and the client sends it back for the next page.
+/// The header with the pagination token. A response includes the token if there may be more results, and the client
+/// sends it back for the next page.
 pub(crate) const CONTINUATION_HEADER: HeaderName = HeaderName::from_static("x-ms-continuation");
 
 /// Parses `If-Match`, if present. An unreadable value matches nothing.
@@ -18,7 +19,7 @@ pub(crate) fn if_match(headers: &HeaderMap) -> Option<Precondition> {
     })
 }
 
-/// Returns whether an `If-None-Match` header names this version, or any.
+/// Returns whether an `If-None-Match` header contains `etag` or `*`.
 pub(crate) fn if_none_match(headers: &HeaderMap, etag: ETag) -> bool {
     headers
         .get_all(header::IF_NONE_MATCH)
@@ -75,7 +76,7 @@ pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
         .any(|range| range.trim().eq_ignore_ascii_case(media_type))
 }
 
-/// Returns the host that the client asked for, as it wrote it.
+/// Returns the host that the client requested, without normalizing it.
 pub(crate) fn host(request: &HttpRequest) -> String {
     let header = request
         .headers()

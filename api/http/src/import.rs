@@ -33,7 +33,7 @@ use report::Reports;
 use work::ImportParams;
 pub(crate) use work::{operation, resolve_line};
 
-/// Request body chunks buffered ahead of the import task.
+/// The number of request body chunks buffered ahead of the import task.
 const BUFFERED_CHUNKS: usize = 16;
 
 /// Starts an import and returns the response body.

@@ -23,15 +23,16 @@ use crate::error::ApiError;
 use findings::ParseState;
 use members::Checked;
 
-/// Far more objects than any of Roost's own documents has. Parsed, they take about 30 MiB.
+/// The maximum number of JSON objects in a body on Roost's own routes. No valid document comes close to it. Once
+/// parsed, this many objects take about 30 MiB.
 const MAX_OWN_OBJECTS: usize = 50_000;
 
 /// The treatment of fields that a document's type does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UnknownFields {
-    /// On Roost's own routes, where such a field is a typing error that would change the request.
+    /// Used on Roost's own routes, where an unknown field is a typo that would change the meaning of the request.
     Refuse,
-    /// On IoT Hub's routes. IoT Hub ignores them, and SDKs send a caller's object with whatever it holds.
+    /// Used on IoT Hub's routes. IoT Hub ignores unknown fields, and SDKs send all fields of the caller's object.
     Ignore,
 }
 
@@ -50,8 +51,8 @@ pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, ApiError> {
 }
 
 /// Decodes an update of twin sections whose size limits add up to `max_bytes`.
-///
-/// Errors: also MessageTooLarge if it has too many objects to fit.
+/// Errors: DeserializationError if the body is not text, MessageTooLarge if it has more objects than fit in
+/// `max_bytes`.
 pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, ApiError> {
     let decoded = text(body)?;
     check_object_count(&decoded, max_bytes)
@@ -59,7 +60,8 @@ pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, A
     Ok(decoded)
 }
 
-/// Refuses a document of Roost's own that has too many objects, without parsing it. `what` names it in the error.
+/// Checks, without parsing it, that a document for one of Roost's own routes does not have too many objects. `what`
+/// names the document in the error.
 pub(crate) fn check_own_objects(what: &str, text: &str) -> Result<(), ApiError> {
     if count_objects(text) > MAX_OWN_OBJECTS {
         return Err(ApiError::invalid(format!(
@@ -69,7 +71,7 @@ pub(crate) fn check_own_objects(what: &str, text: &str) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// [`UnknownFields::read`] for a document of Roost's own.
+/// Parses a document with [`UnknownFields::read`], refusing unknown fields.
 pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Result<T, ApiError> {
     UnknownFields::Refuse.read(what, text)
 }
@@ -112,8 +114,7 @@ impl UnknownFields {
     }
 
     /// Like [`UnknownFields::read`], for documents with parts that are forwarded verbatim.
-    ///
-    /// Errors: the same, but none for numbers.
+    /// Errors: those of [`UnknownFields::read`], except that integers are not checked.
     pub(crate) fn read_verbatim<'de, T: Deserialize<'de>>(
         self,
         what: &str,

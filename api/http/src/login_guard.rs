@@ -1,6 +1,7 @@
-//! Keeps a registry writer from giving itself a plain MQTT login that reaches other devices.
-//!
-//! A login is granted by assigning a profile, and by setting a password or a certificate of a device that has one.
+//! Prevents a caller that may only write the registry from creating a plain MQTT login with access to other devices'
+//! topics.
+//! A caller can obtain such a login by assigning a profile to a device, or by setting the password or certificate of a
+//! device that already has a profile.
 
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, IdentityDraft};
@@ -13,7 +14,7 @@ use roost_provisioning::Administration;
 use crate::call::Call;
 use crate::error::ApiError;
 
-/// The actions that such a login grants. The caller that creates it must have them too.
+/// The actions that a login with access to other devices grants. The caller that creates the login must have them too.
 const LOGIN_ACTIONS: Actions =
     Actions::of(&[Action::ReadEvents, Action::ReadTwins, Action::SendMessages]);
 
@@ -32,7 +33,7 @@ impl LoginGuard {
         Self::new(call.hub(), permissions, || call.covers_hub())
     }
 
-    /// Returns the guard for an import job. One that has no origin is not restricted.
+    /// Returns the guard for an import job. A job with no record of its creator (`origin`) is not restricted.
     pub(crate) fn for_job(hub: &HubClient, origin: Option<TransferOrigin>) -> Self {
         let Some(origin) = origin else {
             return Self {
@@ -57,7 +58,7 @@ impl LoginGuard {
             return service;
         }
         service.with_protected_logins(|hub, profile, mut devices| {
-            // The devices of an unreadable profile are all protected.
+            // If the profile cannot be read, treat all its devices as protected.
             if let Ok(named) = get_profile(hub, profile) {
                 devices.retain(|device| {
                     named
@@ -151,7 +152,7 @@ impl LoginGuard {
     }
 }
 
-/// Returns an empty login if the device has none, or does not exist.
+/// Returns a device's MQTT login, or an empty login if the device has none or does not exist.
 async fn read_login(hub: &HubClient, device: &DeviceId) -> Result<Login, ApiError> {
     let login = match Box::pin(hub.login(device)).await {
         Err(error) if error.code() == ErrorCode::DeviceNotFound => None,

@@ -1,4 +1,5 @@
-//! Messages over HTTPS: from a device, one as headers and a raw body or a batch as JSON; and those to a device.
+//! Device-to-cloud and cloud-to-device messages over HTTPS. A single message is sent as headers and a raw body, and a
+//! batch as JSON.
 
 mod batch;
 mod devicebound;

@@ -18,14 +18,14 @@ use crate::headers::peer;
 use crate::metrics;
 use crate::transport::connection;
 
-/// Characters of a path in the log: enough for two ids with every character encoded.
+/// The maximum length of a logged path. It is enough for two ids with every character encoded.
 const MAX_LOGGED_PATH_CHARS: usize = 1_000;
 
 /// Marks a response with an error status that must not be logged or rewritten as a refusal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expected;
 
-/// Marks a request for a range of a file with this size, which a 416 must state (RFC 9110, section 15.5.17).
+/// The size of the file in a range request, which a 416 response must state (RFC 9110, section 15.5.17).
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FileSize(pub(crate) u64);
 

@@ -1,10 +1,11 @@
-//! Moves work whose size a client controls off the thread that serves all requests.
+//! Runs work on large client input on a blocking thread, so that it cannot stall the thread that serves requests.
 
 use tokio::runtime::Handle;
 
 use crate::error::ApiError;
 
-/// Work on up to this many bytes takes some tenths of a millisecond at most, which is not worth another thread.
+/// Input up to this size is processed inline. That takes a fraction of a millisecond, too little to justify another
+/// thread.
 const MAX_INLINE_BYTES: usize = 16 * 1024;
 
 /// Runs `work` on about `bytes` of input: inline if that is small, and otherwise on a blocking thread.

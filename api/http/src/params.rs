@@ -11,7 +11,7 @@ impl Params {
         found.map_or("", |(_, value)| value.as_str())
     }
 
-    /// All values, with slashes between them.
+    /// Returns all values, joined with slashes.
     pub(crate) fn joined(&self) -> String {
         let values: Vec<_> = self.0.iter().map(|(_, value)| value.as_str()).collect();
         values.join("/")

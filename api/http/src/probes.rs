@@ -1,4 +1,4 @@
-//! The plain listener for monitoring: metrics, liveness and readiness. It asks for no credentials,
+//! The plain HTTP listener for monitoring: metrics, liveness and readiness. It asks for no credentials,
 //! so it belongs on an address that only the operator reaches.
 
 use std::fmt;
@@ -20,7 +20,8 @@ use crate::{HttpConfig, observe};
 
 /// The default connection limit.
 const MAX_CONNECTIONS: usize = 256;
-/// The keep-alive under a lower connection limit, so that idle connections cannot lock out a health check.
+/// The keep-alive timeout if the connection limit is below the default. It is short, so that idle connections cannot
+/// lock out a health check.
 const SHORT_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 /// The sources of the probes' responses.
@@ -28,7 +29,7 @@ const SHORT_KEEP_ALIVE: Duration = Duration::from_secs(2);
 pub struct Probes {
     /// Renders the metrics in the text format of Prometheus.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// The reasons why the node should get no traffic; empty when it should.
+    /// Returns the reasons why the node should get no traffic. The list is empty if the node is ready.
     pub not_ready: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 

@@ -20,7 +20,7 @@ impl Query {
             .filter(|pair| !pair.is_empty())
             .map(|pair| {
                 let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-                // Forms and most libraries write a plus sign for a space. In ids, it stands for itself.
+                // Forms and most libraries write a plus sign for a space. In ids, a plus sign is literal.
                 let is_free_text = ["text", "field", "group", "subject"]
                     .iter()
                     .any(|free| name.eq_ignore_ascii_case(free));
@@ -117,7 +117,7 @@ impl Query {
         }
     }
 
-    /// A whole number within `range`, or `default` when the parameter is absent.
+    /// Parses an integer within `range`. Returns `default` if the parameter is absent.
     pub(crate) fn number(
         &self,
         name: &str,

@@ -107,7 +107,7 @@ pub(crate) async fn resolve(
     })
 }
 
-/// Reads a page behind a read barrier; waits up to `wait` for the first event when there is none.
+/// Reads an up-to-date page of events. If there are none, waits up to `wait` for the first one.
 pub(crate) async fn read(
     hub: &HubClient,
     partition: PartitionId,

@@ -86,8 +86,8 @@ pub(crate) fn no_content() -> HandlerResult {
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// Responds 503 to a device when the node has no file descriptors left. Closes the connection. Only the total is
-/// logged.
+/// Responds 503 to a device when the node has no file descriptors left. Closes the connection. These refusals are
+/// counted instead of being logged individually.
 pub(crate) fn node_is_full() -> HandlerResult {
     let text =
         "this node has reached its limit of open files: try again later, or use another node";

@@ -1,7 +1,6 @@
-//! Every route of the hub, in one table for each part of it. The router, the guard, the audit log and the OpenAPI
+//! Every route of the hub, in one table per feature area. The router, the guard, the audit log and the OpenAPI
 //! document read these tables and nothing else, so a route can be neither reached nor documented without its row.
-//!
-//! The handlers are one resource per file, with their part of the OpenAPI document.
+//! Each file has the handlers of one resource, with their part of the OpenAPI document.
 
 mod admin;
 mod alarm;
@@ -74,7 +73,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
     tables.into_iter().flatten()
 }
 
-/// The OpenAPI operations of all tables, with the schemas that they name.
+/// Returns the OpenAPI operations of all tables, with the schemas that they refer to.
 #[cfg(test)]
 pub(crate) fn operations() -> [utoipa::openapi::OpenApi; 9] {
     use utoipa::OpenApi as _;

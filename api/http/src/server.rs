@@ -41,7 +41,7 @@ pub enum StartError {
     Thread(std::io::Error),
 }
 
-/// Starts the HTTPS listener. It serves when this returns, until `shutdown` fires.
+/// Starts the HTTPS listener. It is running when this function returns, and serves until `shutdown` fires.
 ///
 /// The TLS configuration is used as it is, except that ALPN offers only HTTP/1.1.
 ///

@@ -14,7 +14,7 @@ use crate::{Admin, HttpConfig, WebSocketTunnels};
 /// The services behind the routes.
 #[derive(Clone)]
 pub struct HttpState {
-    /// Device sessions and the check of credentials.
+    /// Manages device sessions and checks credentials.
     pub edge: Edge,
     /// The hub that `admin` manages. Requests get the client of their own hub from `edge`.
     pub hub: HubClient,

@@ -1,4 +1,5 @@
-//! Applies a route's rate limit. A back end's revocation is never refused.
+//! Applies a route's rate limit. A back end's request that revokes access, such as deleting a device, is never
+//! throttled.
 
 use actix_web::HttpMessage as _;
 use roost_actors::client::BulkOperation;
@@ -29,10 +30,10 @@ const MAY_REVOKE: &[(&str, &str)] = &[
     ("PUT", "/enrollments/{id}"),
 ];
 
-/// The class of a request that is not counted until its body is known.
+/// The rate class of a deferred request: one that is not counted against the limit until its body has been read.
 struct Deferred(OperationClass);
 
-/// Counts a request to the route with this method and path template, or leaves that to its handler.
+/// Counts a request against its rate limit, or defers that to the handler. `route` is the method and path template.
 pub(crate) fn admit(
     call: &Call,
     class: OperationClass,

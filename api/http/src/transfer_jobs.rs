@@ -1,6 +1,6 @@
 //! Runs import and export jobs at the node that coordinates their hub, one at a time and the oldest first.
-//!
-//! A job's row fences its runner: each checkpoint must follow the revision that the runner has read.
+//! A job's stored revision acts as a fencing token: the task that runs the job can save a checkpoint only if the
+//! revision has not changed since the task read it.
 
 mod configurations;
 mod import;
@@ -23,7 +23,7 @@ use crate::export;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const DEVICES_BLOB: &str = "devices.txt";
-/// How often a store or a partition may fail before the job does.
+/// The number of times that a job is attempted before it is marked as failed.
 const MAX_ATTEMPTS: u32 = 3;
 /// The limit on listed errors, and separately on warnings, because every checkpoint stores them.
 const MAX_LISTED: usize = 1000;
@@ -31,7 +31,7 @@ const MAX_LISTED: usize = 1000;
 /// Why a job stopped before completing.
 #[derive(Debug, thiserror::Error)]
 enum JobError {
-    /// It was cancelled, or another coordinator runs it.
+    /// The job was cancelled, or another node has taken it over.
     #[error("the job has changed")]
     Fenced,
     #[error(transparent)]
@@ -80,7 +80,7 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
             continue;
         };
         let id = job.id.clone();
-        // A corrupt origin fails the job when it opens a file.
+        // A corrupt origin (the record of the job's creator) is ignored here. The job fails when it opens a file.
         let revoked = hub.transfer_revoked(job.origin().unwrap_or_default());
         let outcome = tokio::select! {
             biased;

@@ -1,4 +1,4 @@
-//! WebSockets as byte streams to a local listener.
+//! Forwards WebSockets as byte streams to a local listener.
 //!
 //! ```text
 //! device ==TLS, WebSocket==> this listener --Unix socket--> protocol listener of the same node
@@ -30,9 +30,10 @@ use crate::headers::peer;
 use crate::metrics;
 use crate::respond::{self, HandlerResult};
 
-/// Bytes of the largest frame, unless messages may be larger. SDKs put one MQTT packet into one frame.
+/// The maximum frame size in bytes. It is raised if larger messages are allowed. SDKs put one MQTT packet into one
+/// frame.
 const MAX_FRAME: usize = 512 * 1024;
-/// The maximum size of such a packet's topic and headers.
+/// The maximum size of an MQTT packet's topic and headers.
 const MAX_PACKET_OVERHEAD: usize = 65_535 + 16;
 
 /// Completes the handshake and spawns a task that serves the connection.

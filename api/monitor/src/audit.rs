@@ -149,7 +149,7 @@ impl Change {
         operation.tracking_id.clone_from(&self.tracking_id);
         operation.code = self.code;
         if !self.is_durable() && category == Category::Administrative {
-            // See `is_copy_of_durable`.
+            // Without an error code, `is_copy_of_durable` would hide this record from feed readers.
             operation
                 .code
                 .get_or_insert(ErrorCode::ArgumentInvalid.number());
@@ -175,7 +175,8 @@ impl Change {
     }
 }
 
-/// Returns whether an in-memory record exists only for export. Feed readers get it from the audit log instead.
+/// Returns whether an in-memory record duplicates an audit log entry, and is kept only for export to OpenTelemetry.
+/// Feed readers get the record from the audit log instead.
 pub(crate) fn is_copy_of_durable(operation: &Operation) -> bool {
     operation.category == Category::Administrative && operation.code.is_none()
 }

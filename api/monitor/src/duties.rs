@@ -32,7 +32,7 @@ async fn measure_lag(edge: &Edge) {
         for hub in edge.all_hubs() {
             publish_lag(&hub, &mut current).await;
         }
-        // The recorder cannot remove a series.
+        // The metrics recorder cannot remove a series, so set stale ones to zero.
         for stale in published.difference(&current) {
             stale.set(0, Some(0.0));
         }

@@ -21,7 +21,7 @@ use crate::viewers::ReaderPermit;
 pub use filter::FeedFilter;
 pub(crate) use source::FeedSource;
 
-/// The memory limit of each source's tail buffer.
+/// The memory limit of each source's tail: the buffer of its newest records, which all readers share.
 const TAIL_BYTES: usize = 1 << 20;
 /// How long a new reader waits for a source before treating it as unavailable.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);

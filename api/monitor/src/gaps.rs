@@ -1,6 +1,6 @@
 //! Finds the sequence numbers that a restore or rescue skipped.
 //!
-//! Nodes do not report gaps, but a read that starts in one returns the first event after it.
+//! Nodes do not report gaps, but a read that starts inside a gap returns the first event after the gap.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use roost_actors::{HubClient, ReadFrom};
 use roost_model::{PartitionId, SequenceNumber};
 
-/// Shorter ranges are not searched, so ordinary lag costs no read.
+/// The minimum length of a range that is searched for gaps, so that ordinary consumer lag causes no reads.
 const MIN_RANGE: u64 = 100_000;
 
 /// Returns the gaps in a range of a partition, or `None` if a read fails.

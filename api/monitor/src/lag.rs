@@ -22,8 +22,8 @@ const CONCURRENT_READS: usize = 8;
 /// The times of the oldest unread events, kept from one computation to the next.
 pub(crate) type EventTimes = BTreeMap<(PartitionId, u64), Timestamp>;
 
-/// Collects the nodes' reports, and then finds the gaps ahead of the consumer groups. Each step may take `timeout`.
-/// Gaps that are not found by then count as events.
+/// Collects the nodes' reports, and then finds gaps in the sequence numbers that consumer groups have yet to read. Each
+/// step may take up to `timeout`. A gap that is not found in time is counted as unread events.
 pub(crate) async fn survey_with_gaps(hub: &HubClient, timeout: Duration) -> Survey {
     let mut survey = Survey::of(hub, timeout).await;
     let deadline = Instant::now() + timeout;
@@ -38,7 +38,7 @@ pub(crate) async fn survey_with_gaps(hub: &HubClient, timeout: Duration) -> Surv
     survey
 }
 
-/// Returns the sequence numbers that the slowest group of each partition has not passed.
+/// Returns, for each partition, the sequence numbers that its slowest consumer group has not read.
 fn unread_ranges(hub: &HubClient, survey: &Survey) -> Vec<(PartitionId, Range<u64>)> {
     let groups = hub.consumer_groups();
     let mut ranges = Vec::new();

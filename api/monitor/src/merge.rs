@@ -5,8 +5,8 @@
 //!     └───── a reader behind the ring reads for itself, two at a time ──┘           ├─► oldest first ─► batch
 //!  source ─► tail ─────────────────────────────────────────► input ─────────────────┘
 //! ```
-//!
-//! Readers pull, so a slow one only holds its own buffers and delays no other. Each source's entries keep their order.
+//! A tail is a shared ring buffer of a source's newest entries. Readers pull, so a slow reader does not delay others.
+//! Each source's entries keep their order.
 //! Across sources, the entries read so far are ordered by time.
 
 mod cursor;
@@ -40,7 +40,7 @@ const CATCH_UP_SLICE: Duration = Duration::from_secs(1);
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 /// The minimum interval between scans for a rate-limited reader.
 const RATE_LIMITED_SCAN_INTERVAL: Duration = Duration::from_millis(250);
-/// The read budget of [`Start::Last`], over all sources.
+/// The maximum number of bytes that [`Start::Last`] reads from all sources together.
 const MAX_LOOK_BACK_BYTES: usize = 64 << 20;
 
 /// Where a merged stream begins.
@@ -73,7 +73,7 @@ pub(crate) struct SourceStart<S> {
     pub(crate) source: S,
     /// Where the reader begins.
     pub(crate) position: u64,
-    /// How far back [`Start::Last`] looks.
+    /// The oldest position that [`Start::Last`] searches.
     pub(crate) floor: u64,
     pub(crate) end: Result<u64, MonitorError>,
 }
@@ -86,10 +86,11 @@ pub(crate) struct Merge<S: Source> {
     inputs: Vec<Input<S>>,
     filter: Box<Filter<S::Item>>,
     rate: Option<TokenBucket>,
-    /// The remaining entries of [`Start::Last`], which are exempt from the rate.
+    /// The number of entries loaded for [`Start::Last`] that are still to be returned. The rate limit does not apply to
+    /// them.
     exempt: usize,
     after: Option<Timestamp>,
-    /// The input that is filled first, so that none starves when the buffers are full.
+    /// The index of the input that is filled first. It rotates, so that no input starves when the buffers are full.
     first_input: usize,
     next_scan: Instant,
     skipped: u64,
@@ -222,7 +223,7 @@ impl<S: Source> Merge<S> {
         }
     }
 
-    /// Returns the position after the last returned entry, with the number skipped since the previous call.
+    /// Returns the position after the last returned entry, with the number of entries skipped since the previous call.
     pub(crate) fn take_position(&mut self) -> StreamPosition {
         self.unavailable = self.failing();
         StreamPosition {

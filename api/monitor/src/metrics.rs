@@ -43,7 +43,7 @@ pub fn describe() {
     );
 }
 
-/// The metrics of one kind of stream of one hub.
+/// The reader metrics for one hub's feed or merged telemetry.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamMetrics {
     pub(crate) readers: Gauge,

@@ -19,7 +19,8 @@ use crate::problems::ProblemCache;
 use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
 use crate::viewers::ReaderLimit;
 
-/// The entry point to monitoring. Cheap to clone. Every method takes a pinned [`Edge`] and sees only that hub.
+/// The entry point to monitoring. Cheap to clone. Every method takes the [`Edge`] handle of one hub, and sees only that
+/// hub.
 #[derive(Debug, Clone, Default)]
 pub struct Monitor {
     hubs: Arc<Mutex<BTreeMap<UnitId, Arc<HubMonitor>>>>,
@@ -75,7 +76,8 @@ impl Monitor {
         TelemetryReader::open(edge.client(), shared, filter, kinds, start, rate).await
     }
 
-    /// Opens a reader of the feed, with the categories that `permissions` allow. `rate` is as for telemetry.
+    /// Opens a reader of the feed, with the categories that `permissions` allow. `rate` has the same meaning as in
+    /// [`Monitor::telemetry`].
     ///
     /// # Errors
     /// 400004 for an invalid cursor, 401002 for a forbidden category, 429001 for too many readers.

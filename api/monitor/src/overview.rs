@@ -23,7 +23,7 @@ const OVERVIEW_LIFETIME: Duration = Duration::from_millis(500);
 const OVERVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the overview waits for the timestamps of unread events.
 const AGES_TIMEOUT: Duration = Duration::from_millis(150);
-/// Replaces each of the two timeouts above when only the lag is requested.
+/// How long to wait for a node, and again for event timestamps, when only the consumer lag is requested.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A hub's cached overview, and the state reused to compute the next.
@@ -163,8 +163,8 @@ fn node(id: NodeId, report: Option<&NodeReport>, status: &ClusterStatus) -> Node
     }
 }
 
-/// Returns each partition's leader if a majority is reachable. A leader takes time to detect that it has lost its
-/// quorum.
+/// Returns each partition's leader if a majority is reachable. The majority is checked here because a leader takes time
+/// to detect that it has lost its quorum.
 fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
     let is_up = |id: u64| {
         status

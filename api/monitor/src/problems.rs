@@ -17,9 +17,9 @@ use tokio::time::{Instant, timeout};
 /// How long the leaders' responses are cached.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A consumer group is behind when its oldest unread event has this age.
+/// A consumer group is behind when its oldest unread event is at least this old.
 const LAG_SECONDS: f64 = 300.0;
-/// An archive is behind when its newest restorable time has this age.
+/// A continuous backup is reported as behind when its latest restore point is at least this old.
 const SLOT_LAG: Duration = Duration::from_secs(300);
 /// The number of most recent jobs to check while the cluster's upgrade is unfinished.
 const CHECKED_JOBS: u32 = 100;
@@ -207,7 +207,8 @@ fn throttle_problem(throttle: &ThrottleOverview) -> Option<Problem> {
     })
 }
 
-/// Like the packaged alert, ignores departed readers of `$Default`, which tools use briefly.
+/// Returns a warning if a consumer group is behind. Like the bundled alerting rule, it ignores disconnected readers of
+/// `$Default`, because tools use that group only briefly.
 fn lag_problem(group: &ConsumerGroupLag) -> Option<Problem> {
     let name = &group.name;
     let is_default = name.eq_ignore_ascii_case("$Default");

@@ -13,7 +13,8 @@ pub(crate) struct Survey {
     pub(crate) time: Timestamp,
     /// The report of each node, or `None` if it did not respond.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
-    /// The skipped sequence numbers ahead of the consumer groups. Empty until they are searched for.
+    /// The sequence numbers that a restore skipped, within the consumer groups' unread ranges. Only `survey_with_gaps`
+    /// fills this in.
     pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
     /// For each partition, the node with the most authoritative replica, and that replica's index in its report.
     best_replicas: BTreeMap<PartitionId, (NodeId, usize)>,

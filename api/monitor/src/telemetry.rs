@@ -20,7 +20,7 @@ use crate::merge::{
 };
 use crate::viewers::ReaderPermit;
 
-/// The memory limit for the tail buffers of all partitions of a hub.
+/// The memory limit per hub for the partitions' tails: the buffers of recent events that all readers share.
 const TAILS_BYTES: usize = 16 << 20;
 /// The number of events per partition that [`Start::Last`] scans without an index.
 const LOOK_BACK_EVENTS: u64 = 5000;
@@ -188,7 +188,7 @@ impl TelemetryFilter {
 
     fn matches(&self, kinds: &BTreeSet<EventKind>, event: &Event) -> bool {
         let record = &event.stored.record;
-        // The key is the device's id, and for a module a zero byte and the module's id.
+        // The key is the device's id. For a module, it is followed by a zero byte and the module's id.
         let device = record.identity_key().split(|byte| *byte == 0).next();
         let is_device = |id: &DeviceId| Some(id.as_str().as_bytes()) == device;
         is_selected(kinds, &record.kind())

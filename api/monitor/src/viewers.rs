@@ -11,7 +11,7 @@ use crate::metrics::StreamMetrics;
 /// The limit on open streams and long polls of one kind, per hub and listener.
 const MAX_READERS: usize = 64;
 
-/// The readers of one kind of stream of a hub.
+/// Limits the number of concurrent readers of a hub's feed or merged telemetry.
 #[derive(Debug)]
 pub(crate) struct ReaderLimit {
     permits: Arc<Semaphore>,

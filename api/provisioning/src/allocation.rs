@@ -45,7 +45,8 @@ pub(crate) fn candidates(
     Ok(hubs)
 }
 
-/// Selects a hub by rendezvous hashing: a new hub takes its share from each of the others, and no other device moves.
+/// Selects a hub by rendezvous hashing: a new hub takes a share of the devices from each existing hub, and no other
+/// device moves.
 pub(crate) fn by_hash(id: &Id, hubs: Vec<HubRef>) -> HubRef {
     let weight = |hub: &HubRef| {
         let name = match hub {

@@ -32,7 +32,8 @@ pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
 pub const RETRY_AFTER_SECONDS: u16 = 1;
 /// The idle timeout of a provisioning connection.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a request waits for a leader. Some clients never try again; the Python SDK waits 30 s for a response.
+/// How long a request waits for a leader. The wait is long because some clients never retry, but it ends before the
+/// Python SDK's response timeout of 30 s.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// A device that claims a registration id. Each of its requests checks the credential again. Cheap to clone.
@@ -41,7 +42,7 @@ pub struct Applicant(Arc<Claim>);
 
 #[derive(Debug)]
 struct Claim {
-    /// Pinned to the hub of the scope.
+    /// The edge handle for the hub that owns the id scope.
     edge: Edge,
     scope: String,
     id: Id,
@@ -86,7 +87,7 @@ impl Applicant {
         Ok(Applicant(Arc::new(claim)))
     }
 
-    /// Returns the edge of the hub that has the scope.
+    /// Returns the edge handle for the hub that owns the id scope.
     pub fn edge(&self) -> &Edge {
         &self.0.edge
     }
@@ -97,7 +98,7 @@ impl Applicant {
             && self.0.id.matches(address.registration_id)
     }
 
-    /// Selects the hub and checks the credential, for a protocol with connections. Logs a refusal.
+    /// Selects the hub and checks the credential, when a device opens an MQTT or AMQP connection. Failures are logged.
     ///
     /// # Errors
     /// As [`Applicant::new`] and [`Applicant::authenticate`].
@@ -129,7 +130,8 @@ impl Applicant {
     /// status 202, because several clients accept nothing else.
     ///
     /// # Errors
-    /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 past the hub's rate of connections.
+    /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 if the hub's connection rate limit is
+    /// exceeded.
     pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
         let payload = Arc::new(self.0.parse_payload(body));
         let number = self.serve(move |claim| {
@@ -177,7 +179,7 @@ impl Applicant {
         .await
     }
 
-    /// Logs a refusal of a protocol other than HTTP, and returns its body for the device.
+    /// Logs a refused MQTT or AMQP request, and returns the error body for the device.
     pub fn report(&self, peer: &str, error: &Error) -> String {
         let tracking_id = log_refusal(
             Some(self.0.edge.hub_label()),
@@ -277,7 +279,7 @@ impl Claim {
         }
     }
 
-    /// Checks the body of a request to register, which may be empty, and returns its payload.
+    /// Validates the body of a registration request, which may be empty, and returns its payload.
     fn parse_payload(&self, body: &[u8]) -> Result<Option<Value>, Error> {
         if body.len() > MAX_REQUEST_BYTES {
             return Err(Error::field(

@@ -1,7 +1,7 @@
 //! Finds the enrollment that a device's credential belongs to.
 //!
 //! An individual enrollment takes precedence over all groups. Without one, a token is tried against the groups with
-//! keys, and a certificate belongs to the group whose CA is nearest to it in its chain.
+//! keys, and a certificate belongs to the group whose CA is nearest to the leaf in the certificate's chain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::settings::GroupOptions;
 pub(crate) struct Attested {
     pub(crate) enrollment: Arc<Enrollment>,
     pub(crate) proof: Proof,
-    /// The id of its identity.
+    /// The device's id in the registry.
     pub(crate) device: DeviceId,
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum Proof {
     },
     Certificate {
         chain: CertificateChain,
-        /// The certificates of an individual enrollment.
+        /// The thumbprints of an individual enrollment's certificates; `None` for a group.
         enrolled: Option<Thumbprints>,
     },
 }
@@ -204,8 +204,8 @@ impl Attester<'_> {
         Ok((enrollment, Proof::Certificate { chain, enrolled }, name))
     }
 
-    /// Returns the group whose CA is nearest to the leaf. The chain must reach a verified CA of the hub, which also
-    /// applies its revocation lists.
+    /// Returns the group whose CA is nearest to the leaf. The chain must reach a verified CA of the hub, and is also
+    /// checked against the hub's revocation lists.
     fn nearest_group(
         &self,
         chain: &CertificateChain,
@@ -246,8 +246,8 @@ impl Attester<'_> {
 type EnrollmentMatch = (Arc<Enrollment>, Proof, String);
 
 impl Proof {
-    /// Returns the authentication of the identity. A device of a group relies on the CA where the hub trusts its chain,
-    /// so that revocation lists apply to it, unless `options` asks for thumbprints.
+    /// Returns the authentication of the identity. A device in a group uses CA authentication if the hub trusts its
+    /// chain, so that revocation lists apply to it, unless `options` asks for thumbprints.
     pub(crate) fn authentication(
         &self,
         device: &DeviceId,

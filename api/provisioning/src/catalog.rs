@@ -14,7 +14,7 @@ use crate::settings::{GroupOptions, Settings};
 
 #[derive(Debug)]
 pub(crate) struct Catalog {
-    /// The revision of the hub's settings from which it was made.
+    /// The revision of the hub's settings from which this catalog was built.
     revision: u64,
     settings: Option<Settings>,
     pub(crate) group_options: GroupOptions,

@@ -44,7 +44,7 @@ pub(crate) struct Enrollment {
     pub(crate) webhook: Option<WebhookDefinition>,
     pub(crate) may_change_hub: bool,
     pub(crate) migrates_data: bool,
-    /// A JSON object.
+    /// The `optionalDeviceInformation` object, as JSON text.
     pub(crate) device_information: Option<String>,
     pub(crate) created_at: Timestamp,
     /// Increases with every change, and serves as the entity tag.
@@ -59,7 +59,7 @@ pub(crate) enum Attestation {
     SigningCertificates(Vec<Certificate>),
     /// Names of the hub's CAs.
     Authorities(Vec<String>),
-    /// Client certificates of which at least one is known only by its `info`. Written only from level 7.
+    /// Client certificates of which at least one is known only by its `info`. Stored only at cluster level 7 or higher.
     ClientThumbprints(Vec<CertificateRecord>),
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct WebhookDefinition {
     pub(crate) api_version: Option<String>,
 }
 
-/// Only groups are stored as documents.
+/// Groups are stored as documents in the meta group. Individual enrollments are stored in partitions instead.
 impl Document for Enrollment {
     const KIND: DocumentKind = DocumentKind::EnrollmentGroup;
     const VERSION: u8 = 1;

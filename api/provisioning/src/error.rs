@@ -10,7 +10,7 @@ use roost_model::{CodecError, ErrorCode};
 pub struct Error {
     code: ErrorCode,
     cause: String,
-    /// Replaces the cause for the client.
+    /// The message that the client sees instead of `cause`, if set.
     public: Option<String>,
 }
 

@@ -9,7 +9,7 @@ const MAX_SCOPE_CHARS: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct Id(String);
 
-/// `{scope}/registrations/{id}`, as written in a user name or a link's address. Neither part is checked.
+/// `{scope}/registrations/{id}`, as written in an MQTT user name or an AMQP link address. Neither part is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeviceAddress<'a> {
     pub scope: &'a str,
@@ -17,7 +17,7 @@ pub struct DeviceAddress<'a> {
 }
 
 impl Id {
-    /// Checks the value of `field`. Source: DPS documentation, "Terminology", registration ID.
+    /// Parses an id. `field` names it in the error. Source: DPS documentation, "Terminology", registration ID.
     pub(crate) fn parse(field: &str, text: &str) -> Result<Id, Error> {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte);
         if (1..=MAX_ID_CHARS).contains(&text.len()) && text.bytes().all(allowed) {
@@ -55,7 +55,8 @@ impl<'a> DeviceAddress<'a> {
         let scope = segments.next()?;
         let segment = segments.next()?;
         let id = segments.next()?;
-        // A hub name may look like a scope, with a device named `registrations`. Do not mistake its query for an id.
+        // An ordinary user name has the same form if the hub's name looks like a scope and the device is named
+        // `registrations`. Its third segment is then a query string, not an id.
         let is_query = id.is_empty() || id.contains(['?', '=']);
         (is_scope(scope) && segment.eq_ignore_ascii_case("registrations") && !is_query).then_some(
             DeviceAddress {

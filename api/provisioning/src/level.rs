@@ -1,11 +1,12 @@
-//! The cluster level that the newer rows and documents of provisioning need.
+//! Checks that the cluster's level (its storage format version) supports the newer provisioning features.
 
 use roost_edge::Edge;
 use roost_model::{ErrorCode, Level};
 
 use crate::error::Error;
 
-/// Returns whether all nodes support stored intermediates, enrollments by thumbprint and the options for groups.
+/// Returns whether all nodes support stored intermediate certificates, enrollments by thumbprint and the options for
+/// groups.
 pub(crate) fn is_upgraded(edge: &Edge) -> bool {
     edge.unit().cluster().meta().borrow().level >= Level::V0_4
 }

@@ -5,10 +5,10 @@
 //!  (webhook)   (new hub)       │         │       (new hub)
 //!      └───────────┴───────────┴─────────┴─► RollBack ─► failed
 //! ```
-//!
-//! The row names the next step. Any node may run it, even two nodes concurrently: a step is idempotent, and its result
-//! counts only if the row is unchanged (compare-and-swap). A stale node is harmless too. It changes an identity only
-//! with the entity tag that it read before it confirmed the row, and creates identities disabled.
+//! The registration's stored row names the next step. Any node may run that step, even two nodes concurrently: steps
+//! are idempotent, and a result is stored only if the row is unchanged (compare-and-swap). A node that runs an outdated
+//! step is harmless too. It reads the identity's ETag, checks that the row is unchanged, and then writes conditionally
+//! on that ETag. New identities are created in the disabled state.
 
 mod credential;
 mod identity;
@@ -36,8 +36,8 @@ use crate::store::{Row, Store};
 const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Runs the operation of a row in the background. Returns `false` if this node runs it already, or is at its
-/// concurrency limit.
+/// Runs a registration's pending operation in the background. Returns `false` if this node runs it already, or is at
+/// its concurrency limit.
 pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     let service = Service::of(edge);
     let Some(running) = service.claim(edge, &registration.id) else {
@@ -101,7 +101,7 @@ async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
     Ok(next.operation().is_some())
 }
 
-/// Replaces a row, and reports the end of its operation.
+/// Replaces a registration's row. If its operation has finished, records the outcome in the log, feed and metrics.
 pub(crate) async fn store(
     edge: &Edge,
     before: Option<&Row<Registration>>,

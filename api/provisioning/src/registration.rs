@@ -24,7 +24,8 @@ const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(12);
 pub(crate) struct Registration {
     pub(crate) id: Id,
     pub(crate) group: Option<Id>,
-    /// The number of the last operation: the time of its start, so it grows even if the row is deleted in between.
+    /// The number of the last operation. It is the operation's start time in milliseconds, so it increases even if the
+    /// row is deleted and recreated.
     pub(crate) number: u64,
     /// The identity of the last registration that succeeded.
     pub(crate) assignment: Option<Assignment>,
@@ -38,7 +39,7 @@ pub(crate) enum Progress {
     Assigning(Box<Operation>),
     Assigned {
         substatus: Substatus,
-        /// The webhook's JSON for the device.
+        /// The JSON payload that the webhook returned for the device.
         payload: Option<String>,
     },
     Failed(Error),
@@ -135,7 +136,8 @@ impl Registration {
         }
     }
 
-    /// Returns whether its operation has made no progress for too long. The clock that wrote the row may be ahead.
+    /// Returns whether the operation has made no progress for too long. A timestamp too far in the future also counts,
+    /// because the clock of the node that wrote the row may be ahead.
     pub(crate) fn is_stalled(&self, now: Timestamp) -> bool {
         let age = now.since(self.updated_at).max(self.updated_at.since(now));
         self.operation()

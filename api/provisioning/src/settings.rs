@@ -10,7 +10,7 @@ use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Timestamp
 use crate::error::Error;
 use crate::id::check_scope;
 
-/// The name of the first hub of `roost dev` by default.
+/// The default name of the first hub that `roost dev` creates.
 const DEVELOPMENT_NAME: &str = "roost.local";
 
 /// The actions that a link needs at the other hub.
@@ -26,7 +26,7 @@ pub(crate) struct Settings {
     pub(crate) links: Vec<Link>,
 }
 
-/// The options for X.509 groups. They have their own document, so that [`Settings`] keeps its layout.
+/// The options for X.509 groups. They have their own document, so that [`Settings`] keeps its stored format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct GroupOptions {
     /// Whether identities get their certificate's thumbprint even if the hub trusts their CA.

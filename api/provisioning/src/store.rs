@@ -168,7 +168,7 @@ impl Store<'_> {
         mut cursor: Cursor,
         max: usize,
     ) -> Result<(Vec<Batch>, Option<Cursor>), Error> {
-        /// Bytes of values after which a page ends.
+        /// A page ends once its values reach this total size.
         const PAGE_BYTES: usize = 4 * 1024 * 1024;
         let mut batches = Vec::new();
         let mut count = 0;

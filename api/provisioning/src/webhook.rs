@@ -26,14 +26,14 @@ use crate::settings::{HubRef, Settings};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ATTEMPTS: usize = 2;
-/// Large enough for a full twin and a payload.
+/// The size limit of a webhook's response. It is enough for a full twin and a payload.
 const MAX_RESPONSE_BYTES: usize = 128 * 1024;
 
 /// The HTTP client for webhooks.
 pub trait Webhook: Debug + Send + Sync {
-    /// Posts JSON, and returns the body of a successful response of at most `max_bytes`. The error is a cause for the
-    /// log, without the URL. `confinement` blocks requests to the nodes' addresses, and is set for every hub except the
-    /// first.
+    /// Posts JSON, and returns the body of a successful response of at most `max_bytes`. The error text is logged, and
+    /// must not contain the URL. `confinement` blocks requests to the nodes' addresses, and is set for every hub except
+    /// the first.
     fn post<'a>(
         &'a self,
         url: &'a str,
@@ -43,7 +43,7 @@ pub trait Webhook: Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<Vec<u8>, String>>;
 }
 
-/// A call that any node can make.
+/// A prepared webhook request. It is stored with the registration, so that any node can send it.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WebhookCall {
     url: String,
@@ -52,7 +52,7 @@ pub(crate) struct WebhookCall {
     hubs: Vec<HubRef>,
 }
 
-/// A checked response.
+/// A webhook's validated response.
 #[derive(Debug)]
 pub(crate) struct Allocation {
     pub(crate) hub: HubRef,

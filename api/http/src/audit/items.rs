@@ -9,8 +9,8 @@ use roost_model::Identity;
 
 /// The size limit of one list, below the 2,048 bytes of details that the hub stores.
 const MAX_LIST_BYTES: usize = 2000;
-/// Twice the number of operations that an importer buffers for 128 partitions. An import exceeds it only if one
-/// partition lags far behind.
+/// The maximum number of operations tracked at once. It is twice the number that an importer buffers for 128
+/// partitions. An import exceeds it only if one partition lags far behind.
 const MAX_PENDING: usize = 200_000;
 
 /// The effect of an operation.
@@ -33,7 +33,7 @@ pub(crate) struct ChangedItem {
     pub(crate) id: String,
 }
 
-/// The operations of an import that are in flight, by line. Shared with the receiver of failures.
+/// The operations of an import that are in flight, by line. Shared with the importer's failure hook.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PendingItems(Arc<Mutex<BTreeMap<(u64, Identity), Effect>>>);
 
@@ -108,7 +108,8 @@ impl PendingItems {
         }
     }
 
-    /// Removes the operations up to line `done`. Those beyond [`MAX_PENDING`] are removed too, as unconfirmed.
+    /// Removes and returns the operations up to line `done`. If more than [`MAX_PENDING`] would remain, the oldest of
+    /// them are also returned, marked as unconfirmed.
     pub(crate) fn drain(&self, done: u64) -> Vec<ChangedItem> {
         let mut pending = self.lock();
         let excess = pending.len().saturating_sub(MAX_PENDING);

@@ -34,7 +34,8 @@ struct Admitted {
     is_cluster_route: bool,
     /// The token for a cluster route.
     operator_token: Option<HeaderValue>,
-    /// `None` for the cluster key, so that a busy hub cannot lock out the operator.
+    /// The permit from the hub's request pool. The cluster key needs none, so that a busy hub cannot lock out the
+    /// operator.
     permit: Option<PoolPermit>,
 }
 

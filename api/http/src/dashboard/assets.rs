@@ -26,8 +26,8 @@ pub(super) fn serve(request: &HttpRequest) -> HandlerResult {
         return Err(ApiError::method_not_allowed("GET, HEAD".to_owned()));
     }
     let mut response = HttpResponse::Ok();
-    // The page names its files with a hash of their content. During an upgrade a browser may ask this node for the
-    // files of another release, and must not keep the response.
+    // The page's asset URLs contain a content hash. During an upgrade a browser may ask this node for the
+    // files of another release, and must not cache that response.
     let quoted = format!("\"{}?{}\"", request.path(), request.query_string());
     if PAGE.contains(&quoted) {
         response.insert_header((header::CACHE_CONTROL, "max-age=31536000, immutable"));

@@ -1,4 +1,4 @@
-//! Defences against other sites: the check of a request's origin, and the headers of every response.
+//! Defences against cross-site attacks: the origin check on requests, and the security headers on responses.
 
 use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderMap, HeaderValue};
@@ -45,8 +45,8 @@ pub(super) fn protect(headers: &mut HeaderMap) {
     }
 }
 
-/// Makes a stored file a download, whatever its uploader declared: a device must not get a page or a script onto
-/// the dashboard's origin.
+/// Serves a stored file as an attachment, whatever content type its uploader declared: a device must not get a page or
+/// a script onto the dashboard's origin.
 pub(super) fn force_download(headers: &mut HeaderMap) {
     for (name, value) in [
         (header::CONTENT_TYPE, "application/octet-stream"),

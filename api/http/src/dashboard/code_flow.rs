@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The flow's secrets are in a signed cookie, so any node can finish it. Each issuer has its own redirect URI.
-//! Otherwise one hub's provider could pass the browser on to another's, and be sent its code (RFC 9700, section 4.4).
+//! Otherwise one hub's provider could redirect the browser to another hub's provider, and then receive that provider's
+//! authorization code (RFC 9700, section 4.4).
 
 use std::time::Duration;
 
@@ -32,10 +33,10 @@ use crate::respond::HandlerResult;
 
 pub(super) const PREFIX: &str = "/ui/oidc/";
 
-/// How long the user may take at the provider.
+/// How long the user may take to sign in at the provider.
 const FLOW_LIFETIME: Duration = Duration::from_secs(15 * 60);
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(60);
-/// Keeps the encoded text within the size of a cookie.
+/// The length limit of a sign-in error message, so that it fits in a cookie once encoded.
 const MAX_PROBLEM_CHARS: usize = 320;
 
 /// The content of [`Cookie::Flow`].
@@ -168,7 +169,7 @@ fn start(
     };
     let value = Cookie::Flow.sign(&flow, &client.cookie_key)?;
     let mut url = client.authorization_url(&flow);
-    // Without it, a provider that has a session signs in the same account again.
+    // Without `prompt=login`, a provider at which the user is still logged in signs in the same account again.
     if request.query_string() == "prompt=login" {
         url.push_str("&prompt=login");
     }

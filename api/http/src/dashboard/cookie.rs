@@ -25,7 +25,7 @@ pub(super) enum Cookie {
     Cluster,
     /// The secrets of a sign-in that is in progress at a provider.
     Flow,
-    /// Why that sign-in failed.
+    /// The error message of a failed sign-in at a provider.
     Problem,
 }
 
@@ -96,7 +96,7 @@ impl Cookie {
         Ok(format!("{payload}.{signature}"))
     }
 
-    /// Returns whether [`Cookie::sign`] has made `value` with `key`.
+    /// Returns whether `value` was produced by [`Cookie::sign`] with `key`.
     pub(super) fn verify(self, value: &str, key: &SymmetricKey) -> bool {
         value.split_once('.').is_some_and(|(payload, signature)| {
             let signature = URL_SAFE_NO_PAD.decode(signature);

@@ -1,4 +1,4 @@
-//! Keeps one hub or caller from using up the listener.
+//! Keeps one hub or caller from exhausting the dashboard listener's resources.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -13,15 +13,16 @@ use roost_model::{ErrorCode, UnitId};
 
 use crate::error::ApiError;
 
-/// Requests and streams that one hub may have open. Its pool admits twice as many for all hubs.
+/// The maximum number of open requests and streams per hub. All hubs together may have twice as many.
 const MAX_REQUESTS: usize = 256;
-/// Sign-ins of one hub that may wait for a provider. They have their own pool, because anyone can start one.
+/// The maximum number of sign-ins per hub that may wait for an identity provider. They have their own pool, because
+/// anyone can start one.
 const MAX_CODE_EXCHANGES: usize = 16;
-/// Open connections; additional ones wait to be accepted. Even with full pools, connections remain for the page and the
-/// operator.
+/// The maximum number of open connections; additional ones wait to be accepted. Even with full pools, connections
+/// remain for the page and the operator.
 pub(super) const MAX_CONNECTIONS: usize = 2 * (MAX_REQUESTS + MAX_CODE_EXCHANGES) + 96;
 
-/// Sign-ins of one policy or user in each [`SIGN_IN_WINDOW`].
+/// The maximum number of sign-ins per policy or user in each [`SIGN_IN_WINDOW`].
 const MAX_SIGN_INS: u32 = 120;
 const SIGN_IN_WINDOW: Duration = Duration::from_secs(60);
 
@@ -33,7 +34,7 @@ pub(super) struct Limits {
     sign_ins: Mutex<Window>,
 }
 
-/// The sign-ins since `start`, by hub and authenticated caller.
+/// The number of sign-ins since `start`, by hub and authenticated caller.
 #[derive(Debug)]
 struct Window {
     start: Instant,

@@ -131,8 +131,8 @@ const WITH_KEYS: &[(&str, &str)] = &[
     ("POST", "/enrollmentGroups/{id}/attestationmechanism"),
 ];
 
-/// Returns `None` for a route that the dashboard does not expose. A new route stays closed until its response has been
-/// checked for secrets.
+/// Returns `None` for a route that the dashboard does not expose. A new route is not exposed until its response has
+/// been checked for secrets.
 pub(super) fn response_handling(route: &Route) -> Option<ResponseHandling> {
     match (route.method.as_str(), route.template) {
         ("GET", "/admin/files/{path}") => Some(ResponseHandling::Download),

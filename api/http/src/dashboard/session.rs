@@ -9,8 +9,8 @@
 //! The resource must match exactly, so no other token can be exchanged for a longer-lived one, a cookie cannot renew
 //! itself, and a cookie is invalid on the hub's own ports. Replacing a key ends its sessions.
 //!
-//! A user's cookie holds a [`UserSession`] instead, signed with the hub's key for the issuer. Roles and blocks are
-//! looked up for each request.
+//! A user's cookie holds a [`UserSession`] instead, signed with the hub's key for the issuer. Each request looks up the
+//! user's roles and whether the user is blocked.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -35,13 +35,13 @@ const SIGN_IN_RESOURCE: [&str; 2] = ["ui", "sign-in"];
 const COOKIE_RESOURCE: [&str; 2] = ["ui", "cookie"];
 const TOKEN_PREFIX: &str = "SharedAccessSignature ";
 
-/// The action in the audit log.
+/// The action name under which sign-ins appear in the audit log.
 pub(super) const SIGN_IN_ACTION: &str = "sign in to dashboard";
 
-/// Bounds the time until a change at the provider takes effect.
+/// The maximum lifetime of a user's session. It bounds the time until a change at the identity provider takes effect.
 const MAX_USER_SESSION: Duration = Duration::from_secs(60 * 60);
 
-/// The subject of a session. A browser can hold one of each.
+/// Whether a session is for a hub or for the cluster. A browser can hold one session per scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     /// Signed with the key of a hub's policy or issuer.
@@ -53,10 +53,10 @@ pub(super) enum Scope {
 /// A verified session.
 pub(super) struct Session {
     pub(super) scope: Scope,
-    /// Pinned to the session's hub.
+    /// The edge handle for the session's hub.
     pub(super) edge: Edge,
     pub(super) principal: Principal,
-    /// The hub's name or alias as the token has it.
+    /// The hub's name or alias as written in the token.
     pub(super) host: HubName,
     pub(super) expires_at: Timestamp,
     key: SymmetricKey,
@@ -281,7 +281,8 @@ impl Session {
     }
 }
 
-/// Applies the hub's IP filter. Returns a handle that carries the client's address, so that streams are checked again.
+/// Applies the hub's IP filter. Returns a handle that carries the client's address, so that the filter can be applied
+/// again to long-running streams.
 pub(super) fn check_address(request: &HttpRequest, edge: &Edge) -> Result<Edge, ApiError> {
     let edge = edge.clone().for_peer(filter::address(request));
     filter::check(request, &edge, ClientKind::Service)?;
@@ -294,7 +295,7 @@ pub(super) fn attribute_to_hub(request: &HttpRequest, edge: &Edge) {
     request.extensions_mut().insert(edge.clone());
 }
 
-/// Returns the refusal of a request without a valid cookie.
+/// Returns the error for a request without a valid cookie.
 pub(super) fn ended_error() -> ApiError {
     refusal("the session has ended or belongs to another hub: sign in again")
 }

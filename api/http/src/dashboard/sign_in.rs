@@ -18,7 +18,7 @@ use crate::{filter, headers};
 
 pub(super) const PATH: &str = "/ui/session";
 
-/// The browser's sessions; `Session` in `api/http/ui/src/core/session.ts`.
+/// The browser's sessions. Corresponds to `Session` in `api/http/ui/src/core/session.ts`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SessionDocument {
@@ -29,7 +29,7 @@ struct SessionDocument {
     now: u64,
     /// Where a browser without a session can sign in.
     issuers: Vec<IssuerLink>,
-    /// Why the last sign-in at a provider failed, or why none is offered.
+    /// Why the last sign-in at a provider failed, or why no provider is offered.
     problem: Option<String>,
 }
 
@@ -44,7 +44,7 @@ struct HubSession {
     name: String,
     /// `HostName=` of the connection string that signed in.
     host: String,
-    /// Empty for a user.
+    /// The policy's name. It is empty if a user signed in.
     policy: String,
     /// The user's display name, or else the subject.
     user: Option<String>,
@@ -118,7 +118,7 @@ pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> HandlerR
     Ok(response.json(document))
 }
 
-/// Lists the issuers of the hub that the parameter `hub` names, or else `Host`.
+/// Lists the issuers of the hub named by the query parameter `hub`, or else by the `Host` header.
 fn issuer_links(dashboard: &Dashboard, request: &HttpRequest) -> Result<Vec<IssuerLink>, ApiError> {
     let query = Query::parse(request.query_string())?;
     let edge = match query.get("hub")? {

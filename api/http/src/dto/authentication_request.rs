@@ -46,7 +46,7 @@ pub(crate) struct ThumbprintRequest {
 /// The credentials that a request asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RequestedCredentials {
-    /// Shared access signatures without naming keys: the identity keeps its keys, or gets new ones.
+    /// SAS authentication with no keys specified: the identity keeps its keys, or gets new ones.
     SasWithAnyKeys,
     Exactly(Authentication),
 }

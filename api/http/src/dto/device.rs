@@ -38,7 +38,7 @@ pub(crate) struct DeviceDocument {
 }
 
 impl DeviceDocument {
-    /// Describes the device to a caller that always gets its keys.
+    /// Builds the document, including the device's keys.
     pub(crate) fn with_keys(view: &IdentityView) -> Self {
         Self::new(view, true)
     }

@@ -101,7 +101,7 @@ impl Serialize for PropertiesDocument {
 /// The parts of an identity that are exported.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Contents {
-    /// Keys and thumbprints.
+    /// Whether keys and thumbprints are included.
     pub(crate) keys: bool,
     pub(crate) twins: bool,
 }

@@ -13,7 +13,7 @@ pub(crate) struct ExtraFields {
     pub(crate) critical: &'static [CriticalField],
 }
 
-/// An optional field whose default does the opposite of what its sender may have meant.
+/// An optional field that is dangerous to misspell, because its default may do the opposite of what the sender meant.
 #[derive(Debug)]
 pub(crate) struct CriticalField {
     pub(crate) name: &'static str,
@@ -67,20 +67,20 @@ const NO_EXCEPTIONS: ExtraFields = ExtraFields {
     critical: &[],
 };
 
-/// Returns the extra fields of the type with this name.
+/// Returns the rules for unknown fields of the named type.
 pub(crate) fn extra_members(type_name: &str) -> &'static ExtraFields {
     match type_name {
         "ImportRequest" => &ExtraFields {
             ignored: READ_ONLY_IDENTITY_FIELDS,
             nested: NESTED_FIELD_PATHS,
-            // Without it, a line that should delete a device creates one.
+            // If `importMode` is misspelt, a line that should delete a device creates one.
             critical: &[CriticalField {
                 name: "importMode",
                 last_word: "mode",
                 is_value: |text| ImportMode::parse(text).is_ok(),
             }],
         },
-        // Without these, a job changes all its devices at once.
+        // If these fields are misspelt, a job changes all its devices at once.
         "JobRequest" => &ExtraFields {
             ignored: &["rolloutStatus"],
             nested: &[],
@@ -105,7 +105,7 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraFields {
             }],
             ..NO_EXCEPTIONS
         },
-        // Without it, an export has every device's keys.
+        // If this field is misspelt, an export contains every device's keys.
         "TransferJobRequest" => &ExtraFields {
             critical: &[CriticalField {
                 name: "excludeKeysInExport",

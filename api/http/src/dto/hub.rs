@@ -72,7 +72,7 @@ pub(crate) struct RetentionSchema {
     partition_size: Option<String>,
 }
 
-/// A section of settings, each with the type of its default.
+/// Builds the schema of a settings section. Each setting's type is inferred from its default value.
 fn section<S: Default + Serialize>() -> Object {
     let defaults = serde_json::to_value(S::default()).unwrap_or_default();
     let fields = defaults.as_object().into_iter().flatten();

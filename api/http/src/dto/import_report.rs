@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::LineName;
 use crate::error::ApiError;
 
-/// Reports are queued and stored, so they repeat only the start of an invalid line's text. Any valid id fits.
+/// Ids in reports are truncated to this length, because reports are queued and stored. No valid id is longer.
 const MAX_ID_CHARS: usize = 256;
 const MAX_STATUS_CHARS: usize = 2048;
 

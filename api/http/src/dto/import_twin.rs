@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use crate::error::ApiError;
 
-/// The twin of a line: sections that are absent or null stay as they are.
+/// The twin in an import line. Sections that are absent or null stay as they are.
 #[derive(Debug, Default)]
 pub(super) struct ImportTwin {
     pub(super) tags: Option<Object>,
@@ -57,7 +57,7 @@ impl ImportTwin {
         })))
     }
 
-    /// Tags and desired properties that are merged into a twin. Errors: as [`ImportTwin::draft`].
+    /// Returns the patches to merge into a twin's tags and desired properties. Errors: as [`ImportTwin::draft`].
     pub(super) fn into_patches(
         self,
         limits: &Limits,

@@ -27,7 +27,7 @@ pub(crate) struct ModuleDocument {
 }
 
 impl ModuleDocument {
-    /// Describes the module to a caller that always gets its keys.
+    /// Builds the document, including the module's keys.
     pub(crate) fn with_keys(view: &IdentityView) -> Self {
         Self::new(view, true)
     }

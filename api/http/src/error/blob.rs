@@ -57,7 +57,8 @@ blob_codes! {
 }
 
 impl ApiError {
-    /// Converts the error for a Blob client. Keeps an existing Blob code, and otherwise uses `code` or the nearest.
+    /// Converts the error for a Blob client. Keeps an existing Blob code, and otherwise uses `code`, or else the Blob
+    /// code closest to the HTTP status.
     pub(crate) fn for_blob_client(mut self, code: Option<BlobCode>) -> ApiError {
         let nearest = match self.code.status().as_u16() {
             401 => BlobCode::InvalidAuthenticationInfo,

@@ -40,7 +40,7 @@ pub(crate) struct Code {
     pub(crate) number: u32,
     pub(crate) name: &'static str,
     status: u16,
-    /// Whether the refusal takes the form of the Blob protocol.
+    /// Whether the error response uses the Blob protocol's format.
     pub(super) is_blob: bool,
 }
 

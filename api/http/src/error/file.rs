@@ -17,7 +17,7 @@ pub(crate) struct FileFailure {
 }
 
 impl FileFailure {
-    /// A refusal that has the Blob protocol's code on all paths.
+    /// Creates an error that uses the given Blob code in both protocols.
     pub(crate) fn new(code: BlobCode, text: impl Into<String>) -> FileFailure {
         FileFailure::with_codes(code, code, text.into())
     }

@@ -20,7 +20,8 @@ impl From<HubError> for ApiError {
     }
 }
 
-/// The reason for rejecting a credential is only logged, as it would help an attacker. Only a wrong hub is reported.
+/// The reason for rejecting a credential is only logged, as it would help an attacker. The exception is a credential
+/// that was sent to the wrong hub.
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         let code = Code::from(refusal.code());

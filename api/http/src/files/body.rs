@@ -16,7 +16,7 @@ use crate::error::{ApiError, BlobCode, FileFailure};
 
 /// The idle timeout of a body that is read into memory. The file store applies the same limit to streamed bodies.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The longest refused body that is still read. No SDK sends more in one request.
+/// The maximum number of bytes that are drained from a rejected body. No SDK sends more in one request.
 const MAX_DISCARDED_BYTES: u64 = 256 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ impl StreamingBody {
         })
     }
 
-    /// Returns the bytes for the file store. They end with an error if the caller's policy loses its right.
+    /// Returns the body as a stream for the file store. The stream fails if the caller loses its permission.
     pub(crate) fn stream(
         &mut self,
         md5: Option<[u8; 16]>,

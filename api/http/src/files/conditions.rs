@@ -32,7 +32,7 @@ pub(crate) fn write_condition(
     ];
     match current.filter(|_| others.iter().any(|name| headers.contains_key(name))) {
         None => Ok(FileCondition::None),
-        // The version for which the conditions hold must still be there at the commit.
+        // The conditions were checked against this version, so it must still be current at the commit.
         Some(file) if precondition_holds(headers, file) && !is_not_modified(headers, file) => {
             Ok(FileCondition::Matches(file.etag))
         }
@@ -57,7 +57,7 @@ pub(super) fn is_not_modified(headers: &HeaderMap, file: &StoredFile) -> bool {
     }
 }
 
-/// Returns whether a range applies. With an `If-Range` of another version, the client wants the whole file.
+/// Returns whether a range applies. If `If-Range` names another version, the client wants the whole file.
 pub(super) fn allows_range(headers: &HeaderMap, file: &StoredFile) -> bool {
     let Some(value) = headers.get(header::IF_RANGE) else {
         return true;

@@ -1,4 +1,4 @@
-//! Serves the links that jobs hand to devices: `/files/d/{token}`, without any header.
+//! Serves the download links that jobs send to devices: `/files/d/{token}`. A request needs no authorization header.
 
 use std::io;
 use std::time::Duration;

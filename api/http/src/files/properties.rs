@@ -11,7 +11,8 @@ use crate::error::{BlobCode, FileFailure};
 const METADATA_PREFIX: &str = "x-ms-meta-";
 const FILE_MD5: &str = "x-ms-blob-content-md5";
 
-/// Reads a file's properties. The standard content headers apply only if the body `is_file`, not a block list.
+/// Reads a file's properties. The standard content headers apply only if `is_file` is set, which means that the body is
+/// the file itself rather than a block list.
 pub(crate) fn properties(headers: &HeaderMap, is_file: bool) -> Result<FileHeaders, FileFailure> {
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let property = |blob_header: &str, plain: HeaderName| {
@@ -35,7 +36,8 @@ pub(crate) fn properties(headers: &HeaderMap, is_file: bool) -> Result<FileHeade
     })
 }
 
-/// Returns the expected MD5 of the body. If the body `is_file`, falls back to the MD5 declared for the file.
+/// Returns the expected MD5 of the body. If the body is the file itself (`is_file`), falls back to the MD5 declared for
+/// the file.
 pub(crate) fn content_md5(
     headers: &HeaderMap,
     is_file: bool,
@@ -63,7 +65,7 @@ fn md5(headers: &HeaderMap, name: &str) -> Result<Option<[u8; 16]>, FileFailure>
     digest.map(Some).ok_or_else(invalid)
 }
 
-/// Adds a file's properties to the response that carries it, or a range of it.
+/// Adds a file's properties as headers to a response that carries all or part of the file.
 pub(super) fn describe(
     response: &mut HttpResponseBuilder,
     properties: &FileHeaders,

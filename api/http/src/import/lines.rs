@@ -1,12 +1,13 @@
 //! Splits a stream of byte chunks into lines.
 
-/// Fits a device with a twin of maximum size, including JSON escapes and metadata.
+/// The length limit of a line. It is enough for a device with a twin of maximum size, including JSON escapes and
+/// metadata.
 pub(super) const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// A line splitter that works across chunk boundaries.
 #[derive(Debug)]
 pub(super) struct Lines {
-    /// The length of the longest line, in bytes.
+    /// The maximum length of a line, in bytes.
     limit: usize,
     /// The start of an unterminated line.
     rest: Vec<u8>,

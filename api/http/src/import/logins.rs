@@ -1,4 +1,4 @@
-//! The MQTT logins in the lines of an import. Each is stored after its line's identity, unless that has failed.
+//! The MQTT logins in the lines of an import. A login is stored only after the identity on its line has been stored.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,7 +26,8 @@ impl PendingLogins {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the login of a line, if it has one. Returns the line's operation, which is to be pushed next.
+    /// Keeps the login of a line, if it has one. Returns the line's operation, which the caller then passes to the
+    /// importer.
     pub(crate) fn register(
         &self,
         hub: &HubClient,
@@ -55,7 +56,7 @@ impl PendingLogins {
         }
     }
 
-    /// Stores the logins of the lines up to `done`. Returns those that have failed.
+    /// Stores the logins of the lines up to `done`. Returns the failures.
     pub(crate) async fn store(&self, hub: &HubClient, done: u64) -> Vec<(u64, LineName, ApiError)> {
         let mut due: BTreeMap<DeviceId, Vec<(u64, LoginChange)>> = BTreeMap::new();
         {

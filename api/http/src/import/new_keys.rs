@@ -11,7 +11,7 @@ use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, ImportProgress};
 use roost_model::{ErrorCode, Identity, Precondition};
 
-/// The state of the identities whose lines have no keys. Shared with the receiver of failures.
+/// The state of the identities whose lines have no keys. Shared with the importer's failure hook.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NewKeys(Arc<Mutex<State>>);
 
@@ -19,9 +19,9 @@ pub(super) struct NewKeys(Arc<Mutex<State>>);
 struct State {
     /// The unfinished operations, by line.
     pending: BTreeMap<(u64, Identity), Existence>,
-    /// Completed probes. The hub counts each as a failure.
+    /// The number of completed probes. The hub counts each as a failure.
     completed_probes: u64,
-    /// Identities that got keys.
+    /// The number of identities that got generated keys.
     generated: u64,
 }
 

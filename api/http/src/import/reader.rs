@@ -21,7 +21,7 @@ const HEAD_BYTES: usize = 4;
 pub(crate) struct Reader {
     encoding: Encoding,
     lines: Lines,
-    /// The number of the last line that has ended.
+    /// The number of the last complete line.
     line: u64,
     format: Format,
 }
@@ -55,7 +55,7 @@ enum Format {
     Unknown,
     /// One document per line.
     Lines,
-    /// Documents in any form, and the number of the line before their first one.
+    /// Documents in any layout. Holds their parser and the number of lines that precede the first document.
     FreeForm(Box<Documents>, u64),
     /// The rest of the input cannot be parsed.
     Failed,

@@ -13,7 +13,7 @@ use crate::audit::{ChangedItem, Effect, PendingItems};
 use crate::dto::{ImportReport, LineName};
 use crate::error::ApiError;
 
-/// Report lines buffered for a client that is not reading.
+/// The number of report lines buffered for a client that is not reading.
 const BUFFERED_LINES: usize = 8192;
 
 /// Sends reports to the client. Only the final one waits for room, so a slow reader cannot stall the import.
@@ -93,7 +93,7 @@ impl Reports {
         let _ = self.lines.try_send(report.to_line());
     }
 
-    /// Sends the final report and returns the final progress. `abort_reason` is the reason if the request ended early.
+    /// Sends the final report and returns the final progress. `abort_reason` is set if the request ended early.
     pub(super) async fn result(
         &self,
         progress: ImportProgress,

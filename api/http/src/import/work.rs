@@ -42,7 +42,7 @@ struct ImportTask {
     hub: HubClient,
     can_write_twins: bool,
     slice: TimeSlice,
-    /// Lines whose identity was stored, and whose login was not.
+    /// The number of lines whose identity was stored but whose MQTT login could not be.
     failed_logins: u64,
 }
 
@@ -110,7 +110,8 @@ pub(super) async fn run(
     }
 }
 
-/// Stores the logins of the lines that are done. Returns the progress with the logins that have failed so far.
+/// Stores the logins of the lines that are done. Returns `progress`, with all login failures so far counted as failed
+/// lines.
 async fn store_logins(
     reports: &Reports,
     hub: &HubClient,
@@ -128,7 +129,7 @@ async fn store_logins(
     }
 }
 
-/// The operation of a line, and the MQTT login that follows it.
+/// A line's registry operation, and the MQTT login to store after it.
 #[derive(Debug)]
 pub(crate) struct ParsedLine {
     operation: BulkOperation,
@@ -136,7 +137,8 @@ pub(crate) struct ParsedLine {
     has_chosen_type: bool,
 }
 
-/// Completes a line's credentials from the registry.
+/// Returns a line's operation and login. Generates keys if the line switches an existing identity to SAS
+/// authentication.
 pub(crate) async fn resolve_line(
     hub: &HubClient,
     line: Result<ParsedLine, ApiError>,
@@ -186,7 +188,8 @@ pub(crate) fn operation(
 impl ImportTask {
     /// Imports the items. Yields explicitly, because empty and invalid lines never await anything.
     ///
-    /// A throttled chunk can take minutes, so this also reports progress. Fails with the reason to end the import.
+    /// A throttled chunk can take minutes, so this also reports progress. An error means that the import must stop, and
+    /// gives the reason.
     async fn import_items(&mut self, items: Vec<Item>) -> Result<(), String> {
         let mut previous_line = None;
         for item in items {
@@ -206,7 +209,8 @@ impl ImportTask {
         Ok(())
     }
 
-    /// Completes, audits and reports the finished lines. Fails with the reason to end the import.
+    /// Stores the logins of the finished lines, audits those lines and reports progress. An error means that the import
+    /// must stop, and gives the reason.
     async fn report_progress(&mut self) -> Result<(), String> {
         if let Err(refusal) = self.params.caller.revalidate() {
             return Err(refusal.to_string());

@@ -15,7 +15,7 @@ pub(super) struct ParseState {
     detailed_error: Cell<Option<ApiError>>,
     /// The path of the innermost value that could not be read.
     unreadable: OnceCell<String>,
-    /// The addresses of ignored values, which are slices of the document's text.
+    /// The memory address ranges of ignored values, which are slices of the document's text.
     ignored: RefCell<Vec<Range<usize>>>,
 }
 
@@ -46,7 +46,7 @@ impl ParseState {
         self.unreadable.get()
     }
 
-    /// Records an ignored value, and returns how many there are now.
+    /// Records an ignored value, and returns the number of ignored values so far.
     pub(super) fn add_ignored(&self, value: &RawValue) -> usize {
         let start = value.get().as_ptr().addr();
         let mut ignored = self.ignored.borrow_mut();

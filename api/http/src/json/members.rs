@@ -54,7 +54,7 @@ struct Elements<'a, A> {
 
 // === impl ValuePath ===
 
-/// `devices[2].id`
+/// Formats the path like `devices[2].id`.
 impl fmt::Display for ValuePath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

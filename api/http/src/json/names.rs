@@ -10,7 +10,7 @@ use crate::dto::{ExtraFields, extra_members};
 
 /// The fields that an object may have.
 pub(super) struct FieldSet {
-    /// The fields that its type reads.
+    /// The fields that the Rust type deserializes.
     fields: &'static [&'static str],
     extra: &'static ExtraFields,
 }
@@ -85,7 +85,7 @@ impl FieldSet {
     }
 }
 
-/// Reads a name.
+/// Deserializes a field name and looks it up in the set.
 impl<'de> DeserializeSeed<'de> for &FieldSet {
     type Value = Field;
 

@@ -40,7 +40,7 @@ pub(crate) struct BatchItem {
 /// Parses a batch. One invalid message fails the whole batch.
 ///
 /// Errors: DeserializationError when it is not a JSON array of messages, ArgumentInvalid for an empty batch or a
-/// property that is not allowed, MessageTooLarge for one message or all together over the limit or too many messages.
+/// property that is not allowed, MessageTooLarge if a message is too large or the batch exceeds its limits.
 /// Errors identify the message by its zero-based index.
 pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, ApiError> {
     let items = items(body, UnknownFields::Ignore)?;
@@ -69,7 +69,8 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
     Ok(events)
 }
 
-/// Reads a batch that must hold exactly one message, whatever its size. Only a route of Roost's own takes one.
+/// Reads a batch that must hold exactly one message, whatever its size. Unknown fields are refused, because only
+/// Roost's own route accepts this form.
 ///
 /// Errors: as [`parse_batch`].
 pub(super) fn parse_single_item(body: &[u8]) -> Result<Event, ApiError> {

@@ -26,8 +26,8 @@ pub(crate) fn parse_devicebound(
     draft(headers, read_single(headers, body)?)
 }
 
-/// Reads a message from a batch of one, which keeps the case of property names. Headers supply `iothub-ack`, and
-/// the properties that the item lacks.
+/// Reads a message from a one-item batch, a format that preserves the case of property names. Headers supply
+/// `iothub-ack`, and the properties that the item lacks.
 ///
 /// Errors: as [`parse_devicebound`]; DeserializationError when it is not a batch of one message.
 pub(crate) fn parse_devicebound_item(

@@ -19,7 +19,7 @@ pub(super) enum Property<'a> {
 
 const APPLICATION: &str = "iothub-app-";
 
-/// The form of times that every SDK reads.
+/// An example of the timestamp format that every SDK can parse.
 const EXACT_TIME: &str = "2026-11-21T08:00:00.0000000Z";
 
 /// Classifies a name. IoT Hub's names and prefixes are case-insensitive.
@@ -37,7 +37,7 @@ pub(super) fn classify(name: &str) -> Property<'_> {
         "iothub-contenttype" => Property::System(SystemProperty::ContentType),
         "iothub-contentencoding" => Property::System(SystemProperty::ContentEncoding),
         "iothub-expiry" => Property::System(SystemProperty::AbsoluteExpiryTime),
-        // The Java SDK has another name for it than the others.
+        // The Java SDK spells this header differently from the other SDKs.
         "iothub-creationtimeutc" | "iothub-creation-time-utc" => {
             Property::System(SystemProperty::CreationTimeUtc)
         }

@@ -12,7 +12,7 @@ use crate::error::ApiError;
 ///
 /// HTTP does not keep the case of header names, so application properties arrive in lower case.
 ///
-/// Errors: ArgumentInvalid for a property that is given twice, has a name outside the alphabet or
+/// Errors: ArgumentInvalid for a property that is given twice, has an invalid name or
 /// a value that is not ASCII; MessageTooLarge.
 pub(crate) fn parse_single(
     headers: &HeaderMap,

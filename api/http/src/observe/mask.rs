@@ -5,14 +5,16 @@ use roost_model::job::LinkToken;
 
 /// The prefixes that precede a token, in lower case. A client that encodes a whole URL puts its query into the path.
 const PREFIXES: [&str; 2] = ["d/", "sig="];
-/// Tokens have at least 46 characters. One that a client has cut short may still be guessed.
+/// The minimum length of a word that is masked. Tokens have at least 46 characters, but a slightly truncated token must
+/// be masked too, because the rest could be guessed.
 const MIN_TOKEN_CHARS: usize = 40;
 const MAX_DECODINGS: usize = 4;
 /// The upper bound on a real token's expiry, in milliseconds (after the year 10000). An id that merely has the length
 /// of a token decodes to a later time.
 const MAX_EXPIRY: u64 = 1 << 48;
 
-/// Replaces every token with `***`. Text with a token is returned percent-decoded, and any other unchanged.
+/// Replaces every token with `***`. Text with a token is returned percent-decoded, and other text is returned
+/// unchanged.
 pub(crate) fn mask_tokens(text: &str) -> String {
     let mut decoded = text.to_owned();
     for _ in 0..MAX_DECODINGS {
@@ -43,7 +45,7 @@ pub(crate) fn mask_tokens(text: &str) -> String {
     }
 }
 
-/// Recognizes a link's token under any path, as after a proxy has rewritten it.
+/// Recognizes a link's token anywhere in a path, for example after a proxy has rewritten the path.
 fn is_link_token(word: &str) -> bool {
     word.parse::<LinkToken>()
         .is_ok_and(|token| token.expires_at.0 < MAX_EXPIRY)

@@ -93,7 +93,7 @@ impl Modify for Security {
 }
 
 /// Adds the permissions of the route table as roles beside the scheme (OpenAPI 3.1, "Security Requirement Object"),
-/// so that the document's diff shows when the guard changes.
+/// so that the document's diff shows when a route's permissions change.
 struct Permissions;
 
 impl Modify for Permissions {

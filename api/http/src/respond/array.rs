@@ -12,11 +12,11 @@ use super::{HandlerResult, json};
 use crate::error::{ApiError, JSON};
 use crate::offload;
 
-/// A chunk ends with the item that reaches this size.
+/// Items are added to a chunk until it has at least this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Responds 200 with an array whose items are produced on a blocking thread. A client that does not read holds one
-/// chunk.
+/// Responds 200 with an array whose items are produced on a blocking thread. Only one chunk is buffered for a client
+/// that stops reading.
 ///
 /// An error after the first chunk aborts the response.
 pub(crate) async fn array<T, I>(items: I) -> HandlerResult

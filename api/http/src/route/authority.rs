@@ -155,7 +155,8 @@ pub(crate) async fn put_crl(call: Call) -> HandlerResult {
     .await
 }
 
-/// Updates a CA with the file in the body. The work is offloaded, as certificates or serials may fill a megabyte.
+/// Updates a CA with the file in the body. The work is offloaded, as a certificate or revocation list may be a megabyte
+/// long.
 async fn change<F>(
     mut call: Call,
     change: impl FnOnce(HubClient, String, Bytes, Precondition) -> F,

@@ -23,7 +23,7 @@ use crate::offload;
 use crate::respond::HandlerResult;
 use crate::transport::HeaderCase;
 
-/// 50,000 entries with the longest ids take 5.8 MB.
+/// The size limit of a block list. A list of 50,000 entries with ids of maximum length takes 5.8 MB.
 const MAX_BLOCK_LIST_BYTES: u64 = 8 << 20;
 /// Headers that change what a body means. Ignoring one would store something other than what the client intends.
 const UNSUPPORTED_HEADERS: [&str; 3] = [

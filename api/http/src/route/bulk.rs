@@ -24,7 +24,8 @@ use crate::{json, offload, respond, throttle};
 /// Without this header, the C# SDK throws one exception instead of returning the individual errors.
 const BULK_ERROR_CODE_HEADER: HeaderName = HeaderName::from_static("iothuberrorcode");
 
-/// A body with more objects is parsed one operation at a time, because each object takes hundreds of bytes.
+/// A body with more objects is parsed one operation at a time, because each parsed object takes hundreds of bytes of
+/// memory.
 const MAX_OBJECTS_AT_ONCE: usize = 10_000;
 
 /// Runs up to 100 registry operations; each succeeds or fails by itself.
@@ -125,7 +126,7 @@ fn parse(
     Ok(items)
 }
 
-/// Returns a refused item if the operation writes a twin that has too many objects to fit.
+/// Returns a refused item if the operation writes a twin that has more objects than its size limits allow.
 fn refuse_oversized(text: &str, limits: &Limits) -> Option<Item> {
     let raw: RawItem = UnknownFields::Ignore
         .read_verbatim("the operation", text)
@@ -168,7 +169,7 @@ struct Operations {
 }
 
 impl Operations {
-    /// Completes credentials, and turns the operations that would grant a forbidden MQTT login into errors.
+    /// Generates missing keys, and turns the operations that would grant a forbidden MQTT login into errors.
     async fn check_logins(mut self, call: &Call) -> Self {
         let guard = LoginGuard::for_call(call);
         let names = std::mem::take(&mut self.names);
@@ -271,7 +272,8 @@ fn result(errors: Vec<BulkError>, error: Option<ErrorBody>) -> BulkResult {
     }
 }
 
-/// Counts the operations before they are read: an empty one has three bytes in the body, and hundreds in memory.
+/// Checks the number of operations before parsing them, because an empty one takes three bytes in the body but hundreds
+/// in memory.
 ///
 /// Errors: ArgumentInvalid for more than `limit`, DeserializationError if the body is not an array.
 fn check_count(text: &str, limit: usize) -> Result<(), ApiError> {

@@ -180,7 +180,7 @@ pub(crate) async fn test_queries(mut call: Call) -> HandlerResult {
     Ok(respond::json(call.json_as(check_queries).await?))
 }
 
-/// Returns the serialized errors of the queries.
+/// Validates the queries, and returns their errors as JSON.
 fn check_queries(queries: ConfigurationQueries) -> Result<Vec<u8>, ApiError> {
     let condition = queries.target_condition.unwrap_or_default();
     let condition = DeviceConfiguration::compile_condition(&condition, Source::Devices);

@@ -153,7 +153,7 @@ fn disconnect_info(connection: &history::Connection) -> Option<(Timestamp, Endin
     Some((at, Ending { reason, node }))
 }
 
-/// Shows the oldest connection of a plain MQTT device's clients, which are modules, as the device's own.
+/// Reports the oldest client connection of a plain MQTT device as the device's own. Each client is stored as a module.
 async fn add_clients(
     call: &Call,
     identity: &Identity,

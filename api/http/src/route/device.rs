@@ -18,7 +18,7 @@ use crate::{credentials, respond, throttle};
 
 /// Back ends ask for `i32::MAX` devices. That is accepted, and capped at the hub's list limit.
 const MAX_TOP: u64 = i32::MAX as u64;
-/// Estimated bytes of a device's document.
+/// The estimated size of a device's document in bytes.
 const DOCUMENT_BYTES: usize = 800;
 
 /// Lists devices, ordered by id. The pagination headers are a Roost extension.
@@ -179,7 +179,8 @@ fn draft(
     draft
 }
 
-/// Returns `None` instead of failing, because the request may already have changed the device.
+/// Returns when the device last sent telemetry. An error becomes `None`, because the request may already have changed
+/// the device.
 async fn last_message_time(call: &Call, view: &IdentityView) -> Option<Timestamp> {
     let device = view.record.identity.device.clone();
     let times = call.hub().last_message_times(vec![device]).await.ok()?;

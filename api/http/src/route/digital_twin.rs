@@ -16,7 +16,7 @@ use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, HandlerResult};
 
-/// The maximum attempts at a patch while other requests keep changing the twin.
+/// The maximum number of attempts to apply a patch while other requests keep changing the twin.
 const MAX_ATTEMPTS: usize = 32;
 
 /// Reads a device's digital twin.

@@ -1,7 +1,6 @@
 //! `/devices/{id}/modules/$edgeHub/…`: the requests that an IoT Edge gateway makes for itself and its descendants.
-//!
-//! The guard has checked the token of `$edgeHub`. A request names a chain of ids from its target up to the gateway,
-//! such as `leaf;child;top`, which must agree with the parents in the registry.
+//! The token of `$edgeHub` is verified before these handlers run. A request names a chain of ids from its target up to
+//! the gateway, such as `leaf;child;top`, which must agree with the parents in the registry.
 //!
 //! Source: `Azure/iotedge`, `NestedDeviceScopeApiClient.cs`, `DeviceScopeApiClient.cs` and
 //! `RegistryOnBehalfOfApiClient.cs`.
@@ -34,7 +33,7 @@ routes! {
         {audit("delete module"), bounds(Buffered, Registry, Nothing)},
 }
 
-/// Returns the first device of a chain, if it is the calling gateway or below it.
+/// Returns the first device of a chain, if it is the calling gateway or one of its descendants.
 ///
 /// Errors: IotHubUnauthorized for a wrong chain, and for a device that is unknown or not below the gateway.
 async fn authorize_target(call: &Call, chain: &str) -> Result<DeviceId, ApiError> {
@@ -45,8 +44,8 @@ async fn authorize_target(call: &Call, chain: &str) -> Result<DeviceId, ApiError
     Ok(target)
 }
 
-/// Errors: IotHubUnauthorized unless the target is the gateway or below it. The cause is only logged, so that a
-/// gateway cannot probe for device ids.
+/// Errors: IotHubUnauthorized unless the target is the gateway or one of its descendants. The cause is only logged, so
+/// that a gateway cannot probe for device ids.
 async fn check_descendant(
     call: &Call,
     gateway: &DeviceId,

@@ -108,7 +108,8 @@ fn has_operator(call: &Call, access: &AccessSettings) -> bool {
         })
 }
 
-/// Stores the hub's current name if the operator chose it. This changes nothing while the hub keeps that name.
+/// Records the name that the operator gave the hub, before its first rename. The record has no effect while the hub
+/// keeps that name.
 async fn store_original_name(call: &Call) -> Result<(), ApiError> {
     let edge = call.edge();
     let name = edge.hub();
@@ -123,7 +124,7 @@ async fn store_original_name(call: &Call) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Refuses a name by which the hub would take over clients of other hubs.
+/// Refuses a new name that would direct the clients of other hubs to this hub.
 fn check_new_name(call: &Call, changes: &Map<String, Value>) -> Result<(), ApiError> {
     let name = changes.get("name").and_then(Value::as_str);
     let Some(name) = name.and_then(|name| HubName::parse(name).ok()) else {

@@ -1,4 +1,4 @@
-//! `/admin/hub/certificate`: the server certificate that clients see when they dial the hub's name.
+//! `/admin/hub/certificate`: the server certificate that clients see when they connect to the hub's host name.
 
 use roost_admin::{HubCertificate, NewHubCertificate};
 use roost_edge::CertificateSummary;

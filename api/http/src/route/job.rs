@@ -75,7 +75,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let mut document = JobDocument::new(view, now(&call));
     document.warnings.append(&mut warnings);
     if !document.warnings.is_empty() {
-        // SDKs do not show the field to their callers.
+        // Log the warnings too, because SDKs do not show the `warnings` field to their callers.
         tracing::warn!(job = %id, warnings = ?document.warnings, "a job was created with warnings");
     }
     respond::document(&document)

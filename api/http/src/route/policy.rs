@@ -107,7 +107,7 @@ pub(crate) async fn regenerate(call: Call) -> HandlerResult {
     policy_response(&call, StatusCode::OK, &policy)
 }
 
-/// Returns the permissions, and which keys the caller has chosen.
+/// Returns the audit details: the policy's permissions, and which keys the caller supplied.
 fn audit_details(draft: &PolicyDraft) -> String {
     let keys = match (&draft.primary, &draft.secondary) {
         (None, None) => "",

@@ -123,7 +123,7 @@ async fn query_text(call: &mut Call) -> Result<String, ApiError> {
     Ok(request.query.unwrap_or_default())
 }
 
-/// Responds with a page as an array. The SDKs for C# and Java choose its class by `item_type`.
+/// Responds with a page as an array. The SDKs for C# and Java choose the items' class by `item_type`.
 async fn page<T: Serialize + Send + 'static>(
     item_type: &'static str,
     page: Page<T>,

@@ -16,10 +16,11 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::respond::{self, HandlerResult};
 
-/// The end of the year 9999, after which HTTP has no dates.
+/// The Unix time at the end of the year 9999, the latest time that an HTTP date can express.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// Replaces the reason of a failed delivery, which can quote the endpoint's URL or response.
+/// The text that callers other than owners see instead of a delivery's failure reason, which can quote the endpoint's
+/// URL or response.
 pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
 
 /// Reports the health of each routing endpoint. Roost's own.

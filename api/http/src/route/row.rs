@@ -22,7 +22,7 @@ pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) template: &'static str,
     pub(crate) access: Access,
-    /// The parameters that its query has, besides `api-version`.
+    /// The query parameters that the route accepts, besides `api-version`.
     pub(crate) query: &'static [&'static str],
     pub(crate) options: Options,
     pub(crate) handler: fn(Call) -> LocalBoxFuture<'static, HandlerResult>,
@@ -47,13 +47,13 @@ impl Options {
         has_provisioning_errors: false,
     };
 
-    /// IoT Hub lacks the route, so unknown query parameters and fields are refused.
+    /// Marks the route as a Roost extension, on which unknown query parameters and fields are refused.
     pub(crate) const fn own(mut self) -> Self {
         self.is_own = true;
         self
     }
 
-    /// Every request writes a line with this action to the audit log.
+    /// Makes every request write a line with this action to the audit log.
     pub(crate) const fn audit(mut self, action: &'static str) -> Self {
         self.audit = Some(action);
         self
@@ -71,7 +71,7 @@ impl Options {
         self
     }
 
-    /// Errors also have the fields of the provisioning service's errors.
+    /// Adds the provisioning service's error fields to the route's error responses.
     pub(crate) const fn provisioning_errors(mut self) -> Self {
         self.has_provisioning_errors = true;
         self
@@ -102,7 +102,7 @@ impl Route {
         self.options.has_provisioning_errors
     }
 
-    /// Returns the treatment of unknown fields in its body.
+    /// Returns how the route treats unknown fields in the request body.
     pub(crate) fn unknown_fields(&self) -> UnknownFields {
         if self.is_own() {
             UnknownFields::Refuse
@@ -121,21 +121,22 @@ impl std::fmt::Debug for Route {
 /// The authorization that a route requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// A policy or user with the action.
+    /// A policy or user that may perform the action.
     Service(Action),
-    /// A policy or user with the action, or the device whose modules they are.
+    /// A policy or user that may perform the action, or the device that owns the modules.
     Modules(Action),
     /// Any policy or user of the hub.
     Authenticated,
     /// Anyone in the hub's service networks, without a credential.
     Public,
-    /// The cluster key; until there is one, the owner of the only hub.
+    /// The cluster key. Until that key is created, the owner policy of the cluster's only hub is accepted.
     Operator,
     /// The device itself; the edge checks the credential at the identity's partition.
     Device,
     /// The `$edgeHub` of the IoT Edge gateway in the path. A policy's token is not accepted.
     Gateway,
-    /// The token of an upload in the query, which the handler checks, or else a policy or user with the action.
+    /// The token of an upload in the query, which the handler checks, or else a policy or user that may perform the
+    /// action.
     File(Action),
     /// Anyone: the protocol inside the WebSocket carries the credential, or the handler checks a stream's token.
     Tunnel,
@@ -144,7 +145,8 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// Returns the actions that the guard requires, or `None` if the credential is checked elsewhere.
+    /// Returns the actions that the caller needs before the handler runs, or `None` if the credential is checked
+    /// elsewhere.
     pub(crate) fn actions(self) -> Option<Actions> {
         match self {
             Access::Service(action) | Access::Modules(action) | Access::File(action) => {

@@ -1,4 +1,5 @@
-//! `/admin/backup/slots`, and the log that slots retain.
+//! `/admin/backup/slots`: manages backup slots and reads their log entries. A slot retains the partitions' log entries
+//! until a continuous backup has read them.
 
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
             .await
     };
     let slot = call.on_cluster(|_| advance).await??;
-    // Renewals would displace real changes from the audit log.
+    // Discard the audit record, because frequent renewals would displace real changes from the audit log.
     Record::take(&call.request);
     respond::document(&describe(slot))
 }

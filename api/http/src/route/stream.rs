@@ -112,7 +112,7 @@ async fn request(call: Call, target: Identity) -> HandlerResult {
     let ticket = roost_streams::request_as(call.hub(), stream, principal.credential()).await;
     let ticket = ticket.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let mut response = HttpResponse::Ok();
-    // The SDK for C compares these two words exactly.
+    // The SDK for C compares `True` and `False` case-sensitively.
     let Some(ticket) = ticket else {
         Record::set_details(&call.request, "rejected by the device");
         return Ok(response.insert_header((ACCEPTED_HEADER, "False")).finish());

@@ -1,4 +1,4 @@
-//! The tables of the handlers that lie directly below `route`.
+//! The route tables for the handler modules that are direct children of `route`.
 
 pub(super) mod hub;
 pub(super) mod service;

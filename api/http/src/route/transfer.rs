@@ -16,7 +16,8 @@ use crate::{body, export, import};
 const NDJSON: &str = "application/x-ndjson";
 /// Lists the parts that an export omits because the caller lacks permission.
 const OMITTED_HEADER: HeaderName = HeaderName::from_static("roost-left-out");
-/// A header, because earlier releases refuse unknown query parameters.
+/// Makes an import stop when the client disconnects. This is a header because earlier releases refuse unknown query
+/// parameters.
 const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
 
 /// Exports all devices and modules in the format of `devices.txt`, one per line. Roost's own.

@@ -96,7 +96,8 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
         let is_strict = hub.enforces_least_privilege(principal.permissions, Action::WriteDevices);
         let earlier = hub.transfers().await?;
         for name in file_names(&spec) {
-            // The output of a queued export has no version yet.
+            // Pin the input file's version, unless a queued export has yet to write the file and least privilege is not
+            // enforced.
             if is_strict || !earlier.iter().any(|job| will_write(job, url, name)) {
                 hub.pin_job_input(&mut origin, url, name).await?;
             }
@@ -169,7 +170,7 @@ async fn find(call: &Call) -> Result<TransferJob, ApiError> {
 }
 
 impl TransferJobRequest {
-    /// Validates the request, and adds the actions that the job needs to those of the caller.
+    /// Validates the request, and records the permissions that the caller must keep while the job runs.
     fn into_spec(self, call: &mut Call) -> Result<TransferSpec, ApiError> {
         let kind = match self.kind.unwrap_or_default().to_ascii_lowercase().as_str() {
             "import" => TransferKind::Import,
@@ -246,13 +247,13 @@ impl TransferJobRequest {
     }
 }
 
-/// Checks an action, and makes the job end when its creator loses it.
+/// Checks that the caller may perform `action`, and makes the job end if the caller loses that permission.
 fn require(call: &mut Call, action: Action) -> Result<(), ApiError> {
     call.rely_on(action.into());
     call.require(action)
 }
 
-/// Validates a container's URL. One in the hub's own files needs `file_action`.
+/// Validates a container's URL. If it points into the hub's own file store, the caller needs `file_action`.
 fn container(
     call: &mut Call,
     field: &str,

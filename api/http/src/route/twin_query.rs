@@ -20,9 +20,11 @@ pub(super) const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-contin
 pub(super) const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
 /// The header with the query plan. A Roost extension.
 const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
-/// How much faster copying rows is than serializing them. Scales the size that decides whether to offload.
+/// The factor by which copying rows is faster than serializing them. The response size is divided by it when deciding
+/// whether to use a blocking thread.
 const COPY_SPEEDUP: usize = 64;
-/// Header values are visible ASCII; names in paths may be anything.
+/// The characters to escape in the plan header. Header values must be visible ASCII, but property names may contain
+/// anything.
 const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Queries twins of devices or modules. Roost extends IoT Hub's query language with ORDER BY, LIKE and TOP.

@@ -1,4 +1,4 @@
-//! `/admin/whoami`: the caller and its actions.
+//! `/admin/whoami`: the caller's identity and permissions.
 
 use roost_admin::WhoAmI;
 

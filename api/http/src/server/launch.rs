@@ -17,7 +17,7 @@ use super::front::ServiceStack;
 use super::{StartError, worker_thread};
 use crate::HttpConfig;
 
-/// Connections that the kernel completes before a worker takes them.
+/// The listen backlog: how many established connections the kernel queues until a worker accepts them.
 const BACKLOG: u32 = 1024;
 
 /// The parameters of a listener besides its routes.

@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use super::front::ServiceStack;
 use crate::transport::connection::Accepted;
 
-/// Threads of one worker that parse and write large documents.
+/// The maximum number of blocking threads per worker. They parse and serialize large documents.
 const MAX_BLOCKING_THREADS: usize = 256;
 
 /// The connections of one thread.
@@ -72,7 +72,7 @@ where
     }
     stack.shutdown.run_until_cancelled(join_all(loops)).await;
     connections.tasks.close();
-    // Connections that are still open then are closed.
+    // Connections that are still open after the timeout are closed.
     let _ = tokio::time::timeout(stack.config.drain, connections.tasks.wait()).await;
     Ok(())
 }
@@ -81,7 +81,8 @@ impl<S: Service<Accepted, Future: 'static>> Connections<S> {
     /// Accepts connections while the thread has room for them and for their handshakes.
     async fn accept(&self, acceptor: Acceptor) {
         loop {
-            // The slot is not kept while waiting: another listener may need the last one.
+            // Wait for a free connection slot, but do not hold it while waiting for a client: another listener may need
+            // the last one.
             drop(self.slots.acquire().await);
             // The readiness check cannot fail.
             let _ = poll_fn(|context| self.service.poll_ready(context)).await;

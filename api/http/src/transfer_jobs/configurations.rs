@@ -19,9 +19,9 @@ use crate::json::UnknownFields;
 use crate::offload;
 
 const CONFIGURATIONS_BLOB: &str = "configurations.txt";
-/// The budget of a hub's documents, written as JSON.
+/// The size limit of the file. It is enough for all configurations that a hub can store, written as JSON.
 const MAX_FILE_BYTES: u64 = 64 << 20;
-/// Fits the largest configuration, with the fields that an export adds.
+/// The length limit of a line. It is enough for the largest configuration, with the fields that an export adds.
 const MAX_LINE_BYTES: usize = 2 * MAX_DOCUMENT_BYTES;
 
 pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), JobError> {
@@ -40,7 +40,8 @@ async fn export_line(view: ConfigurationView) -> io::Result<Bytes> {
     let line = offload::run(view.configuration.content.len(), move || {
         let document = ConfigurationDocument::new(view, &BTreeMap::new(), BTreeMap::new());
         let line = serde_json::to_string(&document).map_err(ApiError::internal)?;
-        // Content is kept as it was written, and JSON has line breaks only between its tokens.
+        // The content is stored verbatim and may span lines. Replacing line breaks is safe, because JSON has them only
+        // between tokens.
         Ok(Bytes::from(line.replace(['\r', '\n'], " ") + "\r\n"))
     });
     line.await

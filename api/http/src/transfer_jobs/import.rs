@@ -1,7 +1,6 @@
 //! An import job: batches of lines, with a checkpoint after each.
-//!
-//! A new runner repeats the batch that was in progress. Its lines may conflict with their own earlier results, so
-//! conflicts in that batch are warnings rather than errors.
+//! A resumed job repeats the batch that was in progress. The batch's lines may conflict with their own earlier results,
+//! so conflicts in that batch are warnings rather than errors.
 
 use std::sync::Arc;
 
@@ -48,7 +47,7 @@ impl RefusedLine {
     }
 }
 
-/// Stored as JSON; a later release may add fields.
+/// The progress of an import. It is stored as JSON; a later release may add fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Checkpoint {
@@ -76,7 +75,7 @@ struct Import<'a> {
     job: &'a mut TransferJob,
     audit: &'a JobAudit,
     checkpoint: Checkpoint,
-    /// The number of items that an earlier runner started.
+    /// The number of items that an earlier run of the job started.
     repeated_until: u64,
     batch: Vec<Item>,
     batch_bytes: usize,
@@ -259,7 +258,7 @@ impl Import<'_> {
         }
     }
 
-    /// Lists a batch in the audit log. An earlier runner may have applied the failed lines of a repeated batch.
+    /// Lists a batch in the audit log. An earlier run of the job may have applied the failed lines of a repeated batch.
     fn audit_batch(&self, items: &PendingItems, failures: &[ImportFailure], is_repeated: bool) {
         for failure in failures {
             let may_be_applied = is_repeated || failure.error.is_transient();

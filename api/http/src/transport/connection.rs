@@ -28,7 +28,8 @@ tokio::task_local! {
 /// A new connection.
 pub(crate) struct Accepted {
     pub(crate) socket: TcpStream,
-    /// Whether it uses one of the file descriptors that a full node reserves for operators and back ends.
+    /// Whether it uses one of the file descriptors reserved for operators and back ends when the node has no others
+    /// left.
     pub(crate) is_spare: bool,
 }
 
@@ -48,8 +49,8 @@ pub(crate) fn requested() {
     let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
 }
 
-/// Runs `successor` once the framework is done with this connection. It keeps the connection's slot and open file,
-/// and a stopping listener waits for it.
+/// Runs `successor` once the framework is done with this connection. Until `successor` finishes, the connection still
+/// counts against the connection and file limits, and a stopping listener waits for it.
 pub(crate) fn continue_with(successor: LocalBoxFuture<'static, ()>) {
     let _ = CONNECTION.try_with(|connection| connection.successor.set(Some(successor)));
 }
@@ -82,7 +83,7 @@ pub(crate) async fn read_proxy_header(
     Ok(socket)
 }
 
-/// Serves a connection to its end.
+/// Serves a connection until it closes, and logs it as refused if no valid request arrived.
 pub(crate) async fn watch(
     peer: io::Result<SocketAddr>,
     is_spare: bool,
@@ -118,7 +119,7 @@ fn refusal(
     arrival: Option<Arrival>,
 ) -> Option<(&'static str, String)> {
     match outcome {
-        // Port scanners and health checks.
+        // Port scanners and health checks disconnect like this, so it is not logged.
         Err(TlsError::Tls(error))
             if matches!(
                 error.kind(),
@@ -132,11 +133,11 @@ fn refusal(
             None => ("Proxy", error.to_string()),
         }),
         Err(TlsError::Timeout) => Some(("TlsHandshake", "TLS handshake timed out".to_owned())),
-        // Answered with 400, or 431 when it was too long.
+        // The framework has responded with 400, or with 431 if the request head was too long.
         Err(TlsError::Service(DispatchError::Parse(error))) => {
             Some(("Protocol", format!("no request could be parsed: {error}")))
         }
-        // Answered with 408.
+        // The framework has responded with 408.
         _ if is_late => Some((
             "RequestTimeout",
             "no request arrived before the timeout".to_owned(),

@@ -17,7 +17,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::spelling::{Head, HeaderCase};
 
-/// A client that reads nothing from its full socket for this long is disconnected.
+/// A client is disconnected if writes to it are blocked for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A TLS connection that treats a close without close_notify, which is common, as a normal end of stream.
@@ -30,7 +30,7 @@ pub(crate) struct TlsConnection {
     write_timeout: WriteTimeout,
 }
 
-/// Empty after a [`Takeover`].
+/// The TLS stream, or `None` after a [`Takeover`].
 type SharedStream = RefCell<Option<TlsStream<TcpStream>>>;
 
 /// Lets a handler take a connection from the framework, whose own WebSockets copy and queue every message. The

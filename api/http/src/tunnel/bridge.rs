@@ -23,7 +23,7 @@ enum Inbound {
     Refused,
 }
 
-/// Copies bytes both ways until one side closes. At shutdown that is the protocol listener, which closes its
+/// Copies bytes both ways until one side closes. At shutdown, the protocol listener on the local side closes its
 /// connections one by one.
 pub(super) async fn relay(
     session: Session,

@@ -5,7 +5,7 @@
 //! | the log's tag | version, the first number, the next number |
 //! | the tag and a number, big-endian | version, an operation as JSON |
 //!
-//! Every write compares and swaps the first row, so the numbers are dense and in the order of commit.
+//! Every write compares and swaps the first row, so entry numbers have no gaps and follow the commit order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,9 +29,9 @@ const VERSION: u8 = 1;
 /// The two logs of a hub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LogKind {
-    /// Policies, CAs, routes, settings, nodes.
+    /// Changes to policies, CAs, routes, settings and nodes.
     Settings = 0,
-    /// Identities, files, jobs, streams.
+    /// Changes to identities, files, jobs and streams.
     Frequent = 1,
 }
 

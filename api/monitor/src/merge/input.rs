@@ -1,4 +1,5 @@
-//! One reader's progress in one source.
+//! One reader's progress in one source. The reader takes recent entries from the source's tail, a buffer that all
+//! readers share, and older entries from the source itself.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::error::MonitorError;
 
 /// Timeout for a catch-up read, which fetches entries older than the tail.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for a search for the newest entries. Only unindexed entries take this long.
+/// Timeout for a search for the newest entries. A search takes this long only if it must scan entries that are not
+/// indexed.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff after a failed catch-up read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -170,7 +172,7 @@ impl<S: Source> Input<S> {
         0
     }
 
-    /// Buffers older entries, given newest first, until there are `count`.
+    /// Buffers older entries, given newest first, until the buffer holds `count` entries.
     fn prepend(&mut self, entries: impl Iterator<Item = Arc<Entry<S::Item>>>, count: usize) {
         for entry in entries.take(count - self.buffer.len()) {
             self.buffered_bytes += entry.bytes;

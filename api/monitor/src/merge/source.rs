@@ -13,7 +13,7 @@ use crate::error::MonitorError;
 /// The maximum number of entries per read.
 pub(crate) const CHUNK_ENTRIES: usize = 1000;
 
-/// A read through an index.
+/// A pending read that uses the source's index.
 pub(crate) type Search<T> = BoxFuture<'static, Result<Chunk<T>, MonitorError>>;
 
 /// A log whose entries have increasing positions.
@@ -33,9 +33,8 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
         wait: Duration,
     ) -> impl Future<Output = Result<Chunk<Self::Item>, MonitorError>> + Send;
 
-    /// Returns a search of a range for a limited number of entries that may match this reader's filter, or `None` if
-    /// the source has no index for it. When the newest come first, [`Chunk::next`] is the end of the range that
-    /// remains.
+    /// Searches a range for a limited number of entries that may match this reader's filter. Returns `None` if the
+    /// source has no suitable index. In a newest-first search, [`Chunk::next`] is the end of the unsearched range.
     fn search(
         &self,
         _range: Range<u64>,

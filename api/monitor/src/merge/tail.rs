@@ -1,4 +1,4 @@
-//! The newest entries of a source, read once for all readers at this node.
+//! A tail buffers the newest entries of a source, so that they are read only once for all readers on this node.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -36,7 +36,7 @@ pub(crate) struct Tails<S: Source> {
     runtime: Handle,
 }
 
-/// Follows a source for as long as a reader holds it.
+/// Keeps reading a source's new entries for as long as any reader holds this tail.
 #[derive(Debug)]
 pub(super) struct Tail<S: Source> {
     pub(super) source: S,
@@ -44,7 +44,7 @@ pub(super) struct Tail<S: Source> {
     _task: AbortOnDropHandle<()>,
 }
 
-/// All entries from `first` up to `next`.
+/// A ring buffer with all entries from position `first` up to, but excluding, `next`.
 #[derive(Debug)]
 pub(super) struct Ring<T> {
     entries: VecDeque<Arc<Entry<T>>>,
@@ -156,7 +156,7 @@ impl<T> Ring<T> {
         }
     }
 
-    /// Adds a chunk, which is kept whole, and drops older entries above the limit.
+    /// Appends all entries of a chunk, and drops older entries while the total size exceeds `max_bytes`.
     fn append(&mut self, chunk: Chunk<T>, max_bytes: usize) {
         if chunk.missed > 0 {
             *self = Ring::at(

@@ -78,7 +78,7 @@ impl Administration {
         }
     }
 
-    /// Returns the result of a change, unless least privilege forbids it.
+    /// Returns the enrollment as it would be after the change. Fails if the least-privilege rules forbid the change.
     async fn authorize_change(
         &self,
         parser: &Parser<'_>,
@@ -95,7 +95,7 @@ impl Administration {
                 .client()
                 .enforces_least_privilege(self.permissions, Action::WriteEnrollments)
         {
-            // The caller could create it again without the webhook.
+            // Otherwise the caller could bypass the webhook by deleting the enrollment and recreating it without one.
             return Err(Error::not_permitted(
                 "under least privilege only an owner can delete an enrollment with a webhook: disable it instead",
             ));
@@ -219,7 +219,7 @@ impl Administration {
     }
 }
 
-/// Refuses a group past the limit, and one with the certificate of another group.
+/// Fails if the group would exceed the limit on groups, or uses the same certificate as another group.
 fn check_group_conflicts(catalog: &Catalog, group: &Enrollment) -> Result<(), Error> {
     let others = || {
         catalog

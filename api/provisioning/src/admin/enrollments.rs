@@ -279,7 +279,7 @@ fn document_id(kind: EnrollmentKind, document: &api::Enrollment) -> Option<&str>
     }
 }
 
-/// Parses a bulk mode, and whether it checks entity tags. `update` also creates.
+/// Parses a bulk mode, and also returns whether the mode checks ETags. `update` creates missing enrollments too.
 fn bulk_mode(name: &str) -> Result<(Mode, bool), Error> {
     match name.to_ascii_lowercase().as_str() {
         "create" => Ok((Mode::Create, false)),

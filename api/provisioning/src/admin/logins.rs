@@ -127,7 +127,7 @@ impl Administration {
     }
 }
 
-/// Calls `filter` once for each profile, because it parses the profile.
+/// Calls `filter` once per profile rather than per device, because each call parses the profile.
 fn protected_devices(
     hub: &HubClient,
     filter: LoginFilter,

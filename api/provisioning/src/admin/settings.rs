@@ -19,7 +19,8 @@ use crate::store::Store;
 const MAX_LINKS: usize = 50;
 
 impl Administration {
-    /// Returns the settings and the counts. The first call generates the id scope.
+    /// Returns the settings and the numbers of enrollments, groups and registrations. The first call generates the id
+    /// scope.
     ///
     /// # Errors
     /// 409000 before the cluster's upgrade is finished, 503001 without a leader.
@@ -116,7 +117,8 @@ impl Administration {
 
     fn check_scope_is_free(&self, scope: &str) -> Result<(), Error> {
         check_scope(scope)?;
-        // A restored copy shares its scope with the original, and may write it back.
+        // A hub restored from a backup has the same scope as the original hub, so an unchanged scope is always
+        // accepted.
         let stored = self.edge.client().document::<Settings>("")?;
         if stored.is_some_and(|(settings, _)| settings.scope == scope) {
             return Ok(());
@@ -172,7 +174,7 @@ impl Administration {
         };
         link.open(&self.edge).map_err(|_| refused())?;
         self.change_settings(|settings| {
-            // A hub that was renamed keeps the name of its link, which assignments refer to.
+            // If the linked hub was renamed, the link keeps the old name, because assignments refer to it.
             if let Some(existing) = settings
                 .links
                 .iter_mut()
@@ -210,7 +212,7 @@ impl Administration {
         .map(drop)
     }
 
-    /// Returns the settings, which are stored on first use.
+    /// Returns the settings. On first use, creates and stores the defaults.
     pub(super) async fn settings(&self) -> Result<Settings, Error> {
         self.change_settings(|_| Ok(())).await
     }

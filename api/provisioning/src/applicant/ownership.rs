@@ -20,8 +20,8 @@ impl AuthenticatedDevice {
         is_own.then_some(registration)
     }
 
-    /// Returns the refusal (409000) for a group that would replace the credential which an individual enrollment gave
-    /// to an identity. It is never stored, because the row would then belong to the group.
+    /// Returns an error (409000) if registering through a group would replace a credential that an individual
+    /// enrollment assigned. The error is never stored, because the registration would then belong to the group.
     pub(super) async fn takeover_refusal(&self, own_hub: &Edge) -> Result<Option<Error>, Error> {
         let row = self.row.as_ref();
         let row = row.filter(|row| row.value.group.is_none() && self.own_registration().is_none());

@@ -14,7 +14,7 @@ use crate::id::excerpt;
 const MAX_CERTIFICATE_BYTES: usize = 16 * 1024;
 const MAX_INFO_FIELD_BYTES: usize = 1024;
 const SHA256_DIGITS: usize = 64;
-/// The X.509 version that is reported for a certificate that the hub does not have.
+/// The X.509 version that is reported for a certificate of which only the `info` is stored.
 const DEFAULT_VERSION: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -135,7 +135,8 @@ impl CertificateRecord {
             .unwrap_or(DEFAULT_VERSION)
     }
 
-    /// Returns the document. The SDKs require every field of `info`, so unknown ones are empty, not absent.
+    /// Returns the certificate's service API document. The SDKs require every field of `info`, so unknown ones are
+    /// empty, not absent.
     pub(super) fn show(&self, with_certificate: bool) -> api::EnrolledCertificate {
         let full = self.full.as_ref().filter(|_| with_certificate);
         api::EnrolledCertificate {

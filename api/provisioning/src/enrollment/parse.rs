@@ -111,11 +111,11 @@ impl Parser<'_> {
         let twin = InitialTwin::parse(twin.unwrap_or_default(), &self.edge.limits())?;
         match (self.may_set_twin, twin.is_empty()) {
             (true, _) => Ok(twin),
-            // The caller was not shown the stored twin.
+            // Keep the stored twin. The caller may have omitted it because it cannot read it.
             (false, true) => Ok(stored
                 .map(|previous| previous.twin.clone())
                 .unwrap_or_default()),
-            // The caller writes back the twin that it has read.
+            // Sending back the stored twin unchanged needs no write permission.
             (false, false)
                 if self.may_read_twin && stored.is_some_and(|previous| previous.twin == twin) =>
             {
@@ -127,7 +127,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Resolves hub names. A hub that was unlinked may stay, so that the enrollment can still be disabled.
+    /// Resolves hub names. An unlinked hub is accepted if the stored enrollment already names it, so that the
+    /// enrollment can still be disabled.
     fn hubs(
         &self,
         field: &str,
@@ -299,7 +300,8 @@ impl Parser<'_> {
         Ok(Attestation::SigningCertificates(list))
     }
 
-    /// Checks the names of CAs. A CA that was deleted may stay, so that the group can still be disabled.
+    /// Checks the names of CAs. A deleted CA is accepted if the stored group already names it, so that the group can
+    /// still be disabled.
     fn ca_references(
         &self,
         references: api::CaReferences,

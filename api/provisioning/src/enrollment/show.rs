@@ -13,10 +13,10 @@ pub(super) const DEFAULT_API_VERSION: &str = "2021-10-01";
 /// The parts of an enrollment that a reader may see.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Detail {
-    /// Keys and whole certificates.
+    /// Whether keys and full certificates are shown.
     pub(crate) credentials: bool,
     pub(crate) twin: bool,
-    /// The query of the webhook's URL.
+    /// Whether the webhook's URL is shown with its query and password.
     pub(crate) full_url: bool,
 }
 

@@ -12,7 +12,8 @@ use crate::registration::Operation;
 
 /// Returns the authentication of the device in `hub`. `own_hub` is the provisioning hub.
 ///
-/// For CA authentication, stores the device's intermediates first, so that the identity never exists without them.
+/// For CA authentication, stores the device's intermediate certificates first, so that the identity never exists
+/// without them.
 pub(super) async fn prepare_authentication(
     own_hub: &Edge,
     hub: &Edge,
@@ -39,8 +40,8 @@ pub(super) async fn prepare_authentication(
 }
 
 /// Stores the intermediates of `chain` in the device's partition, unless they are there already.
-///
-/// The write is not fenced: intermediates grant nothing, and the next registration replaces stale ones.
+/// The write does not check that the operation is still current: intermediates grant no access by themselves, and the
+/// next registration replaces stale ones.
 async fn store_intermediates(
     hub: &Edge,
     device: &DeviceId,

@@ -1,4 +1,5 @@
-//! The reads and fenced writes of identities that an operation's steps use.
+//! Reads and writes identities for the steps of a registration. Updates are fenced: they fail if another node has
+//! advanced the registration in the meantime.
 
 use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
 use roost_edge::Edge;
@@ -24,7 +25,7 @@ pub(super) const MOVING_REASON: &str = "provisioning: moving to another hub";
 /// The start of the status reason of an identity that an operation has created and not yet enabled.
 const PENDING_REASON_PREFIX: &str = "provisioning: not yet assigned by operation ";
 
-/// An operation, with the row that fences its writes.
+/// An operation, with the registration row that must be unchanged for its writes to succeed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Placement<'a> {
     pub(crate) own_hub: &'a Edge,
@@ -35,8 +36,8 @@ pub(crate) struct Placement<'a> {
 }
 
 /// Returns whether a status reason indicates that an operation has disabled the identity, and will enable it. An
-/// operator's write must not carry one, or a device that the operator disables by reading and writing back its identity
-/// would be enabled.
+/// operator's write must not keep such a reason. Otherwise, if the operator disabled a device by editing its current
+/// document, the operation would enable the device again.
 pub fn is_reserved_status_reason(reason: &str) -> bool {
     reason == MOVING_REASON || reason.starts_with(PENDING_REASON_PREFIX)
 }
@@ -158,8 +159,8 @@ impl Placement<'_> {
         created.ok_or_else(|| Error::changed("identity", device.as_str()))
     }
 
-    /// Sets an existing identity's credential to the device's. It keeps its parent, modules and status, and its twin
-    /// unless one is given. Also returns whether anything was written.
+    /// Sets an existing identity's credential to the device's. The identity keeps its parent, modules and status, and
+    /// also its twin unless `twin` is set. Also returns whether anything was written.
     pub(super) async fn adopt(
         &self,
         hub: &Edge,
@@ -256,8 +257,8 @@ impl Placement<'_> {
         self.write_fenced(to, puts).await
     }
 
-    /// Takes or releases a device's lock. A released lock remains as an empty entry, whose entity tag fences late
-    /// writers.
+    /// Takes or releases the lock on a device that is moving to another hub. A released lock remains as an empty entry,
+    /// whose ETag makes delayed writes fail.
     pub(super) async fn write_lock(
         &self,
         hub: &Edge,
@@ -274,8 +275,8 @@ impl Placement<'_> {
         Ok(())
     }
 
-    /// Confirms the row, then writes. The operations carry entity tags that were read before the confirmation, so they
-    /// fail if another node has run this step or a later one since.
+    /// Checks that the registration row is unchanged, then writes. The operations carry ETags read before that check,
+    /// so they fail if another node has run this step or a later one since.
     async fn write_fenced(&self, hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> {
         self.confirm_row().await?;
         write(hub, operations).await
@@ -350,7 +351,7 @@ fn put(
     }
 }
 
-/// Returns the draft that changes nothing.
+/// Returns a draft with the record's current values.
 fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     IdentityDraft {
         identity: record.identity.clone(),
@@ -364,7 +365,7 @@ fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     }
 }
 
-/// Returns the update that reproduces a twin in another hub, with its versions and times.
+/// Returns the update that reproduces a twin in another hub, with its versions and timestamps.
 pub(super) async fn copy_of_twin(
     from: &Edge,
     identity: &Identity,

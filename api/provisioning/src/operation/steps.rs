@@ -203,7 +203,7 @@ async fn delete_old(placement: Placement<'_>, placed: Placed) -> Result<Next, Er
     let Some((hub, old)) = placement.old_identity().await? else {
         return Ok(Next::Assigned(placed));
     };
-    // An operator has enabled the device since it was locked, so the copy may be out of date.
+    // An operator has enabled the device since it was locked, so its copy in the new hub may be out of date.
     if !is_locked(&hub, &old).await? {
         return Ok(Next::Step(Step::DisableOld));
     }

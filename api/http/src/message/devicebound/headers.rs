@@ -6,7 +6,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::client::ReceivedMessage;
 use roost_model::{Acknowledge, Identity, SystemProperty};
 
-/// The characters of ASCII that a header's name cannot have (RFC 9110, 5.6.2).
+/// The ASCII characters that a header name cannot contain (RFC 9110, 5.6.2).
 const NOT_IN_NAMES: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -81,7 +81,7 @@ fn recipient(identity: &Identity) -> String {
     }
 }
 
-/// Returns the header of a system property that its sender has set.
+/// Returns the header name for a system property that a message's sender can set.
 fn header_name(property: SystemProperty) -> Option<&'static str> {
     Some(match property {
         SystemProperty::MessageId => "iothub-messageid",

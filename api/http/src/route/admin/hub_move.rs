@@ -13,7 +13,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// In bytes per second. A smaller number probably lacks its unit.
+/// The minimum copy rate in bytes per second. A smaller number was probably meant in another unit, such as MiB.
 const MIN_RATE: u64 = 64 << 10;
 
 /// Reports the progress of a hub's move. Roost's own.

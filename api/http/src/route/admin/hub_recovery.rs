@@ -1,4 +1,4 @@
-//! The operator restores one hub from its backup, or rescues it, while the cluster serves the others.
+//! Operator routes that restore a hub from a backup, or rescue a hub that has lost its quorum. Other hubs keep running.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::respond::{self, HandlerResult};
 
 /// An upload that is idle for this long is treated as truncated.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Chunks of the body that are read ahead of the disk.
+/// The number of body chunks that are buffered while waiting for the disk.
 const READ_AHEAD: usize = 16;
 
 /// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost's own.

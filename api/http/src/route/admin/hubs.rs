@@ -89,7 +89,7 @@ pub(crate) async fn delete(mut call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Selects the hub with the name or alias in the path, also for the audit log.
+/// Selects the hub with the name or alias in the path, and names it in the audit record.
 pub(super) fn select_hub_from_path(call: &mut Call) -> Result<UnitId, ApiError> {
     let given = call.params.get("name").to_owned();
     call.select_hub(&given)?;

@@ -24,7 +24,7 @@ use crate::respond::{self, HandlerResult};
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let rule = call.query.get("rule")?;
     let device = call.query.get("device")?;
-    // A cursor begins with the filter, so that it cannot continue another list.
+    // A cursor begins with the filter, so that it cannot be used with a different filter.
     let filter = format!(
         "{}/{}/",
         rule.unwrap_or_default(),

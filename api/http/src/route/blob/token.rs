@@ -1,4 +1,5 @@
-//! The token in an upload's URL. It has the fields of a storage SAS, as clients drop others. Only `sig` is checked.
+//! The token in an upload's URL. It uses the fields of an Azure Storage SAS, because clients drop any other fields.
+//! Only `sig` is checked.
 
 use percent_encoding::percent_decode;
 use roost_actors::client::{OpenUpload, StartedUpload};
@@ -7,7 +8,8 @@ use roost_model::file::{CONTAINER, FileRefusal};
 use crate::call::Call;
 use crate::error::{BLOB_VERSION, BlobCode, FileFailure};
 
-/// How often a client may have percent-encoded a name, which may itself contain escapes.
+/// The maximum number of percent-decoding passes. A client may encode a name several times, and the name itself may
+/// contain escapes.
 const MAX_DECODINGS: usize = 8;
 
 /// Returns the query of an upload's URL.

@@ -14,7 +14,8 @@ use crate::dto::{DeviceDocument, ModuleDocument};
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Children per page. The runtime asks for ten, each over a new connection, but accepts any number.
+/// The number of children per page. The IoT Edge runtime asks for ten and opens a new connection for each page, but
+/// accepts any number.
 const PAGE_SIZE: usize = 1_000;
 
 #[derive(Debug, Deserialize)]
@@ -119,7 +120,8 @@ fn device_id(field: &str, text: &str) -> Result<DeviceId, ApiError> {
     DeviceId::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
 }
 
-/// Repeats an identity's only thumbprint. `$edgeHub` discards the whole scope if one of the two is null.
+/// If an identity has only one thumbprint, copies it into both fields. `$edgeHub` discards the whole scope if one of
+/// the two is null.
 fn with_both_thumbprints(mut view: IdentityView) -> IdentityView {
     if let Authentication::SelfSigned(thumbprints) = &mut view.record.authentication {
         if thumbprints.primary.is_none() {

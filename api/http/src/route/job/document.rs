@@ -210,7 +210,7 @@ fn rollout(raw: &RawValue) -> Result<Rollout, ApiError> {
     crate::json::check_own_objects("the rollout", raw.get())?;
     match serde_json::from_str(raw.get()) {
         Ok(rollout) => return Ok(rollout),
-        // These errors name their field.
+        // Errors about unknown, missing or duplicate fields already name the field.
         Err(error) if error.to_string().contains(" field `") => return Err(invalid(&error)),
         Err(_) => {}
     }
@@ -250,7 +250,7 @@ fn duration(given: Option<Value>) -> Result<Option<Duration>, ApiError> {
     )))
 }
 
-/// Returns a job's `status`. One that waits for a later start is `scheduled`, as in IoT Hub.
+/// Returns a job's `status`. A job that waits for its start time is `scheduled`, as in IoT Hub.
 pub(super) fn status_of(JobView { job, spec }: &JobView) -> &'static str {
     if job.phase == JobPhase::Queued && spec.start_at > job.created_at {
         "scheduled"

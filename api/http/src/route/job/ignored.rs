@@ -7,7 +7,7 @@ use roost_model::nearest::{Reach, nearest};
 use serde_json::value::RawValue;
 
 const MAX_WARNINGS: usize = 10;
-/// The fields of the request, besides its action.
+/// The request fields that all kinds of job read.
 const REQUEST_FIELDS: [&str; 8] = [
     "jobId",
     "type",

@@ -189,7 +189,7 @@ async fn series(call: &Call, identity: &Identity) -> HandlerResult {
     } = SeriesParameters::parse(&call.query, call.edge().now())?;
     let (series, scan) = call.hub().history_series(identity, times, empty).await?;
     let wants_csv = headers::accepts(call.headers(), "text/csv");
-    // Even without points, the search for similar names takes time.
+    // Always offload: even for an empty series, suggesting similar field names takes time.
     let body = offload::always(move || {
         let document = TelemetrySeries::new(&series, &aggregates, scan.retained_from);
         if wants_csv {

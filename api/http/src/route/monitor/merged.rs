@@ -1,4 +1,4 @@
-//! Responds with a merged stream: as one page, or as server-sent events.
+//! Serves records that are merged from several nodes or partitions, either as one page, or as server-sent events.
 //!
 //! ```text
 //!  id: CURSOR      one for each record

@@ -39,13 +39,13 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
             problem.detail = Some(WITHHELD_REASON.to_owned());
         }
     }
-    // The status would wait for missing nodes, and repeat their problems.
+    // Skip the cluster status if nodes are missing: it would wait for them, and report the same problems again.
     let is_degraded = problems
         .iter()
         .any(|entry| matches!(entry.kind, ProblemKind::Node | ProblemKind::Partition));
     if !is_degraded && let Some(status) = cluster_status(&call).await {
         let title = |text: String| format!("Cluster: {text}");
-        // The hub's slots are listed already, if they need attention.
+        // Problems with the hub's backup slots are already in the list.
         let is_new = |text: &String| !text.starts_with(SlotStatus::LINE_PREFIX);
         for text in status
             .problems

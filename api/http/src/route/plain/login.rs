@@ -65,7 +65,8 @@ fn deserialize_nullable<'de, D: Deserializer<'de>>(
     Option::deserialize(deserializer).map(Some)
 }
 
-/// Also accepts the booleans of a response: `true` keeps the password, and `false` removes it.
+/// Deserializes a password field. Also accepts the booleans that responses contain: `true` keeps the password, and
+/// `false` removes it.
 fn password_change<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Option<String>>, D::Error> {

@@ -16,7 +16,7 @@ use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, HandlerResult};
 
-/// The tag of every built-in profile.
+/// The ETag of every built-in profile.
 const BUILT_IN_ETAG: &str = "built-in";
 
 /// A profile. It also has those of the following fields that are set: `description`, `publish`, `subscribe`,

@@ -179,7 +179,8 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> HandlerR
     respond::document(&result)
 }
 
-/// Counts the enrollments before they are parsed: an empty one has three bytes in the body, and hundreds in memory.
+/// Checks the number of enrollments before parsing them, because an empty one takes three bytes in the body but
+/// hundreds in memory.
 fn check_count(text: &str, kind: EnrollmentKind) -> Result<(), ApiError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -254,7 +255,7 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> HandlerRe
 }
 
 /// Parses the body. Unknown fields are ignored, as in DPS, but the first that has a value is logged as a warning.
-/// `check_size` sees the text before it is parsed.
+/// `check_size` is called with the text before it is parsed.
 async fn read_body<T: DeserializeOwned + Send + 'static>(
     call: &mut Call,
     check_size: impl FnOnce(&str) -> Result<(), ApiError> + Send + 'static,

@@ -1,4 +1,5 @@
-//! `/enrollmentGroups`: the devices that may register with a derived key, or with a certificate below a CA.
+//! `/enrollmentGroups`: the devices that may register with a derived key, or with a certificate that chains to the
+//! group's CA.
 
 #[cfg(test)]
 use roost_admin::provisioning::{

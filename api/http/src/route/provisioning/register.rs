@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::error::ProvisioningErrorBody;
 use crate::respond::{self, HandlerResult};
 
-/// A body up to this size is read before the credential is checked, which saves one check.
+/// A body up to this size is read before the credential is checked, which avoids checking the credential twice.
 const SHORT_BODY_BYTES: usize = 4096;
 
 /// Registers a device with the key or certificate of its enrollment.

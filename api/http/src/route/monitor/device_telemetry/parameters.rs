@@ -53,8 +53,8 @@ impl<'a> PageParameters<'a> {
         })
     }
 
-    /// Narrows a query for all telemetry to the requested page.
-    /// Takes the queries newest first, and returns those that remain in the order in which they are read.
+    /// Applies the page's parameters to `queries`, which cover all of an identity's telemetry, newest first. Returns
+    /// the queries that are still to be run, in reading order.
     pub(super) fn apply(self, mut queries: Vec<EventQuery>) -> Result<Vec<EventQuery>, ApiError> {
         for query in &mut queries {
             query.times = self.times.clone();
