@@ -6,7 +6,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::BoxFuture;
 
-/// Maximum connections listed per address. Connections beyond it get no tickle ACK.
+/// Maximum connections listed per address. Further ones get no [tickle ACK](AddressKeeper::tickle).
 pub const MAX_LISTED_CONNECTIONS: usize = 250_000;
 
 /// An operator-facing error from managing an address.
@@ -44,6 +44,7 @@ pub trait AddressKeeper: Send + Sync + std::fmt::Debug + 'static {
     /// Lists the established connections to the address.
     fn connections(&self, ip: IpAddr) -> Kept<'_, Vec<ClientConnection>>;
 
-    /// Sends tickle ACKs, so that clients notice that their connections to the previous holder are dead.
+    /// Sends each client a tickle ACK (an unsolicited TCP acknowledgement), so that clients notice that their
+    /// connections to the previous holder are dead.
     fn tickle(&self, ip: IpAddr, connections: Vec<ClientConnection>) -> Kept<'_, ()>;
 }

@@ -1,7 +1,7 @@
 //! Reads a running hub for a backup, part by part.
 //!
-//! A part is a stream of chunks terminated by an empty one; a stream without it is truncated. The local replica is read
-//! if it has every acknowledged write, otherwise a remote one over the bulk lane.
+//! A part is a stream of chunks terminated by an empty one; a stream that lacks the empty chunk is truncated. The local
+//! replica is read if it has every acknowledged write. Otherwise a remote replica is read over the bulk connection.
 
 mod record;
 
@@ -38,7 +38,7 @@ const READ_AHEAD: usize = 2;
 pub enum BackupPart {
     /// A [`HubRecord`] without documents, roles, home and addresses, which earlier releases cannot read.
     Hub,
-    /// A partition without its events, at one entry of its log.
+    /// A partition's state as of one log entry, without its events.
     Rows(PartitionId),
     /// A partition's retained events in the given range.
     Events(PartitionId, Range<SequenceNumber>),

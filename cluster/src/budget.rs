@@ -6,7 +6,8 @@
 //!                                    └─────── cost of each step ◄────┘
 //! ```
 //!
-//! Work is charged after each step, so no permit is held and a step that hangs blocks no other work.
+//! The share determines how much time background work may use. Work runs in steps and is charged after each one, so no
+//! permit is held and a step that hangs blocks no other work.
 
 mod controller;
 #[cfg(test)]
@@ -24,7 +25,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::controller::{Controller, FULL_SHARE, INTERVAL, SERIAL_SHARE, SOURCES, Window};
 
-/// No step costs more than this. A longer one has mostly waited, for example for an election.
+/// The maximum charge for one step. A longer step has spent most of its time waiting, for example for an election.
 const MAX_STEP_COST: Duration = Duration::from_millis(25);
 /// The longest delay after a step, however many tasks share the budget.
 const MAX_DELAY: Duration = Duration::from_millis(500);
@@ -35,7 +36,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// The assumed cost of moving a byte. A transfer's elapsed time depends on its peer, and says little about its cost.
 const NANOS_PER_BYTE: u64 = 8;
 
-/// Slows a node's background work while it delays devices. Cheap to clone.
+/// Slows a node's background work while that work delays devices' writes. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct BackgroundBudget(Arc<Inner>);
 
@@ -43,7 +44,7 @@ pub struct BackgroundBudget(Arc<Inner>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LatencySource {
-    /// At the node of the connection, from sending a frame to the leader's response.
+    /// At the node that the device is connected to, from sending a frame to the leader's response.
     Edge,
     /// At the leader, from proposing an entry to applying it.
     Leader,
@@ -76,7 +77,7 @@ struct State {
     controller: Controller,
     /// The cost of the steps of the current interval.
     spent: Duration,
-    /// The time at which all steps so far are within the share.
+    /// The earliest time at which the next step may begin without exceeding the share.
     due: Option<Instant>,
 }
 
@@ -107,7 +108,8 @@ impl BackgroundBudget {
         }
     }
 
-    /// Charges bytes that restore redundancy. A repair waits for at most its own cost, and never behind other work.
+    /// Charges bytes copied to restore redundancy. The delay is at most the cost of these bytes, regardless of other
+    /// work.
     pub async fn spend_on_repair(&self, bytes: usize) {
         let cost = transfer_cost(bytes);
         if let Some(due) = self.charge(cost) {

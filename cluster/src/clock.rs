@@ -1,4 +1,4 @@
-//! The source of time. Replicated code never reads a clock: it takes time from the envelope.
+//! The source of time. Replicated code never reads a clock: it uses the timestamp in the log entry.
 
 use std::time::Duration;
 

@@ -220,7 +220,7 @@ impl Cluster {
         &self.shared.network
     }
 
-    /// Whether the key of this certificate, in DER, could sign certificates for nodes.
+    /// Returns whether the key of this DER-encoded certificate could sign certificates for nodes.
     pub fn trusts_authority(&self, certificate: &[u8]) -> bool {
         let authorities = self.shared.network.authorities();
         authorities
@@ -233,7 +233,7 @@ impl Cluster {
         self.shared.failed.subscribe()
     }
 
-    /// Hands leadership over where a voter can take it, stops the replicas and flushes.
+    /// Transfers each leadership to another voter if possible, stops the replicas, and flushes the state to disk.
     pub async fn shutdown(&self) {
         // Each of the steps below would wait for the disk. The next start replays the log.
         if self.shared.stores.hung.borrow().is_some() {
@@ -276,7 +276,7 @@ fn validate_config(config: &ClusterSettings) -> Result<(), StartError> {
 impl Shared {
     /// Opens the meta group and starts the background tasks.
     ///
-    /// An `async fn` is compiled in each crate that awaits it. The box keeps openraft's code in this one.
+    /// An `async fn` is compiled in each crate that awaits it. Boxing the future keeps openraft's code in this crate.
     fn start(
         storage: Storage,
         config: ClusterSettings,
@@ -403,7 +403,7 @@ impl Shared {
 }
 
 /// While one thread of a tokio runtime is held up by a long task, the others may all sleep, and then none polls sockets
-/// and timers. A task from outside wakes one.
+/// and timers. Spawning a task from outside the runtime wakes one of them.
 async fn wake_idle_thread(runtime: Handle) {
     loop {
         sleep(SAMPLE_INTERVAL).await;

@@ -146,7 +146,8 @@ impl Hub {
         self.open_on(to, Lane::Control, header).await
     }
 
-    /// Like [`Hub::open`], on a lane of the caller's choice. Large transfers must avoid Raft's lane.
+    /// Like [`Hub::open`], on the given lane (one of the connections between two nodes). Large transfers must avoid
+    /// Raft's lane.
     ///
     /// # Errors
     /// [`CallError`] when the peer cannot be reached.

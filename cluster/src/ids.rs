@@ -3,12 +3,12 @@
 use roost_engine::GroupId;
 use roost_model::{NodeId, PartitionId, UnitId};
 
-/// The scale unit of the hub with which a cluster was formed.
+/// The id of the hub with which a cluster was formed. In identifiers, "unit" means a hub.
 pub const FIRST_UNIT: UnitId = UnitId(0);
 /// The highest unit id. The next one's group ids would wrap around to the meta group.
 pub(crate) const LAST_UNIT: UnitId = UnitId(u16::MAX - 1);
 
-/// The group that every node holds.
+/// The id of the meta group, which has a replica on every node.
 pub(crate) const META_GROUP: GroupId = GroupId(0);
 
 /// Returns a partition's group id: `unit + 1` in the high 16 bits, the partition in the low 16.

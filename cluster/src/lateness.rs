@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// How often a timer is set.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// The delay that timers have on a healthy machine. It is not counted.
+/// Timer delays up to this length are normal, and are not counted.
 const TOLERATED_DELAY: Duration = Duration::from_millis(20);
 /// A delay stays recent for one or two periods of this length.
 const RECENT_PERIOD: Duration = Duration::from_secs(1);
@@ -49,7 +49,7 @@ impl Lateness {
         samples.worst.into_iter().fold(samples.current(), Ord::max)
     }
 
-    /// Measures the runtime that polls it, until it is dropped.
+    /// Measures the timer delays of the current runtime until the future is dropped.
     pub(crate) async fn measure(self) {
         let _guard = MeasurementGuard(&self);
         loop {

@@ -5,7 +5,7 @@
 //! it leads ([`PartitionHandle`]) and carries messages between nodes ([`rpc`]), Raft's as well as those of the layer
 //! above ([`Service`]).
 //!
-//! Imports point one way, downwards in this table:
+//! A module imports only from the modules below it in this table:
 //!
 //! | module | content |
 //! |---|---|
@@ -99,7 +99,7 @@ pub use store::{Check, Defect, Store};
 pub use time::{Clocks, TimeSource};
 pub use zone::{InvalidZone, Zone};
 
-/// Registers names, units and meanings of this layer's metrics, for the endpoint's HELP lines.
+/// Registers the units and descriptions of this crate's metrics, which the metrics endpoint shows as HELP lines.
 pub fn describe() {
     metrics::describe();
     rpc::describe_metrics();

@@ -25,7 +25,8 @@ pub(crate) enum AddressState {
     Taking,
     /// The node has the address.
     Held,
-    /// The node is the holder, and leaves the address to the conflicting host with this hardware address.
+    /// The node is the assigned holder, but has not taken the address because the host with this hardware address uses
+    /// it.
     Occupied(String),
     /// The node has the address, and a conflicting host with this hardware address answers for it too.
     Contested(String),
@@ -42,7 +43,7 @@ pub(crate) struct LocalAddresses {
     pub(crate) connections: Mutex<BTreeMap<IpAddr, Vec<ClientConnection>>>,
 }
 
-/// One epoch of one address at its holder.
+/// This node's lease on one address. `epoch` identifies the assignment of the address to this node.
 #[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) epoch: u64,

@@ -243,7 +243,7 @@ pub(crate) fn identities(hub: &HubName, led: u64, allowed: u64) {
     gauge!("roost_identities_allowed", &hub).set(allowed as f64);
 }
 
-/// `states` has this node's state of each of the hub's addresses; none for those of other nodes.
+/// Records a hub's floating IPs. `states` has one entry per address, which is `None` if another node is the holder.
 pub(crate) fn addresses(hub: &HubName, states: Vec<Option<AddressState>>) {
     let hub = [("hub", hub.to_string())];
     let count = |predicate: fn(&AddressState) -> bool| {

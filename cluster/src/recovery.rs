@@ -58,13 +58,13 @@ pub enum RecoveryError {
     /// The hubs of several backups do not fit one cluster.
     #[error(transparent)]
     Rejected(#[from] MetaRejection),
-    /// The backup's counters do not fit its rows.
+    /// The backup's counters do not match its rows.
     #[error("partition {0} of the backup is inconsistent: {1}")]
     Inconsistent(PartitionId, String),
     /// The restore would leave the running node too little disk space.
     #[error("node {0} has too little free disk space for the hub")]
     NoRoom(NodeId),
-    /// The running cluster has refused, or cannot be asked.
+    /// The running cluster rejected the change or did not respond.
     #[error(transparent)]
     Cluster(#[from] HubAdminError),
     /// A folder cannot be used.

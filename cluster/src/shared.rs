@@ -69,7 +69,7 @@ pub(crate) struct Shared {
     pub(crate) meta_state: watch::Receiver<Arc<MetaState>>,
     /// The first hub, which exists before the cluster is formed. It is also in `units`.
     pub(crate) first_unit: Arc<HostedUnit>,
-    /// A deleted hub stays until its replicas have stopped.
+    /// The local state of each hub. A deleted hub stays until its replicas have stopped.
     pub(crate) units: RwLock<BTreeMap<UnitId, Arc<HostedUnit>>>,
     /// The newest hub at the time the cluster admitted this incarnation of the node.
     pub(crate) last_unit_at_start: OnceLock<UnitId>,

@@ -60,7 +60,8 @@ impl Hub {
         self.find_slot(name, &self.read_slots().await?)
     }
 
-    /// Creates a slot at the end of the logs, or takes it over with its positions. A lost slot begins again.
+    /// Creates a slot at the end of the logs, or takes over an existing one and keeps its positions. A lost slot (one
+    /// whose entries are no longer retained) starts over.
     ///
     /// # Errors
     /// [`SlotError`], for example if the slot is in use or the hub has too many.
@@ -83,7 +84,7 @@ impl Hub {
             };
             changes.push((state.partition, change));
         }
-        // The first partition decides between subscribers that race.
+        // Change the first partition before the others, so that only one of several competing subscribers succeeds.
         let others = changes.split_off(changes.len().min(1));
         let mut after = self.change_slot(name, changes).await?;
         after.extend(self.change_slot(name, others).await?);
@@ -214,7 +215,8 @@ impl Hub {
     }
 }
 
-/// Returns the timeline if all partitions have the same, so that the fork of a single one ends it.
+/// Returns the timeline (the id of the logs' history) if all partitions agree on it. Rescuing even one partition
+/// therefore ends the hub's timeline.
 fn common_timeline(partitions: &[PartitionSlots]) -> Option<u128> {
     let first = partitions.first()?.slots.timeline?;
     partitions

@@ -15,27 +15,29 @@ use parking_lot::Mutex;
 use roost_model::{PartitionId, UnitId};
 use tokio::sync::watch;
 
-/// A database's disk is full below both of these, because the next flush may not fit.
+/// A database's disk counts as full if its free space is below both of these limits, because the next flush may not
+/// fit.
 const FULL_BYTES: f64 = (128u64 << 20) as f64;
 const FULL_RATIO: f64 = 0.05;
-/// A disk is nearly full below both of these.
+/// A disk counts as nearly full if its free space is below both of these limits.
 const NEARLY_FULL_BYTES: f64 = (1u64 << 30) as f64;
 const NEARLY_FULL_RATIO: f64 = 0.15;
 
 /// Data that a node keeps in one folder. The cluster layer measures the folder's free space and responsiveness.
 pub trait Store: Send + Sync + 'static {
-    /// Returns its name in messages and metrics.
+    /// Returns the store's name for messages and metrics.
     fn name(&self) -> &'static str;
 
-    /// Returns the folder that holds it.
+    /// Returns the folder that holds the store.
     fn folder(&self) -> &Path;
 
-    /// Returns the free space below which it refuses writes, or `None` for a database that Raft cannot run without.
+    /// Returns the free space below which the store refuses writes, or `None` for a database that Raft cannot run
+    /// without.
     fn reserve_bytes(&self) -> Option<u64> {
         None
     }
 
-    /// Returns whether it has ever held data.
+    /// Returns whether the store has ever held data.
     fn is_in_use(&self) -> bool {
         true
     }
@@ -69,9 +71,9 @@ pub enum Check {
 pub struct Defect {
     pub hub: UnitId,
     pub partition: PartitionId,
-    /// Items that are missing or damaged, and that a reachable node has.
+    /// The number of items that are missing or damaged, and that a reachable node has.
     pub repairable: u64,
-    /// Items that no reachable node has.
+    /// The number of items that no reachable node has.
     pub lost: u64,
     /// Whether the replica has not looked for all items yet.
     pub is_catching_up: bool,
@@ -88,7 +90,7 @@ pub(crate) struct StoreHealth {
     pub(crate) free_bytes: f64,
     /// How long the pending write has taken so far.
     pub(crate) stall: Duration,
-    /// Whether that is at least half of the node's stall timeout.
+    /// Whether `stall` is at least half of the node's stall timeout.
     pub(crate) is_stalled: bool,
     /// Why the last probe failed.
     pub(crate) error: Option<String>,
@@ -100,7 +102,8 @@ pub(crate) enum Space {
     #[default]
     Sufficient,
     NearlyFull,
-    /// Below the reserve of a store that is neither used nor given a disk of its own, as on a small machine.
+    /// Free space is below the store's reserve, but the store is unused and shares the log's disk, as on a small
+    /// machine.
     FullButUnused,
     Full,
 }

@@ -1,7 +1,8 @@
 //! The cluster's time, which tolerates a minority of wrong clocks.
 //!
 //! Nodes exchange their wall clocks once a second. Cluster time is an offset from each machine's monotonic uptime. It
-//! is adjusted only when a majority of the voters' clocks is ahead or behind, and only up to the nearest of them.
+//! is adjusted only when a majority of the voters' clocks is ahead or behind, and only as far as the nearest clock of
+//! that majority.
 //!
 //! ```text
 //!  every node, once a second: reads its peers' clocks ──► offsets of their wall clocks to this machine's uptime
@@ -37,7 +38,7 @@ pub enum TimeSource {
     Own,
     /// A majority of the voters' clocks.
     Agreed,
-    /// The last agreed time before the majority was out of reach, and the machine's uptime since.
+    /// The last agreed time plus the time elapsed since, because no majority is reachable.
     Held,
 }
 

@@ -3,9 +3,9 @@
 //! A record is one chunk of the backup. A record too large for a frame is split into fragments, each
 //! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with version 0.
 //!
-//! `roost backup` of release 0.3 decodes the record that it saves, and fails on roles and on later kinds of documents. A
-//! record with those is therefore nested, as the only document of a record without them. That release saves it whole,
-//! and refuses to restore it because of the document's version.
+//! `roost backup` of release 0.3 decodes the record that it saves, and fails on roles and on newer kinds of documents.
+//! A record that contains either is therefore nested: it becomes the only document of an outer record that has neither.
+//! Release 0.3 saves such a record intact, and refuses to restore it because of the document's version.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -91,7 +91,7 @@ impl HubRecord {
         outer.encode_fields()
     }
 
-    /// Changes the number of partitions, and records where the streams of the former ones end.
+    /// Changes the number of partitions, and records where the event stream of each former partition ends.
     pub fn set_partitions(&mut self, count: u16, ends: Vec<SequenceNumber>) {
         let stored = self.documents.get(&DocumentKey::of::<FormerPartitions>(""));
         let mut former = stored
@@ -213,7 +213,7 @@ impl HubRecord {
             "it is too long",
         )?;
         for (name, authority) in &settings.authorities {
-            // It may have expired since it was registered.
+            // The certificate may have expired since it was registered.
             let read = CertificateAuthority::new(
                 name,
                 authority.certificate.clone(),
@@ -244,7 +244,7 @@ impl HubRecord {
     }
 }
 
-/// Returns the key of a nested record. A hub's real ceilings have the empty id.
+/// Returns the document key of a nested record. It cannot collide with a hub's `Ceilings` document, whose id is empty.
 fn nested_key() -> DocumentKey {
     DocumentKey::of::<Ceilings>("record")
 }
@@ -278,8 +278,8 @@ impl Decode<Version> for HubRecord {
 // === impl HubRecordReader ===
 
 impl HubRecordReader {
-    /// Adds the next chunk and returns the record once it is complete. A first fragment discards the earlier ones, as
-    /// after a broken connection.
+    /// Adds the next chunk and returns the record once it is complete. A fragment tagged as the first discards all
+    /// earlier fragments, so that a transfer can restart after a broken connection.
     ///
     /// # Errors
     /// Fails if the bytes are corrupt or were written by a later release.

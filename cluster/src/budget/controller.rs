@@ -16,14 +16,14 @@ pub(super) const INITIAL_SHARE: u32 = 12;
 pub(super) const MIN_SHARE: u32 = 5;
 /// The largest increase in one interval.
 const MAX_INCREASE: u32 = 12;
-/// Traffic is heavy from this many samples in an interval.
+/// Traffic counts as heavy if an interval has at least this many latency samples.
 pub(super) const HEAVY_SAMPLES: u32 = 25;
 
 /// Latency has risen if it exceeds twice the baseline by this much.
 const LATENCY_MARGIN: Duration = Duration::from_millis(2);
 /// A baseline is an exponential moving average over about this many intervals.
 const BASELINE_INTERVALS: u32 = 8;
-/// An interval with less work than this counts as one without any.
+/// An interval with less work than this counts as idle.
 const NEGLIGIBLE_COST: Duration = Duration::from_millis(2);
 /// Work counts as running for this many intervals after a step, which covers the longest delay between steps.
 const COOLDOWN_INTERVALS: u32 = 10;
@@ -107,8 +107,8 @@ impl Controller {
             return must_yield;
         };
         let limit = baseline * 2 + LATENCY_MARGIN;
-        // During work, only a baseline that is far too high changes. Following every lower peak would turn the average
-        // into a minimum.
+        // While background work runs, the baseline is updated only if it is far too high. Following every lower peak
+        // would turn the average into a minimum.
         if !is_working || peak < baseline / 2 {
             let sum = baseline * (BASELINE_INTERVALS - 1) + peak.min(limit);
             self.baselines[source] = Some(sum / BASELINE_INTERVALS);
@@ -121,8 +121,8 @@ impl Controller {
         peak > limit
     }
 
-    /// Raises a baseline once yielding has not helped. Only peaks at the minimum share count, so faster work cannot
-    /// raise it further.
+    /// Raises a baseline if latency stays high although background work was slowed. Only peaks measured at the minimum
+    /// share count, so the work cannot raise the baseline by running faster.
     fn extend_streak(&mut self, source: usize, peak: Duration) {
         let streak = self.streaks[source].get_or_insert(Streak {
             intervals: 0,

@@ -36,7 +36,7 @@ const LEVEL_ATTEMPTS: usize = 60;
 struct ProbeResponse {
     /// This node's meta replica belongs to a cluster already.
     initialized: bool,
-    /// The caller's last start that the cluster admitted.
+    /// The most recent start of the calling node that the cluster has admitted.
     caller: Option<Start>,
 }
 
@@ -186,7 +186,7 @@ async fn enable_healing(shared: &Shared) {
     }
 }
 
-/// Announces this node's new incarnation to the cluster and persists its admission.
+/// Announces this node's new incarnation (its start count), and records on disk that the cluster has admitted it.
 async fn announce(shared: &Shared) {
     // Partitions open only after admission, so waiting here keeps them from using a wrong time.
     shared.clock.known().await;

@@ -32,13 +32,13 @@ const INITIAL_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Adjustments of the cluster time up to this size are not logged.
 const MAX_SILENT_STEP_MS: u64 = 1_000;
-/// A larger total adjustment within the settling period suspends expiry by age.
+/// Events stop expiring by age for a while if the time is adjusted by more than this within `clock_settle`.
 const MAX_SETTLED_SHIFT_MS: u64 = 60_000;
 
 /// State kept between synchronization rounds.
 struct ClockSync {
     peers: BTreeMap<NodeId, PeerClock>,
-    /// The offset and the uptime from which movements of the time are measured.
+    /// The clock offset against which adjustments are measured, and the uptime at which it was recorded.
     anchor: (i64, Duration),
     warnings: ClockSkewWarnings,
     dates: FutureTimestamps,
@@ -56,7 +56,7 @@ struct PeerReading {
 /// The voters' clock offsets at one moment.
 struct VoterClocks {
     voters: BTreeSet<NodeId>,
-    /// Offsets of wall clocks to this machine's uptime.
+    /// Each voter's wall clock minus this machine's uptime, in milliseconds.
     readings: Vec<i64>,
     /// Number of reachable voters on release 0.1, which does not report its clock.
     legacy: usize,
@@ -181,7 +181,7 @@ impl ClockSync {
         clock.set_source(source);
     }
 
-    /// Suspends expiry by age for a while after the time has moved far, however slowly.
+    /// Suspends expiry by age for a while after a large adjustment of the time, even one made in small steps.
     fn record_time_step(
         &mut self,
         shared: &Shared,

@@ -19,7 +19,7 @@ use crate::shared::{Cluster, Shared};
 use crate::store::{MonitoredStore, Store};
 
 const PROBE_FILE: &str = "roost.probe";
-/// Precedes the machine's time in that file.
+/// The prefix of the timestamp in the probe file.
 const PROBE_VERSION: &str = "1 ";
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A stall is counted in steps, so that the time for which the process was paused does not count.
@@ -102,7 +102,7 @@ async fn probe(store: &Arc<MonitoredStore>, stall_timeout: Duration) {
         .await
         .flatten()
         .err();
-    // A full disk is reported as such, and a new node creates some folders only later.
+    // A full disk is reported separately, and a new node creates some folders only later.
     let error =
         error.filter(|error| !matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::NotFound));
     let error = error.map(|error| {

@@ -1,4 +1,4 @@
-//! Decides which replica to fence when logs have diverged.
+//! Decides which replica to fence (take out of service) when logs have diverged.
 //!
 //! The [guard](crate::replica::raft::guard) isolates replicas with different histories. If a majority of the group
 //! contradicts a replica, its node records that on disk, exits and refuses to start again. Its folder may hold the only
@@ -73,7 +73,8 @@ async fn watch_until_fenced(shared: Arc<Shared>, group: Group) {
             group.is_trusted.store(false, Ordering::Relaxed);
             return fence(&shared, group.id, &conflicts).await;
         }
-        // A log that cannot be compared may have diverged, until the leader has brought it up to date.
+        // A log that is too far behind to compare may have diverged, so it is not trusted until the leader has brought
+        // it up to date.
         let has_timed_out = opened.elapsed() >= CONFIRMATION_TIMEOUT;
         let has_no_conflict =
             conflicts.is_empty() && (group.may_serve() || has_timed_out && !is_too_far_behind);

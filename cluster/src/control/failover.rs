@@ -5,7 +5,7 @@
 //! majority did, it campaigns, and those voters do not honour the dead leader's lease. A single broken link between two
 //! live nodes triggers no election.
 //!
-//! Because this breaks the lease, reads always use ReadIndex.
+//! Because an election can thus happen during a lease, reads never rely on the lease and always use ReadIndex.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const QUERY_INTERVAL: Duration = Duration::from_millis(20);
 const QUERY_TIMEOUT: Duration = Duration::from_millis(200);
 /// The delay between successive candidates' campaigns.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
-/// Rounds in which a node campaigns or yields before it falls back to Raft's election timeout.
+/// Rounds in which a node campaigns, or waits for another candidate, before it falls back to Raft's election timeout.
 const CAMPAIGN_ROUNDS: usize = 6;
 
 /// The candidacies of one node's replicas.
@@ -130,7 +130,7 @@ fn majority_lost(group: &Group, me: NodeId, confirmed: &BTreeMap<NodeId, Candida
     voters.contains(&me) && lost * 2 > voters.len()
 }
 
-/// The candidacies in one group, of the nodes that answered.
+/// Returns each responding node's candidacy for `group`.
 fn candidacies_of(
     group: GroupId,
     confirmed: &BTreeMap<NodeId, Candidacies>,
@@ -256,9 +256,9 @@ async fn campaign(
     }
 }
 
-/// Returns whether the vote is for a live candidate, possibly this node. Another campaign would depose it just as it
-/// wins, so it gets one round to finish. This happens because a stopping node transfers leadership before its links
-/// break, and votes wait for the disk.
+/// Returns whether the vote is for a live candidate, possibly this node. Another campaign would depose that candidate
+/// just as it wins, so it gets one round to finish. An election may be pending because a stopping node transfers
+/// leadership before its links break, and votes take time to reach the disk.
 fn is_election_pending(shared: &Shared, lost: NodeId, Ballot { candidate, .. }: Ballot) -> bool {
     candidate != lost && (candidate == shared.me || shared.network.is_up(candidate))
 }

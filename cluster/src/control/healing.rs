@@ -54,7 +54,7 @@ impl Cluster {
     /// Updates the given self-healing fields and returns the resulting setting.
     ///
     /// # Errors
-    /// [`HubAdminError`], as before an upgrade is finished, or for a delay that [`Healing::check_delay`] refuses.
+    /// [`HubAdminError`], for example if an upgrade is unfinished or [`Healing::check_delay`] rejects the delay.
     pub async fn set_healing(
         &self,
         enabled: Option<bool>,
@@ -218,7 +218,8 @@ fn new_replicas(meta: &MetaState, change: TopologyCommand) -> Vec<(UnitId, Parti
     copies
 }
 
-/// Returns a node without disk space for its new replicas, each estimated at its partition's largest replica.
+/// Returns a node without disk space for its new replicas, assuming that each will be as large as its partition's
+/// largest replica.
 fn find_node_without_space(
     copies: &[(UnitId, PartitionId, NodeId)],
     usage: &BTreeMap<NodeId, NodeUsage>,

@@ -1,10 +1,10 @@
 //! Opens and closes partition replicas to match the placement in the meta state.
 //!
-//! Placement is only the target: a group's quorum depends on its voters, which may follow much later. An unassigned
+//! Placement is only the target: a group's quorum depends on its voters, which may change much later. An unassigned
 //! replica therefore stays open, across restarts too, until its group has removed it from the membership.
 //!
-//! No replica opens before the cluster has admitted this node's incarnation. A node on a stale copy of its data would
-//! otherwise vote without entries that it had acknowledged.
+//! No replica opens before the cluster has admitted this node's incarnation (its start count). A node on a stale copy
+//! of its data would otherwise vote without entries that it had acknowledged.
 
 mod eraser;
 
@@ -115,7 +115,7 @@ async fn reconcile(
                     .and_then(|log| log.is_new())
                     .map_err(cannot_open)?);
         match unit.replica(id) {
-            // A non-empty log means that the replica was not yet released when the node stopped.
+            // A non-empty log means that the group had not yet removed this replica when the node stopped.
             None if wanted
                 || (stored.contains(&group)
                     && !log_of(shared, group).map_err(cannot_open)?.is_empty()) =>
@@ -219,7 +219,8 @@ async fn initialize(me: NodeId, unit: UnitId, group: Group, initial: Vec<NodeId>
 }
 
 /// Unblocks an initial voter that has voted but has an empty log. It has no membership, so it never campaigns, and
-/// Raft refuses to initialize it. If its candidate is down, writes the first entry directly, keeping the vote.
+/// Raft refuses to initialize it. If the node that it voted for is down, this writes the first entry directly, keeping
+/// the vote.
 async fn initialize_if_stuck(
     shared: &Arc<Shared>,
     unit: &HostedUnit,

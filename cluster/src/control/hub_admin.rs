@@ -157,9 +157,9 @@ impl Cluster {
     /// Checks that the cluster has reached `level`.
     ///
     /// # Errors
-    /// [`HubAdminError::UpgradeUnfinished`] if it does not.
+    /// [`HubAdminError::UpgradeUnfinished`] if the cluster's level is lower.
     pub async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
-        // It may have been raised a moment ago, through another node.
+        // The level may have been raised a moment ago, through another node.
         if self.shared.await_meta(|meta| meta.level >= level).await {
             Ok(())
         } else {

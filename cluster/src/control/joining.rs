@@ -57,8 +57,8 @@ impl Cluster {
 // === impl Shared ===
 
 impl Shared {
-    /// Returns whether a join could change the member list. Used ids are rejected, and joining an existing member is a
-    /// no-op.
+    /// Returns whether a join could change the member list. Previously used ids are rejected, and joining an existing
+    /// member is a no-op.
     fn may_be_new(&self, node: NodeId, address: &str) -> bool {
         let meta = self.meta_state();
         let known = meta.nodes.get(&node);

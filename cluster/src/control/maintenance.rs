@@ -133,7 +133,7 @@ pub(crate) async fn compact_log(shared: &Shared) {
     }
 }
 
-/// Returns the time until this node's slot in the interval. Slots are staggered so that a majority of replicas does not
+/// Returns the time until this node's next flush. Flushes are staggered so that a majority of replicas does not
 /// flush at once. Clock skew only affects that staggering.
 fn time_until_flush(node: NodeId, now: Timestamp, interval: Duration) -> Duration {
     let interval = interval.as_millis().max(1) as u64;
@@ -158,7 +158,7 @@ struct LogBudget {
     can_retain_for_lagging: bool,
     /// The logs exceed the size that they may have while no replica is behind.
     is_over_budget: bool,
-    /// Hardly anything is written.
+    /// The logs have hardly grown since the last check.
     is_idle: bool,
 }
 
@@ -217,7 +217,7 @@ fn has_lagging_replica(shared: &Shared, group: &Group) -> bool {
 }
 
 /// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
-/// purged. Entries after the lowest slot stay.
+/// purged. Entries that a backup slot still needs are kept.
 fn purge_index(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
     let mut upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
     // Read the slots after the flushed index: a slot created concurrently starts at or after that index.

@@ -275,7 +275,8 @@ async fn announce_leaving(shared: &Shared) {
         let network = &shared.network;
         network.call(peer, message_kinds::LEAVING, incarnation, LEAVING_TIMEOUT)
     });
-    // A peer that misses the call may hand a leadership back; an election follows when it is not taken.
+    // A peer that misses the call may transfer a leadership back. If this node has stopped by then, an election
+    // follows.
     join_all(calls).await;
 }
 

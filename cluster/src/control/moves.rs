@@ -93,7 +93,7 @@ impl Cluster {
     /// Aborts a move. The new nodes discard their copies.
     ///
     /// # Errors
-    /// [`HubAdminError`], for example if the move has switched.
+    /// [`HubAdminError`], for example if the hub has already switched to the new nodes.
     pub async fn abort_move(&self, unit: UnitId) -> Result<(), HubAdminError> {
         self.change_hubs(MetaCommand::Placement(PlacementCommand::AbortMove(unit)))
             .await
@@ -146,7 +146,7 @@ pub(crate) fn copy_rate(shared: &Shared, group: GroupId) -> Option<u64> {
     (!meta.replicas(unit, partition).contains(&shared.me)).then_some(moving.rate)
 }
 
-/// Ends the phases of moves, while this node leads the meta group.
+/// Advances each move through its phases while this node leads the meta group.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
     let mut slots = MoveWait::default();

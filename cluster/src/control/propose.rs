@@ -44,8 +44,8 @@ impl Cluster {
     /// Proposes to the meta group, wherever its leader is.
     ///
     /// # Errors
-    /// [`MetaUnavailable`] when no leader was reached within ten seconds, or one was lost while it wrote. The
-    /// command may have been written then; meta commands can be repeated.
+    /// [`MetaUnavailable`] when no leader was reached within ten seconds, or the leader was lost during the write. The
+    /// command may still have been written; meta commands are safe to repeat.
     pub async fn propose_meta(&self, command: MetaCommand) -> Result<MetaOutcome, MetaUnavailable> {
         self.shared().propose_meta(command).await
     }
@@ -114,7 +114,7 @@ impl Shared {
     }
 
     /// Tries the known leader, then every reachable peer: if this node's address has changed, the leader cannot contact
-    /// it.
+    /// this node.
     async fn propose_meta_once(&self, payload: Bytes) -> Result<Bytes, Failure> {
         let leader = self.meta_group().and_then(|group| group.known_leader());
         let peers: Vec<NodeId> = self.network.links().borrow().keys().copied().collect();
@@ -149,7 +149,7 @@ impl Shared {
         let group = self
             .meta_group()
             .ok_or_else(|| refused(NOT_READY, "starting"))?;
-        // A node exits when it cannot apply an entry of the log.
+        // Validate the command first, because a node exits when it cannot apply a log entry.
         let command = decode_command(self.config.newest_level, &payload)
             .map_err(|error| refused(MALFORMED, error))?;
         if !command.is_allowed_at(self.meta_state().level) {

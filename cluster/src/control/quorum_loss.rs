@@ -29,7 +29,7 @@ impl QuorumLoss {
             let voters = best
                 .map(|(_, best)| best.voters.as_slice())
                 .unwrap_or_default();
-            // A node that runs and has not answered may have the replicas that are missing here.
+            // A running node that has not responded may hold replicas that the reports do not show.
             let is_unknown = members
                 .iter()
                 .any(|id| running.contains(id) && !reports.0.contains_key(&NodeId(*id)));

@@ -85,7 +85,7 @@ pub(crate) struct LeaderReport {
     pub(crate) group: u32,
     /// The voter sets that each need a majority. There are several during a membership change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
-    /// The voters that the leader reaches and that have its log, itself included.
+    /// The voters that are reachable and caught up, including the leader.
     pub(crate) reached: BTreeSet<NodeId>,
 }
 
@@ -128,7 +128,7 @@ impl Shared {
     async fn try_remove(&self, node: NodeId) -> Result<(), RemovalError> {
         let meta = self.meta_state();
         let after = meta.retired.len() as u32;
-        // The meta group itself refuses an unknown node, and the last one.
+        // The meta group itself refuses to remove an unknown node or the last node.
         if meta.nodes.contains_key(&node) && meta.nodes.len() > 1 {
             let members: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
             let (led, reports) = tokio::join!(self.query_leaders(&members), self.query_reports());

@@ -1,5 +1,5 @@
-//! Asks each node for its release, its disk and the state of its replicas. Unlike a leader's report, this works in a
-//! group that has lost its quorum.
+//! Asks each node for its release, its disk space and the state of its replicas. Unlike a leader's report, this works
+//! in a group that has lost its quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,11 +47,12 @@ pub(crate) struct ReplicaReport {
     pub(crate) last: Option<Position>,
     /// The sets of voters of its newest membership.
     pub(crate) voters: Vec<BTreeSet<u64>>,
-    /// Whether it votes and has everything that it ever acknowledged.
+    /// Whether the replica is a voter and still has every entry that it ever acknowledged.
     pub(crate) is_complete: bool,
     /// The peers whose logs contradict its own.
     pub(crate) contradicted_by: Vec<NodeId>,
-    /// If this replica leads and a scrub found a mismatch, the nodes grouped by checksum.
+    /// The nodes grouped by checksum, if this replica leads and a scrub (a comparison of the replicas) found a
+    /// mismatch.
     pub(crate) difference: Vec<Vec<NodeId>>,
 }
 
@@ -77,7 +78,7 @@ impl Reports {
         initialized.max_by_key(|(_, replica)| (replica.last, replica.is_complete))
     }
 
-    /// The nodes that have answered, or that one of these reaches.
+    /// Returns the nodes that responded, and the nodes that they are connected to.
     pub(crate) fn running(&self) -> BTreeSet<NodeId> {
         let reached = self.0.values().flat_map(|report| &report.reaches);
         self.0.keys().chain(reached).copied().collect()

@@ -67,7 +67,8 @@ impl Cluster {
             .collect()
     }
 
-    /// Verifies the data outside the tables on every replica of a partition. Returns the problems found.
+    /// Verifies the data outside the database, such as files, on every replica of a partition. Returns the problems
+    /// found.
     pub async fn verify_stores(&self, hub: UnitId, partition: PartitionId) -> Vec<String> {
         let reports = self
             .shared()

@@ -42,7 +42,7 @@ impl Cluster {
     /// No node can roll back afterwards.
     ///
     /// # Errors
-    /// [`UpgradeError`]; the level has not changed then, or it is not known whether it has.
+    /// [`UpgradeError`]; the level is unchanged, except that the outcome is unknown if the meta group did not respond.
     pub async fn finish_upgrade(&self) -> Result<Level, UpgradeError> {
         self.shared().finish_upgrade().await
     }

@@ -27,7 +27,8 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_FREE_RATIO: f64 = 0.15;
 /// ...unless it could take all replicas of the fullest node and still have this many bytes free.
 const DEFAULT_RESERVE_BYTES: u64 = 10 << 30;
-/// Replica size that adds one unit of weight. An idle, empty replica weighs one.
+/// Replica size that adds one unit of weight, the load measure that placement balances. An idle, empty replica weighs
+/// one.
 const BYTES_PER_WEIGHT: f64 = (1u64 << 30) as f64;
 /// Events per second that add one unit of weight.
 const RATE_PER_WEIGHT: f64 = 100.0;
@@ -60,7 +61,7 @@ pub(crate) struct ReplicaUsage {
 pub(crate) struct LeaderProgress {
     /// The committed voters; empty while they change.
     pub(crate) voters: BTreeSet<NodeId>,
-    /// The voters and learners that it reaches and that have its log.
+    /// The voters and learners that are reachable and caught up.
     pub(crate) caught_up: BTreeSet<NodeId>,
 }
 
@@ -84,7 +85,7 @@ impl Shared {
         responses.into_iter().flatten().collect()
     }
 
-    /// Brings the meta state's usage up to date, for a decision on placement that follows.
+    /// Updates the usage in the meta state. Call it before a placement decision.
     pub(crate) async fn record_usage(&self) {
         if self.meta_state().level < Level::MOVES {
             return;

@@ -29,7 +29,7 @@ impl Cluster {
         self.shared().stores.hung.subscribe()
     }
 
-    /// Reports a fault with which this node must not continue. See [`Cluster::failed`].
+    /// Reports a fatal error, after which this node must exit. See [`Cluster::failed`].
     pub fn fail(&self, reason: String) {
         self.shared().fail(reason);
     }
@@ -70,12 +70,13 @@ async fn next_check(shared: &Shared) -> Option<Arc<MonitoredStore>> {
 async fn handle_hang(shared: &Shared, disk: &str) {
     loop {
         let peers = shared.query_stores(Check::Known).await;
-        // Checked after asking, in case all disks have just recovered together.
+        // Check the local disks after querying the peers, in case all disks have just recovered together.
         let Some(store) = next_check(shared).await else {
             return;
         };
         let may_withdraw = others_can_serve(shared, &store, &peers);
-        // While several disks stall, a load balancer must not drop all nodes. Other stores do not stop telemetry.
+        // Stay ready if peers' disks stall too, so that a load balancer does not drop all nodes. Also stay ready if the
+        // hung store is not a database, since telemetry does not need it.
         let are_peers_healthy = peers
             .0
             .keys()
@@ -119,7 +120,7 @@ fn others_can_serve(shared: &Shared, hung: &MonitoredStore, peers: &StoreReports
         .placements()
         .map(|(.., nodes)| nodes)
         .filter(|nodes| nodes.contains(&shared.me));
-    // With working databases, this node may be needed for a partition's quorum.
+    // If its databases still work, this node may be needed for a partition's quorum.
     shared
         .meta_group()
         .is_some_and(|group| has_quorum(&group.voters()))

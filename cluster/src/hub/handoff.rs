@@ -1,4 +1,4 @@
-//! Passes work from the runtimes of clients to the consensus runtime in batches.
+//! Passes work from the runtimes that serve clients to the consensus runtime in batches.
 //!
 //! Waking another thread costs more than handling a message. So each runtime collects its wake-ups, and a task on that
 //! runtime forwards them together.
@@ -21,14 +21,14 @@ use crate::shared::Cluster;
 
 /// Connects the write path of devices to the consensus runtime. Cheap to clone.
 ///
-/// In a cluster without such a runtime, everything runs in place.
+/// In a cluster without such a runtime, everything runs on the caller's runtime.
 #[derive(Clone, Default)]
 pub struct Handoff(Option<Arc<Runtimes>>);
 
 struct Runtimes {
     consensus: Handle,
     stop: CancellationToken,
-    /// Each entry has one scheduled [`Flush`].
+    /// The wakers that each runtime has collected. One [`Flush`] is scheduled per entry.
     pending: Mutex<HashMap<Id, Vec<Waker>>>,
 }
 
@@ -80,8 +80,8 @@ impl Handoff {
             .ok()?
     }
 
-    /// Like [`mpsc::Receiver::poll_recv_many`], but a sender on another runtime wakes the receiver only at the end of
-    /// that runtime's current turn.
+    /// Like [`mpsc::Receiver::poll_recv_many`], but a sender on another runtime wakes the receiver only when that
+    /// runtime forwards its batch of wake-ups.
     pub fn poll_recv_many<T>(
         &self,
         cx: &mut Context<'_>,

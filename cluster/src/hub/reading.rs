@@ -21,7 +21,8 @@ pub(crate) mod barrier;
 pub enum Fitness {
     /// The replica is connected to its leader and does not lag.
     InTouch,
-    /// The replica is complete: the fallback when none is connected to a leader, as during an election.
+    /// The replica has lost no data, but may lag. This is the fallback when no replica is connected to a leader, as
+    /// during an election.
     Whole,
 }
 

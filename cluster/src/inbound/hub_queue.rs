@@ -1,4 +1,4 @@
-//! Hands the calls and streams of hubs from the consensus threads to the runtime of the layer above, in their order.
+//! Passes incoming hub calls and streams, in order, from the consensus threads to the runtime that serves the hubs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -6,12 +6,12 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// Maximum queued messages. The call window of each peer bounds their bytes.
+/// Maximum queued messages. Per-peer flow control bounds their total size.
 const CAPACITY: usize = 1 << 18;
 /// The number of messages dispatched before the task yields.
 const BATCH: usize = 1024;
 
-/// A bounded queue with one task that empties it. The task ends with the queue.
+/// A bounded queue with one task that empties it. The task ends when the queue is dropped.
 pub(super) struct HubQueue<T>(mpsc::Sender<T>);
 
 /// Dispatches one message, and logs a panic instead of ending the calling task.

@@ -166,7 +166,7 @@ impl HubSettings {
         })
     }
 
-    /// Changes the policies, unless no owner would be left or too many would have ServiceConnect.
+    /// Changes the policies, unless no policy with all permissions would remain or too many would have ServiceConnect.
     fn replace_policies(
         &mut self,
         change: impl FnOnce(&mut std::collections::BTreeMap<String, SharedAccessPolicy>),

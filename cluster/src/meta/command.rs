@@ -100,9 +100,9 @@ pub enum MetaCommand {
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub enum RestoreCommand {
-    /// Reserves the next hub number, under which a node then writes the rows.
+    /// Reserves the next hub id, under which a node then writes the restored rows.
     Reserve(Reservation),
-    /// Stores a document for a reserved number.
+    /// Stores a document for the hub that is being restored under a reserved id.
     Stage(UnitId, DocumentKey, StoredDocument),
     /// Turns a reservation into a hub.
     Commit(UnitId, Box<RestoredUnit>),
@@ -118,7 +118,7 @@ pub struct RestoredUnit {
     pub(crate) certificate: Option<HubCertificate>,
     pub(crate) routing: Option<Arc<HubRouting>>,
     pub(crate) home: BTreeSet<NodeId>,
-    /// Nodes that are among each partition's initial voters.
+    /// The nodes assigned to each partition. All of them are among its initial voters.
     pub(crate) placement: Vec<Vec<NodeId>>,
 }
 
@@ -130,7 +130,7 @@ pub enum PlacementCommand {
     Weigh(Usage),
     /// Adds a hub that is confined to these nodes.
     CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
-    /// Begins to copy a hub to other nodes; to any of them if `to` is empty.
+    /// Starts copying a hub to the nodes in `to`. If `to` is empty, any node may be used.
     BeginMove {
         unit: UnitId,
         to: BTreeSet<NodeId>,
@@ -144,7 +144,7 @@ pub enum PlacementCommand {
     /// Adds a hub whose events are numbered from `first_event`. This command and those below were added in level 6.
     CreateNumberedUnit {
         unit: Box<NewUnit>,
-        /// Empty for all nodes.
+        /// The nodes to which the hub is confined; empty if it may use all nodes.
         home: BTreeSet<NodeId>,
         first_event: SequenceNumber,
     },

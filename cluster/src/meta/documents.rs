@@ -1,4 +1,4 @@
-//! The documents of one hub, and their budget.
+//! A hub's documents (typed records in the meta state), and the budget that limits their total size.
 
 use std::collections::BTreeMap;
 
@@ -28,12 +28,12 @@ impl Documents {
         self.0.get(key)
     }
 
-    /// All documents, by kind and id.
+    /// Returns all documents, ordered by kind and id.
     pub fn iter(&self) -> impl Iterator<Item = (&DocumentKey, &StoredDocument)> {
         self.0.iter()
     }
 
-    /// The documents of one kind, by id.
+    /// Returns the documents of one kind, ordered by id.
     pub fn of_kind(&self, kind: DocumentKind) -> impl Iterator<Item = (&str, &StoredDocument)> {
         let id = String::new();
         let from = self.0.range(DocumentKey { kind, id }..);
@@ -41,7 +41,7 @@ impl Documents {
             .map(|(key, document)| (key.id.as_str(), document))
     }
 
-    /// Replaces or removes the grace period.
+    /// Replaces or removes the grace period that follows a restore.
     pub(crate) fn set_grace(&mut self, grace: Option<RestoreGrace>) {
         self.0
             .retain(|key, _| key.kind != DocumentKind::RestoreGrace);

@@ -1,4 +1,4 @@
-//! The meta group's machine: the whole state in memory, and its rows on disk.
+//! The meta group's state machine: the whole state in memory, and its rows on disk.
 //!
 //! The head row holds the applied position and the state. Since level 6 the hubs, their routing and their documents
 //! are left out of it and have [rows of their own](hub_rows). A snapshot is the head row with everything in it.
@@ -31,7 +31,7 @@ pub(crate) struct MetaMachine {
     newest_level: Level,
 }
 
-/// The head row, and the snapshot.
+/// The layout of both the head row and a snapshot.
 #[derive(Debug, Default, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 struct Row {

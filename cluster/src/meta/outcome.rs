@@ -9,7 +9,7 @@ use roost_model::limits::{
     MAX_PARTITIONS, MAX_SERVICE_POLICIES,
 };
 
-/// Why a command of a later level is refused.
+/// The error message for a command that needs a higher level than the cluster has.
 pub(crate) const UPGRADE_UNFINISHED: &str = "the cluster's upgrade is not finished: when all nodes run this release, run `roost cluster upgrade`";
 
 /// The outcome of one [`super::MetaCommand`].
@@ -98,7 +98,7 @@ pub enum MetaRejection {
     /// The total number of partitions would exceed the cluster's limit.
     #[error("too many partitions: the hubs of a cluster may have at most {0} together")]
     TooManyPartitions(usize),
-    /// Numbers of hubs are never reused, and none is left.
+    /// Hub ids are never reused, and none is left.
     #[error("this cluster has run out of hub ids; those of deleted hubs are not reused")]
     UnitIdsUsedUp,
     /// The number of partitions or of replicas is out of range.
@@ -170,7 +170,7 @@ pub enum MetaRejection {
     /// Nodes may still roll back to a release that does not support the command. The proposer checks this.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
-    /// The change would take the hub past its budget.
+    /// The change would make the hub's settings exceed their size budget.
     #[error(
         "the policies, CAs, revocation lists and consumer groups of this hub would take {0} bytes, \
          and a hub may store {MAX_HUB_SETTINGS_BYTES}: delete some of them first"
@@ -199,7 +199,7 @@ pub enum MetaRejection {
         "{setting} must not exceed {ceiling}, the ceiling that the cluster's operator has set for this hub"
     )]
     AboveCeiling { setting: String, ceiling: String },
-    /// The reservation of a restore is gone.
+    /// The hub id that the restore had reserved has been released.
     #[error("the restore was aborted, because its node has restarted or left")]
     RestoreAbandoned,
 }

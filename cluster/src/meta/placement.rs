@@ -20,7 +20,7 @@ pub(crate) struct Load {
     topology: Topology,
 }
 
-/// The state of the nodes when replicas are healed.
+/// The nodes that are down or lack disk space when self-healing reassigns replicas.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Outage<'a> {
     pub(crate) down: &'a BTreeSet<NodeId>,
@@ -55,7 +55,7 @@ impl Load {
         Load { topology, ..self }
     }
 
-    /// Counts the placement of one more hub, each replica with this weight.
+    /// Adds a hub's placement to the load, counting `weight` for each replica.
     pub(crate) fn add(&mut self, placement: &[Vec<NodeId>], weight: usize) {
         for node in placement.iter().flatten() {
             self.replicas.entry(*node).and_modify(|sum| *sum += weight);
@@ -261,7 +261,7 @@ fn without(replicas: &[NodeId], node: NodeId) -> Vec<NodeId> {
     others.filter(|other| *other != node).collect()
 }
 
-/// Rotates lists so that each node is preferred about equally often.
+/// Reorders each replica list so that every node is the preferred leader about equally often.
 fn spread_leaders(plan: &mut [Vec<NodeId>], others: &Load) {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for replicas in plan {

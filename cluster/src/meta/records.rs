@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 /// An ongoing move of a hub to other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Move {
-    /// The revision of the meta state at which it was planned. It fences commands that were meant for an earlier plan.
+    /// The revision of the meta state at which the move was planned. Commands meant for an earlier plan carry another
+    /// id and are rejected.
     pub id: u64,
     /// The hub.
     pub unit: UnitId,
-    /// Its future home; empty for all nodes.
+    /// The nodes that the hub is moving to; empty if it may use all nodes.
     pub to: BTreeSet<NodeId>,
     /// Maximum bytes per second that each new node receives.
     pub rate: u64,
@@ -28,7 +29,7 @@ pub struct Move {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum MovePhase {
-    /// The new nodes are sent the partitions. Only this phase can be aborted.
+    /// The partitions are copied to the new nodes. Only this phase can be aborted.
     Copying,
     /// Voters and leaders follow the new placement.
     Switching,

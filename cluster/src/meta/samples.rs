@@ -61,7 +61,7 @@ pub(crate) fn with_spare_nodes() -> MetaState {
     state
 }
 
-/// A new cluster with one hub, and a node for each name of a zone. An empty name stands for no zone.
+/// A new cluster with one hub, and one node per entry of `zones`. An empty name stands for no zone.
 pub(crate) fn in_zones(zones: &[&str], partitions: u16) -> MetaState {
     let mut state = MetaState {
         level: Level::NEWEST,

@@ -38,25 +38,25 @@ pub struct MetaState {
     pub cluster: Option<u128>,
     /// The cluster's members.
     pub nodes: BTreeMap<NodeId, NodeRecord>,
-    /// Ids that were used and never will be again.
+    /// The ids of removed nodes, which are never reused.
     pub retired: BTreeSet<NodeId>,
     /// The hubs, by id.
     pub units: BTreeMap<UnitId, UnitRecord>,
     /// The level that all nodes understand: nothing above it is proposed, stored or sent.
     pub level: Level,
-    /// The newest unit that was ever created. Numbers are not reused.
+    /// The highest hub id ever assigned. Ids are not reused.
     pub last_unit: UnitId,
     /// Counts the changes of the list of hubs, of their certificates, moves and addresses, and of the cluster key.
     pub revision: u64,
     /// The key that cluster commands need. Without one, the first hub's owner has these rights.
     pub cluster_key: Option<SharedAccessPolicy>,
-    /// The certificates of hubs that do not use the nodes' own.
+    /// The certificates of hubs that do not use the nodes' server certificates.
     pub certificates: BTreeMap<UnitId, HubCertificate>,
     /// The nodes to which hubs are confined. A hub without an entry may use all.
     pub homes: BTreeMap<UnitId, BTreeSet<NodeId>>,
     /// The move in progress.
     pub moving: Option<Move>,
-    /// Load and disks, as they were last measured.
+    /// The most recently measured load and disk usage.
     pub usage: Usage,
     /// The addresses of all hubs.
     pub addresses: BTreeMap<IpAddr, AddressRecord>,
@@ -66,7 +66,7 @@ pub struct MetaState {
     pub documents: BTreeMap<UnitId, Arc<Documents>>,
     /// The initial sequence number of each hub whose streams do not begin at the default.
     pub first_events: BTreeMap<UnitId, SequenceNumber>,
-    /// The numbers of hubs that are being restored.
+    /// The reservations of the hubs that are being restored, by hub id.
     pub restores: BTreeMap<UnitId, Reservation>,
     /// Zones and self-healing.
     pub topology: Topology,
@@ -92,7 +92,7 @@ pub struct UnitRecord {
     pub replication: u8,
     /// For each partition the nodes that hold a replica, the preferred leader first.
     pub placement: Vec<Vec<NodeId>>,
-    /// The placement that the unit was formed with: only those replicas may initialize a group.
+    /// The placement that the hub was created with: only those replicas may initialize a group.
     pub initial: Vec<Vec<NodeId>>,
     /// The hub's settings.
     pub settings: HubSettings,

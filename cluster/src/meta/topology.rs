@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::zone::Zone;
 
-/// Longer than a reboot of most machines.
+/// The default healing delay, which is longer than most machines take to reboot.
 const DEFAULT_DELAY_SECONDS: u64 = 600;
 const MIN_DELAY: Duration = Duration::from_secs(5);
 const MAX_DELAY: Duration = Duration::from_secs(30 * 24 * 3600);
@@ -32,7 +32,8 @@ pub struct Topology {
 pub struct Healing {
     /// Whether the replicas of a node that stays down are recreated on other nodes.
     pub enabled: bool,
-    /// How long the node must be down for that, and how long it must be back before it gets replicas again.
+    /// How long the node must be down before its replicas are recreated, and how long it must be back before it gets
+    /// replicas again.
     pub after_seconds: u64,
 }
 
@@ -53,7 +54,7 @@ pub enum TopologyCommand {
         enabled: Option<bool>,
         after_seconds: Option<u64>,
     },
-    /// Marks nodes as evacuated, and gives the replicas of evacuated nodes that are down to others.
+    /// Marks nodes as evacuated, and reassigns the replicas of evacuated nodes that are down.
     Evacuate {
         /// Nodes that have been down for the delay.
         overdue: BTreeSet<NodeId>,
@@ -81,12 +82,12 @@ impl Topology {
         self.healing.unwrap_or_default()
     }
 
-    /// Whether a node gets replicas and votes only where no other node can.
+    /// Returns whether the node is chosen as a replica or voter only if no other node is available.
     pub(crate) fn avoids(&self, node: NodeId) -> bool {
         self.evacuated.contains(&node) || self.joining.contains(&node)
     }
 
-    /// How many of `others` share the zone of a node. A node without a zone shares it with none.
+    /// Returns how many of `others` are in the same zone as `node`, or 0 if it has no zone.
     pub(crate) fn zone_peers(&self, node: NodeId, others: &[NodeId]) -> usize {
         let Some(zone) = self.zones.get(&node) else {
             return 0;

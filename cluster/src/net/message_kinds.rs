@@ -8,7 +8,7 @@ pub(crate) const VOTE: u8 = 1;
 pub(crate) const PRE_VOTE: u8 = 2;
 /// Call: one append request of a group, outside a stream.
 pub(crate) const APPEND: u8 = 3;
-/// Call: a group's leader hands over.
+/// Call: a group's leader transfers its leadership.
 pub(crate) const TRANSFER_LEADER: u8 = 4;
 /// Call: checks whether the peer has lost its link to a third node.
 pub(crate) const LOST_LINK: u8 = 5;
@@ -42,7 +42,7 @@ pub(crate) const USAGE: u8 = 19;
 pub(crate) const ADDRESSES: u8 = 20;
 /// Call: compares the peer's log of a group with the caller's.
 pub(crate) const HISTORY: u8 = 21;
-/// Call: the peer's release, disk and replicas.
+/// Call: fetches the peer's release, disk space and replica states.
 pub(crate) const REPORT: u8 = 22;
 /// Call: the checksum of a slice of the peer's replica.
 pub(crate) const SCRUB: u8 = 23;
@@ -50,9 +50,9 @@ pub(crate) const SCRUB: u8 = 23;
 pub(crate) const FORK: u8 = 24;
 /// Call: the health of the peer's stores.
 pub(crate) const STORES: u8 = 25;
-/// Call: reads or changes the slots of a partition that the peer leads.
+/// Call: reads or changes the backup slots of a partition that the peer leads.
 pub(crate) const SLOT: u8 = 26;
-/// Call: the slots of all partitions that the peer leads.
+/// Call: fetches the backup slots of all partitions that the peer leads.
 pub(crate) const LED_SLOTS: u8 = 27;
 
 /// Stream: append requests of a group and their responses, in order.

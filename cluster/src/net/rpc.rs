@@ -1,4 +1,5 @@
-//! Calls and streams between nodes: a credit-controlled mux over authenticated connections.
+//! Calls and streams between nodes: a multiplexer ("mux") with credit-based flow control, over authenticated
+//! connections.
 //!
 //! Every node dials every other node, once per [`Lane`], and sends its calls and opens its
 //! streams on the connections that it dialed; responses arrive on the same connection.

@@ -24,8 +24,8 @@ pub trait Service: Send + Sync + 'static {
     /// Handles a stream that the peer has opened. Must not block.
     fn stream(&self, from: NodeId, header: Bytes, stream: Stream);
 
-    /// Describes data outside the log that one of these replicas lacks, or returns `None` if they have all that is
-    /// available. Moves and the removal of a running node wait for `None`.
+    /// Describes data outside the log that one of these replicas lacks, or returns `None` if they have all available
+    /// data. Moves and the removal of a running node wait for `None`.
     fn describe_incomplete(
         &self,
         _replicas: Vec<(PartitionId, NodeId)>,

@@ -41,7 +41,7 @@ pub struct Comparison {
     pub partition: u16,
     /// The log index at which the checksums were taken.
     pub applied_index: u64,
-    /// The fingerprints by node, in hexadecimal digits; null for one that did not answer.
+    /// The checksums by node, in hexadecimal; null for a node that did not answer.
     pub replicas: BTreeMap<u64, Option<String>>,
 }
 

@@ -24,7 +24,7 @@ use crate::replica::hosted_unit::HostedUnit;
 use crate::shared::{Cluster, Shared};
 use crate::time::TimeSource;
 
-/// How often the led partitions are counted while no link changes.
+/// How often the health metrics are updated while no link changes.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a leaderless group still counts as ready. An election affects all nodes, and must not make a load balancer
 /// drop them all.
@@ -104,7 +104,7 @@ impl Cluster {
         {
             waiting_for.push("a leader of the meta group".to_owned());
         }
-        // A hub with few replicas can lose its majority alone, and the other hubs still need this node then.
+        // A hub with few replicas can lose its majority while other hubs keep theirs. Stay ready for those hubs.
         let is_available = |group: Group| {
             shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
         };

@@ -157,7 +157,7 @@ impl Findings {
     }
 }
 
-/// Sets the metrics, and logs each finding once for as long as it lasts.
+/// Updates the metrics, and logs each finding once. A finding is logged again only if it clears and returns.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut seen = BTreeMap::<String, u32>::new();
     loop {

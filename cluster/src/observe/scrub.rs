@@ -1,8 +1,8 @@
 //! Continuously compares the rows of replicas in the background, at a low rate.
 //!
-//! Once a second a node takes the next of the partitions that it leads, and all of its replicas read the next slice of
-//! their rows as of the same entry. A slice that differs is rechecked, so the difference stays in status and metrics
-//! until the replicas agree, also after a change of leader.
+//! Once a second, a node picks the next partition that it leads. Every replica of that partition checksums the next
+//! slice (a range of rows) as of the same log entry. A slice that differs is checked repeatedly, so the status and
+//! metrics show the difference until the replicas agree, even after a change of leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -59,9 +59,9 @@ pub struct NodeStatus {
     pub incarnation: u64,
     /// Whether the responding node has a live link to it.
     pub reachable: bool,
-    /// Partitions that it leads, according to the responding node.
+    /// The number of partitions that it leads, according to the responding node.
     pub leads: usize,
-    /// Partitions of which it should hold a replica.
+    /// The number of replicas assigned to it.
     pub replicas: usize,
     /// How far its wall clock is ahead of cluster time; null without a recent reading.
     pub clock_offset_seconds: Option<f64>,
@@ -95,7 +95,7 @@ pub struct HubStatus {
     pub replication: u8,
     /// The nodes that are assigned replicas.
     pub nodes: Vec<u64>,
-    /// Partitions with a leader.
+    /// The number of partitions that have a leader.
     pub led: u16,
     /// The nodes to which it is confined; empty if it may use all.
     pub home: Vec<u64>,
@@ -130,7 +130,7 @@ pub struct PartitionStatus {
     /// At the leader: up to which index each replica is known to have the log on its disk; null for one
     /// that has not answered this leader yet.
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
-    /// By how much its newest event is dated in the future; null when the responding node holds no replica.
+    /// How far the timestamp of its newest event is in the future; null when the responding node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
 }
 

@@ -19,7 +19,7 @@ use crate::store::Check;
 
 /// Clock skew above this is reported.
 const MAX_SKEW_SECONDS: f64 = 1.0;
-/// Events dated further ahead than this are reported.
+/// Events with a timestamp further in the future than this are reported.
 const MAX_DATED_AHEAD_SECONDS: f64 = 10.0;
 
 // === impl Hub ===
@@ -129,7 +129,8 @@ fn problems(
     problems
 }
 
-/// Names the partitions that meet a condition on their group and their wanted nodes, if any does.
+/// Formats a list of the partitions that satisfy `condition`, or returns `None` if none does. The condition receives a
+/// partition's group id and its assigned nodes.
 fn list_partitions(
     meta: &MetaState,
     condition: impl Fn(GroupId, &[NodeId]) -> bool,

@@ -42,7 +42,8 @@ struct WorkFolder(PathBuf);
 // === impl ClusterBuilder ===
 
 impl ClusterBuilder {
-    /// Begins with no rows, or with those of `base`, whose files are linked and not copied.
+    /// Creates a state database that is empty, or starts with the rows of `base`, whose files are linked and not
+    /// copied.
     pub(super) fn begin(
         dir: &Path,
         base: Option<&StateStore>,
@@ -69,8 +70,8 @@ impl ClusterBuilder {
         &self.work.0
     }
 
-    /// Forks every partition, gives each group an empty log with this node as its only voter, and moves both databases
-    /// into the data folder.
+    /// Forks every partition (starts a new history from its current rows), gives each group an empty log with this node
+    /// as its only voter, and moves both databases into the data folder.
     pub(super) async fn commit(
         self,
         hubs: MetaState,

@@ -4,9 +4,10 @@
 //!  retire the lost nodes ─► find the best surviving replica ─► its node applies its whole log, and forks it
 //! ```
 //!
-//! The retirement fences the old history: the lost nodes are refused, and without them the old voters cannot elect a
-//! leader. The fork's voters are its node and the partition's placement. Only that node has the fork, so it is elected
-//! and sends the others snapshots. Partitions that still have a quorum are not touched. Every step can be repeated.
+//! A fork starts a new history from a replica's rows, with new voters. Retiring the lost nodes ends the old history:
+//! they are refused, and without them the old voters cannot elect a leader. The fork's voters are its node and the
+//! nodes in the partition's placement. Only that node has the fork, so it is elected and sends the others snapshots.
+//! Partitions that still have a quorum are not touched. Every step can be repeated.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -98,8 +99,8 @@ impl HubRescue {
     /// of which no voter has survived.
     ///
     /// # Errors
-    /// As [`HubRescue::plan`], and when these are not those of the plan; nothing has changed then. After any other
-    /// error the rescue can be run again.
+    /// As [`HubRescue::plan`], and if `lost` or `accepted` does not match the plan; nothing has changed then. After any
+    /// other error the rescue can be run again.
     pub async fn run(
         cluster: &Cluster,
         unit: UnitId,
@@ -108,7 +109,7 @@ impl HubRescue {
     ) -> Result<HubRescue, HubAdminError> {
         let shared = cluster.shared();
         let mut plan = HubRescue::plan(cluster, unit).await?;
-        // The rescue of another hub, or an interrupted one, may have retired them.
+        // The rescue of another hub, or an interrupted one, may have retired some of the lost nodes already.
         let retired = shared.meta_state().retired.clone();
         let already_retired = lost.iter().filter(|node| retired.contains(&NodeId(**node)));
         plan.lost.extend(already_retired);

@@ -4,8 +4,9 @@
 //!  reserve an id ─► write the rows at this node ─► fork each partition ─► commit the hub to the meta group
 //! ```
 //!
-//! The first voters of each partition are this node and those of its placement. Only this node has a log, so it is
-//! elected and sends the others snapshots; nothing is acknowledged before a majority has them.
+//! Forking a partition starts a new history from its restored rows. Its first voters are this node and the nodes in its
+//! placement. Only this node has a log, so it is elected and sends the others snapshots; no write is acknowledged
+//! before a majority has the data.
 
 use std::sync::Arc;
 
@@ -101,8 +102,8 @@ impl HubRestore {
         )?)
     }
 
-    /// Turns the rows into a hub with the record's home, and waits up to ten seconds for its leaders. The record's
-    /// addresses are left to [`Cluster::add_address`].
+    /// Creates the hub from the written rows, on the nodes that the record allows, and waits up to ten seconds for its
+    /// leaders. The caller must add the record's addresses with [`Cluster::add_address`].
     ///
     /// # Errors
     /// A partition is incomplete, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group

@@ -34,7 +34,7 @@ pub struct Rescue {
     /// The state at the end of the meta group's longest log.
     state: MetaState,
     meta: Replicas,
-    /// In the order of the placements in `state`.
+    /// The replicas of each partition, in the order of the placements in `state`.
     partitions: Vec<Replicas>,
 }
 
@@ -147,7 +147,7 @@ impl Rescue {
         groups.map(|(id, replicas)| (id, replicas.best_first()))
     }
 
-    /// The nodes of the cluster whose folders are not here.
+    /// The nodes of the cluster whose data folders were not given to the rescue.
     pub fn lost(&self) -> BTreeSet<NodeId> {
         let has_survived =
             |node: &NodeId| self.survivors.iter().any(|survivor| survivor.node == *node);
@@ -203,7 +203,7 @@ impl Rescue {
                 .filter(|node| *node != me)
                 .collect(),
         };
-        // Homes refer to nodes that are now retired.
+        // The nodes to which hubs were confined are now retired.
         self.state.homes.clear();
         // Close the survivors' databases before this node's are moved.
         drop(self.survivors);

@@ -72,7 +72,7 @@ impl Restore {
     }
 
     /// Creates a cluster of this node and the peers in its configuration. The hubs get the ids 0, 1, … in their order,
-    /// and the homes and addresses that their records name.
+    /// and keep the node restrictions and addresses in their records.
     ///
     /// # Errors
     /// A partition is incomplete, or as [`Restore::write`].

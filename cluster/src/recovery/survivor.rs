@@ -43,14 +43,14 @@ pub struct StoredReplica {
     pub(super) voters: Vec<BTreeSet<u64>>,
 }
 
-/// The acknowledged writes that a replica may lack, by its last role.
+/// Which acknowledged writes a replica may lack, judging by its last role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Completeness {
     /// The replica was not a voter: it was still catching up, or had been dropped. Anything may be missing.
     Partial,
-    /// The replica followed; the others may have acknowledged later writes without it.
+    /// The replica was a follower; the others may have acknowledged later writes without it.
     Followed,
-    /// The replica led, and lacks nothing unless the others elected a successor without it.
+    /// The replica was the leader, and lacks nothing unless the others elected a successor without it.
     Led,
 }
 

@@ -15,7 +15,7 @@ use crate::net::transport::tcp::CertificatePaths;
 use crate::replica::storage::Storage;
 use crate::shared::Cluster;
 
-/// The [`ClusterSettings`] that release 0.1 has. Programs write it as a literal, so it never gains a field.
+/// The [`ClusterSettings`] that release 0.1 has. Programs build it with a struct literal, so it never gains a field.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterConfig {
@@ -75,7 +75,7 @@ impl From<ClusterConfig> for ClusterSettings {
 // === impl Cluster ===
 
 impl Cluster {
-    /// [`Cluster::launch`] with defaults for all later settings.
+    /// [`Cluster::launch`] with defaults for the settings added after release 0.1.
     pub async fn start(
         config: ClusterConfig,
         storage: &StorageConfig,
@@ -86,7 +86,7 @@ impl Cluster {
         Cluster::launch(config.into(), storage, transport, clock, first_unit).await
     }
 
-    /// [`Cluster::launch_on`] with defaults for all later settings.
+    /// [`Cluster::launch_on`] with defaults for the settings added after release 0.1.
     pub async fn start_on(
         storage: Storage,
         config: ClusterConfig,

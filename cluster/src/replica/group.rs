@@ -41,7 +41,7 @@ pub enum Role {
     },
     /// Leads, and has applied everything that was committed before its term.
     Leader {
-        /// The term that fences its proposals.
+        /// The leader's term. Proposals made for another term are rejected.
         term: u64,
     },
 }
@@ -52,17 +52,18 @@ pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) raft: Raft,
     pub(crate) role: watch::Receiver<Role>,
-    /// Last log id of this replica's deleted predecessor. Until the new log reaches it, the replica stands for no
-    /// election.
+    /// The last log id of an earlier replica of this group that this node deleted. The new replica does not campaign
+    /// until its log reaches that id.
     pub(crate) prior_log_end: Option<LogId>,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
     pub(crate) deferral: Arc<Deferral>,
-    /// Whether readers may use it: its history has been compared with those of its peers, and none contradicts it.
+    /// Whether the replica may serve reads: its history has been compared with those of its peers, and none contradicts
+    /// it.
     pub(crate) is_trusted: Arc<AtomicBool>,
     /// The index up to which the log can be purged.
     pub(crate) flushed: Flushed,
-    /// The last term in which it began a leadership transfer and stopped writing.
+    /// The last term in which the replica began a leadership transfer and stopped writing.
     handed_over: Arc<AtomicU64>,
     me: NodeId,
     confirmer: Arc<Confirmer>,
@@ -280,8 +281,8 @@ impl Group {
         metrics.borrow_watched().current_leader.map(NodeId)
     }
 
-    /// The sets of voters of its newest membership: two while they change. Asks the core, because a replica that was
-    /// just opened has published nothing yet.
+    /// Returns the voter sets of the newest membership; there are two during a change. Queries the Raft core, because a
+    /// replica that was just opened has published nothing yet.
     pub(crate) async fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
         let inspect = |state: &RaftState<TypeConfig>| {
             state

@@ -2,7 +2,8 @@
 
 use roost_model::NodeId;
 
-/// An offset in `0..range` for a node. Consecutive ids are far apart, however many there are.
+/// Returns a node's offset in `0..range`. Nodes with consecutive ids get well-spread offsets, whatever the number of
+/// nodes.
 pub(crate) fn offset(node: NodeId, range: u64) -> u64 {
     // 2^32 divided by the golden ratio.
     let offset = (node.get() as u32).wrapping_mul(0x9e37_79b9);

@@ -37,7 +37,7 @@ pub(crate) struct PartitionReplica {
 /// Progress of the background comparison of a partition's replicas.
 #[derive(Debug, Default)]
 pub(crate) struct ScrubState {
-    /// The next slice to compare. Followers track it too, so that a new leader resumes there.
+    /// The start of the next slice of rows to compare. Followers track it too, so that a new leader resumes there.
     pub(crate) cursor: RowCursor,
     /// The nodes grouped by their checksum of that slice; empty if all agree.
     pub(crate) difference: Vec<Vec<NodeId>>,
@@ -68,7 +68,7 @@ impl PartitionHandle {
         &self.inner.reader
     }
 
-    /// The next sequence number, changing with every stored batch of events.
+    /// Subscribes to the next sequence number, which changes with every stored batch of events.
     pub fn appended(&self) -> watch::Receiver<SequenceNumber> {
         self.inner.was_read.store(true, Ordering::Relaxed);
         self.inner.appended.clone()
@@ -127,7 +127,7 @@ impl PartitionHandle {
     }
 
     /// Queues events in `term`, in the order of calls, waiting for capacity. The receiver gets the
-    /// refused ones once the rest is durable on a majority.
+    /// rejected events once the others are durable on a majority.
     ///
     /// # Errors
     /// [`ProposeError::Stopped`] when the replica has stopped.

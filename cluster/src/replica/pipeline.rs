@@ -36,7 +36,7 @@ impl<F: Future> Pipeline<F> {
         self.next_among(usize::MAX).await
     }
 
-    /// Drives all futures until one of the `oldest` has finished.
+    /// Drives all futures until one of the first `oldest` futures has finished.
     async fn next_among(&mut self, oldest: usize) -> Option<F::Output> {
         if self.0.is_empty() {
             return None;

@@ -1,4 +1,4 @@
-//! Batches a partition's pending proposals into log entries, fenced by a term.
+//! Batches a partition's pending proposals into log entries. A proposal is written only in the term that it names.
 //!
 //! ```text
 //!  commands ─┐                    ┌─ entry n   (in flight)
@@ -6,7 +6,7 @@
 //!  appends  ─┘   (full: wait)     └─ …
 //! ```
 //!
-//! The next entry takes all queued proposals, so batches grow with load. [`batching`] decides when it begins.
+//! The next entry takes all queued proposals, so batches grow with load. [`batching`] decides when it is proposed.
 
 mod batching;
 mod entry;
@@ -136,7 +136,7 @@ impl Proposer {
     }
 }
 
-/// Refuses a proposal that a replica could not receive or apply. `records` is the length of appended events.
+/// Refuses a proposal that a replica could not receive or apply. `records` is the size of the appended events in bytes.
 fn check(
     commands: &[Command],
     records: usize,
@@ -245,7 +245,7 @@ async fn submit(
     }
 }
 
-/// The hub's own events that these commands may add to the stream. Telemetry adds none.
+/// Returns which hub-generated events, such as twin changes, these commands may add to the stream. Telemetry adds none.
 fn hub_events(
     meta: &watch::Receiver<Arc<MetaState>>,
     unit: UnitId,

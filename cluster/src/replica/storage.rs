@@ -18,7 +18,7 @@ use crate::storage_error::StorageError;
 
 const VERSION: u8 = 1;
 const NODE_ROW: &[u8] = b"node";
-/// Holds the finding if a majority has contradicted this folder's history.
+/// The key of the row that describes the conflict, if a majority's logs have contradicted this node's.
 const DIVERGED_ROW: &[u8] = b"diverged";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STATE: &str = "state";
@@ -31,7 +31,7 @@ pub struct Storage {
     pub(crate) state: StateStore,
     /// Where snapshots are assembled before they are adopted.
     pub(crate) staging: PathBuf,
-    /// The incarnation and start marks of this process.
+    /// Identifies this start of the node.
     pub(crate) start: Start,
 }
 
@@ -44,7 +44,7 @@ struct NodeRow {
 // === impl Storage ===
 
 impl Storage {
-    /// Opens or creates a data directory, and increments the node's incarnation.
+    /// Opens or creates a data directory, and increments the node's incarnation (its start count).
     ///
     /// # Errors
     /// [`StorageError`] when it cannot be used.
@@ -63,7 +63,8 @@ impl Storage {
         Storage::open_with(config, me, open, options).map(|(storage, ())| storage)
     }
 
-    /// Like [`Storage::open`], but the returned drive performs log writes and the files are disposable.
+    /// Like [`Storage::open`], for simulations: the caller performs the log's writes through the returned [`LogDrive`],
+    /// and the files are disposable.
     ///
     /// # Errors
     /// As [`Storage::open`].

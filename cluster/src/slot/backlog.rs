@@ -1,4 +1,5 @@
-//! Measures the data that slots retain on this node, marks those over the limit as lost, and publishes their metrics.
+//! Measures the data that backup slots retain on this node, and publishes their metrics. A slot over the limit is
+//! marked as lost, and retains nothing from then on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,8 +19,8 @@ use crate::store::Space;
 
 /// The number of bytes that a slot may retain while a disk is nearly full.
 const LOW_DISK_BYTES: u64 = 16 << 20;
-/// How long a slot may then go without advancing. This frees the deleted files and abandoned uploads that it is not
-/// charged for.
+/// How long a slot may go without advancing while a disk is nearly full. A stalled slot also retains deleted files and
+/// abandoned uploads, which its measured size does not include.
 const LOW_DISK_STALL: Duration = Duration::from_secs(300);
 /// Smaller spans are merged, which bounds their number.
 const MIN_SPAN_BYTES: u64 = 16 << 10;
@@ -40,7 +41,8 @@ struct Backlog {
 #[derive(Debug, Default)]
 struct Retained {
     bytes: u64,
-    /// Renewals are entries too, so a working subscriber advances even on an idle hub.
+    /// Whether the slot has stopped advancing. Slot renewals are log entries too, so a working subscriber advances even
+    /// on an idle hub.
     is_stalled: bool,
 }
 
@@ -212,8 +214,9 @@ impl Backlog {
         }
     }
 
-    /// Returns the size of the entries after `index`. Their files count as far as they exceed the size of the
-    /// partition's `existing` files, because at least that much of them has been deleted.
+    /// Returns the size of the entries after `index`. The files that they commit count only by the amount that exceeds
+    /// `existing`, the size of the partition's current files. At least that amount has been deleted and is kept only
+    /// for the slot.
     fn bytes_after(&self, index: u64, existing: u64) -> u64 {
         let spans = self.spans.iter().filter(|span| span.last_index > index);
         let files: u64 = spans.clone().map(|span| span.file_bytes).sum();

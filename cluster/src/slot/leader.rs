@@ -1,4 +1,4 @@
-//! Reads and changes the slots of one partition at its leader.
+//! Reads and changes the backup slots of one partition at its leader.
 
 use std::time::Duration;
 

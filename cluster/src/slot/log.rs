@@ -38,7 +38,7 @@ struct LogRequest {
 enum LogResponse {
     Page(LogPage),
     Refused(SlotRefusal),
-    /// The replica's log begins later, as after a snapshot.
+    /// The replica lacks the requested entries, for example because it was restored from a snapshot.
     Purged,
 }
 
@@ -106,7 +106,7 @@ impl Hub {
     }
 }
 
-/// Returns a number that covers every change of the hub's record that was acknowledged before the call.
+/// Returns a revision number for the hub's meta state. It reflects every change acknowledged before the call.
 async fn record_revision(hub: &Hub) -> Option<u64> {
     hub.shared()
         .catch_up_on_meta(Instant::now() + BARRIER_TIMEOUT)

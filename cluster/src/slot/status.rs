@@ -28,7 +28,7 @@ pub struct SlotStatus {
     pub positions: Vec<u64>,
     /// The newest time that the subscriber can restore.
     pub replicated_at: Option<Timestamp>,
-    /// The age of that time, or of the slot if there is none, in whole seconds.
+    /// The time since `replicated_at`, or since the slot's creation if that is `None`, in whole seconds.
     pub lag: Duration,
     pub is_in_use: bool,
     /// Why the log is no longer retained for it.
@@ -74,7 +74,7 @@ impl SlotStatus {
 }
 
 impl Hub {
-    /// Like [`Hub::slots`], from the leaders that answer. Needs no quorum, and may lack positions.
+    /// Like [`Hub::slots`], but uses only the leaders that respond. Needs no quorum, and may lack positions.
     pub async fn reported_slots(&self) -> Vec<SlotStatus> {
         let mut hubs = collect(self.shared(), Some(self.id())).await;
         hubs.remove(&self.id()).unwrap_or_default()

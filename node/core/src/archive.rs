@@ -1,4 +1,4 @@
-//! The archive of a continuous backup: bases and log segments, in a folder or a bucket.
+//! The archive of a continuous backup: full backups ("bases") and log segments, in a folder or a bucket.
 //!
 //! ```text
 //!  frames ─► writer ─► object ─► store

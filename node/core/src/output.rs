@@ -94,14 +94,14 @@ pub struct Painted<T> {
 }
 
 impl Paint {
-    /// Returns the colours of standard output.
+    /// Returns a painter for standard output.
     pub fn stdout() -> Self {
         Self {
             enabled: colours_wanted() && io::stdout().is_terminal(),
         }
     }
 
-    /// Returns the colours of standard error.
+    /// Returns a painter for standard error.
     pub fn stderr() -> Self {
         Self {
             enabled: colours_wanted() && io::stderr().is_terminal(),

@@ -5,7 +5,8 @@
 //!  files of the base and the log ─► spool ─► those that the rows still name ──┘
 //! ```
 //!
-//! The result depends only on the archive and the time. The restore that reads it starts a new timeline.
+//! The result depends only on the archive and the time. A hub restored from it starts a new timeline (a separate
+//! history in the archive).
 
 mod spool;
 
@@ -43,7 +44,7 @@ struct Replay<'a> {
     store: StateStore,
     spool: Spool,
     partition_count: u16,
-    /// The selected partitions whose log has not passed the time yet.
+    /// The selected partitions whose log has not been replayed past the restore time yet.
     unfinished: BTreeMap<PartitionId, Partition>,
     unflushed_bytes: usize,
 }
@@ -101,7 +102,7 @@ impl Scope {
 }
 
 impl Replay<'_> {
-    /// Loads the base and applies the log. Returns the hub's record at the plan's time.
+    /// Loads the base (a full backup) and applies the log. Returns the hub's record at the plan's time.
     fn load(&mut self, plan: &RestorePlan, key: Option<&Path>) -> anyhow::Result<HubRecord> {
         let bar = Bar::bytes(Some(plan.bytes));
         bar.say("reading the base");
@@ -186,7 +187,8 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// Applies the entries before the first one that is later than `until`, and nothing of that partition afterwards.
+    /// Applies entries until one has a timestamp after `until`. That entry and all later ones of the partition are
+    /// ignored.
     fn apply(
         &mut self,
         id: PartitionId,

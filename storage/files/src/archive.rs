@@ -30,10 +30,10 @@ use crate::read::{ByteStream, Reader};
 use crate::shared::Shared;
 use crate::write::{self, Fanout};
 
-/// The stamp of imported blocks. Any block that a client sends is newer.
+/// The timestamp of imported blocks. Any block that a client sends is newer.
 const IMPORT_STAMP: u64 = 0;
 
-/// Recreates an exported content in the folder of a store that is not open. Its methods do blocking I/O.
+/// Recreates an exported file in the folder of a store that is not open. Its methods do blocking I/O.
 pub struct Import {
     disk: Disk,
     key: UploadKey,
@@ -112,7 +112,8 @@ impl Import {
     /// Writes the next bytes of the export, which may be split at any point.
     ///
     /// # Errors
-    /// `InvalidData` if the export is damaged or of another content; `StorageFull` or another error of the disk.
+    /// `InvalidData` if the export is damaged or belongs to another file; `StorageFull` or another I/O error if the
+    /// write fails.
     pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while let Some(Part { id, chunk, end }) = self.decoder.next_part(&mut bytes)? {
             let new = || BlockWriter::new(&self.disk, self.key, id, None);
@@ -133,7 +134,7 @@ impl Import {
     /// Makes the content durable.
     ///
     /// # Errors
-    /// `InvalidData` if the export is incomplete; an error of the disk.
+    /// `InvalidData` if the export is incomplete; an I/O error if the write fails.
     pub fn finish(self) -> io::Result<()> {
         let manifest = self.decoder.finish()?;
         if !self.disk.missing(self.key, &manifest)?.is_empty() {

@@ -28,8 +28,8 @@ pub struct InvalidBlockId(pub usize);
 /// The constraints on a write.
 #[derive(Debug, Clone, Copy)]
 pub struct Expect {
-    /// The limit of the body, and of the sum of the upload's unlisted blocks at each replica. With listed and replaced
-    /// blocks, an upload may take twice as much.
+    /// The maximum size of the body. At each replica, it also limits the total size of the blocks that the upload has
+    /// written since its last block list. Including older and replaced blocks, an upload may use twice as much.
     pub max_bytes: u64,
     /// The MD5 that the body must have.
     pub md5: Option<[u8; 16]>,
@@ -51,7 +51,8 @@ pub struct Block {
 pub enum ListEntry {
     /// The newest block with this id, falling back to the committed content if that is from the same upload.
     Latest(BlockId),
-    /// The newest block with this id. It may have been listed before, so that a list can be sent again.
+    /// The newest block with this id. It may already be part of an earlier block list, so that clients can retry a
+    /// list.
     Uncommitted(BlockId),
     /// The block with this id in the committed content.
     Committed(BlockId),

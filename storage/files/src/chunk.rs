@@ -1,4 +1,4 @@
-//! Chunks: the pieces of a block that are checksummed, sent and stored as the same bytes.
+//! Chunks: the checksummed pieces of a block. They have the same encoding on the wire and on disk.
 
 use std::ops::Range;
 

@@ -50,14 +50,14 @@ pub(crate) struct Disk {
     shards: Mutex<BTreeMap<ShardKey, Arc<Mutex<Shard>>>>,
     /// Whether the folders above the root have been synced since it was created.
     root_is_durable: AtomicBool,
-    /// The written and unsynced bytes of all blocks.
+    /// The number of bytes written but not yet synced, across all blocks.
     unsynced: Arc<AtomicU64>,
 }
 
 /// Cached state of one shard's folder.
 #[derive(Default)]
 struct Shard {
-    /// The length of its files, once they have been counted.
+    /// The total size of the shard's files, or `None` until it has been computed.
     bytes: Option<u64>,
     /// Whether the folders above it have been synced since it was created.
     is_durable: bool,

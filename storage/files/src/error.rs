@@ -1,4 +1,4 @@
-//! Why a write, a list or a read fails.
+//! The errors of writing a block, storing a block list and reading a file.
 
 use std::io;
 
@@ -47,7 +47,7 @@ pub enum ListError {
     Write(#[from] WriteError),
 }
 
-/// Why a content cannot be read or repaired.
+/// Why a file's content cannot be read or repaired.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The range does not lie within the content.
@@ -56,7 +56,8 @@ pub enum ReadError {
     /// Every replica answered, and none has the bytes: they were removed or are lost.
     #[error("no replica has the file's bytes")]
     Missing,
-    /// No reachable replica has the bytes. The text gives the reasons of the others. A retry may succeed.
+    /// No reachable replica has the bytes. The text says why each of the other replicas could not be read. A retry may
+    /// succeed.
     #[error("no reachable replica has the file's bytes: {0}")]
     Unavailable(String),
     /// This node lacks the room for a repair.

@@ -18,11 +18,11 @@ use crate::shared::Shared;
 /// may have blocks that the majority lacks.
 pub(crate) const MINORITY_TIMEOUT_DIVISOR: u32 = 8;
 
-/// The newest block of each id, with its stamp.
+/// The newest block for each block id, with its timestamp.
 pub(crate) type Inventory = BTreeMap<BlockId, (u64, BlockRef)>;
 
-/// Waits for a majority, which has seen the newest acknowledged block of each id. Then asks the other nodes as well,
-/// until the inventory `is_complete`.
+/// Collects an upload's blocks from a majority of the voters, which together have every acknowledged block. Then asks
+/// the other nodes as well, until `is_complete` returns true or the wait times out.
 pub(crate) async fn fetch(
     shared: &Arc<Shared>,
     key: UploadKey,

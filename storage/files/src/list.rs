@@ -1,4 +1,4 @@
-//! Turns a block list into a content: resolves each entry to a block, and stores the manifest on a majority.
+//! Turns a block list into a file's content: resolves each entry to a block, and stores the manifest on a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use crate::shared::Shared;
 /// Number of list entries that use as much memory as one block in flight.
 const ENTRIES_PER_SLOT: usize = 256;
 
-/// Where a list finds the blocks that its own upload has not written. All are in the upload's partition.
+/// Where to find the blocks that a block list names but that its own upload has not written. All are in the upload's
+/// partition.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct BlockSources {
@@ -34,9 +35,9 @@ pub struct BlockSources {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BlockList {
-    /// In the order of the file.
+    /// The blocks of the file's current content, in file order.
     pub committed: Vec<(BlockId, u64)>,
-    /// In the order of their ids.
+    /// The blocks that are not committed yet, ordered by id.
     pub uncommitted: Vec<(BlockId, u64)>,
 }
 
@@ -160,7 +161,7 @@ fn select(
     entries.iter().map(find).collect()
 }
 
-/// Returns the upload's own blocks, except those that a lost block has replaced.
+/// Returns the upload's own blocks, except those that were replaced by a newer version that has since been lost.
 fn locate(
     upload: UploadId,
     inventory: Inventory,
@@ -218,8 +219,8 @@ async fn committed_blocks(
     }
 }
 
-/// Adds blocks of other uploads to `key` on every node that has them. The following `Seal` fetches each voter's missing
-/// blocks, and fails if a block has been freed meanwhile.
+/// Adds blocks of other uploads to `key` on every node that has them. The `Seal` request that then stores the manifest
+/// fetches each voter's missing blocks, and fails if a block has been freed meanwhile.
 async fn link(
     shared: &Arc<Shared>,
     key: UploadKey,

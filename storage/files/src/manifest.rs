@@ -1,4 +1,4 @@
-//! The list of blocks that a content consists of.
+//! The list of blocks that make up a file's content.
 
 use roost_model::codec;
 use roost_model::file::{FileContent, UploadId};

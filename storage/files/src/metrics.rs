@@ -14,7 +14,7 @@ const FAILED_WRITES: &str = "roost_file_store_failed_writes_total";
 const SLOW_REPLICAS: &str = "roost_file_store_slow_replicas_total";
 const SYNC_SECONDS: &str = "roost_file_store_sync_seconds";
 
-/// Registers names, units and meanings, for the endpoint's HELP lines.
+/// Registers the metrics' units and descriptions, which the metrics endpoint shows as HELP lines.
 pub fn describe() {
     describe_counter!(
         WRITTEN_BYTES,

@@ -10,7 +10,7 @@ type Operation = Box<dyn FnOnce() + Send>;
 /// The limits and timeouts of a [`FileStore`](crate::FileStore).
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// This node refuses to write while its disk has fewer free bytes.
+    /// This node refuses to write while its disk has fewer free bytes than this.
     pub min_free_bytes: u64,
     /// A block is synced whenever this many of its bytes are unsynced.
     pub sync_bytes: u64,

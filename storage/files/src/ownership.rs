@@ -2,7 +2,7 @@
 //! unreferenced.
 //!
 //! ```text
-//! owner                     the cluster, hub and node, and the node's latest incarnation
+//! owner                     the cluster, hub and node, and the node's latest incarnation (start count)
 //! {partition}.inherited     uploads that predate this owner, and that its database has never referenced
 //! ```
 //!
@@ -140,7 +140,7 @@ impl HubFolder {
                 hub.0
             ),
         ) {
-            // The owner of a full disk must be able to free space.
+            // A full disk must not fail the claim, or the owner could never delete files to free space.
             Err(error) if is_same_owner && error.kind() == io::ErrorKind::StorageFull => {}
             written => written?,
         }

@@ -25,12 +25,12 @@ pub trait Peers: Send + Sync + 'static {
     /// `node`. Never called for the local node. The store applies the timeout.
     fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>>;
 
-    /// Returns the level of the requests that all nodes understand.
+    /// Returns the cluster's level, which determines the requests that all nodes understand.
     fn level(&self) -> Level {
         Level::DOCUMENTS
     }
 
-    /// Waits until a repair that has fetched this many more bytes may continue. By default it does not wait.
+    /// Throttles a repair after it has fetched the given number of bytes. By default it does not wait.
     fn pace_repair(&self, _bytes: usize) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }

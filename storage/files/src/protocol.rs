@@ -28,7 +28,7 @@ const VERSION: u8 = 1;
 const LAST_PART: u8 = 1;
 /// The kind of a non-final part.
 const PART: u8 = 2;
-/// The longest encoded value. The inventory of an upload with the most blocks takes 12 MB.
+/// The maximum size of an encoded value. The largest possible `Blocks` reply takes 12 MB.
 const MAX_VALUE_BYTES: usize = 32 << 20;
 /// Maximum chunks per `Read`.
 pub(crate) const MAX_READ_CHUNKS: u64 = 16;
@@ -81,7 +81,7 @@ pub(crate) enum Reply {
     Working,
     /// This many more chunks have been written, freeing their buffer space.
     Written(u32),
-    /// Blocks with their stamps.
+    /// Blocks with their timestamps.
     Blocks(Vec<(u64, BlockRef)>),
     Manifest(Vec<u8>),
     Holds(bool),

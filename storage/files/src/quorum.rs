@@ -16,7 +16,7 @@ use crate::protocol::{self, Reply, Request};
 use crate::server;
 use crate::shared::Shared;
 
-/// How long a `Seal` request continues after a majority has responded.
+/// How long a `Seal` request, which stores a manifest, continues after a majority has responded.
 const SEAL_LINGER: Duration = Duration::from_secs(2);
 
 /// The responses to one request, in the order of their arrival. Dropping it cancels those that are outstanding.

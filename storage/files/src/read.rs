@@ -1,4 +1,4 @@
-//! Streams a range of a content. Each step reads a few chunks from this node's disk, or else from another replica.
+//! Streams a byte range of a file. Each step reads a few chunks from this node's disk, or else from another replica.
 //!
 //! Between steps a reader holds those chunks and nothing else, so a client that stops reading blocks no other request.
 
@@ -29,7 +29,7 @@ const REMOTE_CHUNKS: u64 = 4;
 /// The bytes of a file. The stream ends after its first error.
 pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
 
-/// A position in a content.
+/// A cursor over a file's content.
 pub(crate) struct Reader {
     shared: Arc<Shared>,
     key: UploadKey,

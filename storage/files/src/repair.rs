@@ -1,4 +1,4 @@
-//! Checks this node's copy of a content, and fetches the missing blocks.
+//! Checks this node's copy of a file's content, and fetches the missing blocks.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -65,7 +65,7 @@ pub(crate) async fn ensure(
         .map(Ensured::Fetched)
 }
 
-/// Fetches the missing blocks of a manifest, and then stores it. Returns the bytes fetched.
+/// Fetches the missing blocks of a manifest, and then stores it. Returns the number of bytes fetched.
 pub(crate) async fn complete(
     shared: &Arc<Shared>,
     key: UploadKey,

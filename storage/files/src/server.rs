@@ -1,4 +1,4 @@
-//! Answers the requests of other nodes, and those of this node's own writes.
+//! Handles file store requests, both from other nodes and from this node itself.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -142,7 +142,7 @@ async fn send_chunks(
         .await
 }
 
-/// Writes whatever chunks have arrived, and never waits for more with a chunk in memory.
+/// Receives a block. Chunks are written as they arrive, so none is held in memory while waiting for more.
 async fn receive_block(
     shared: &Arc<Shared>,
     pipe: &mut Pipe,

@@ -27,9 +27,9 @@ const MAX_LARGE_SYNCS: usize = 2;
 const MAX_FETCHES: usize = 8;
 /// Maximum reads served concurrently.
 const MAX_SERVED_READS: usize = 32;
-/// Maximum manifests completed concurrently. Further requests are refused.
+/// Maximum concurrent `Seal` requests, each of which stores a manifest. Further requests are refused.
 const MAX_SEALS: usize = 4096;
-/// Failed reads that are remembered for one partition. The periodic check finds any others.
+/// Maximum failed reads remembered per partition. The periodic check finds any others.
 const MAX_FAILED_READS: usize = 1024;
 /// How long writes avoid waiting for a replica after it was slow or timed out.
 const SUSPECT_PERIOD: Duration = Duration::from_secs(5);
@@ -60,7 +60,7 @@ pub(crate) struct Replica {
 
 /// The in-flight state of one upload on this node. Dropped with its last user.
 pub(crate) struct Activity {
-    /// The bytes of its unfinished blocks. Each block's writer holds one reference.
+    /// The total size of the upload's unfinished blocks. Each block's writer holds one reference.
     pub(crate) in_flight: Arc<AtomicU64>,
     /// Held while its blocks are fetched, so that none is fetched twice.
     pub(crate) fetching: tokio::sync::Mutex<()>,
@@ -132,7 +132,8 @@ impl Shared {
         result.await.map_err(io::Error::other)?
     }
 
-    /// Applies the peer timeout to `response`, and marks `node` as suspect if it expires.
+    /// Applies the peer timeout to `response`, and if it expires, marks `node` as suspect so that writes avoid waiting
+    /// for it.
     pub(crate) async fn within_peer_timeout<T>(
         &self,
         node: NodeId,

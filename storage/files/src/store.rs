@@ -22,7 +22,8 @@ use crate::repair::{Ensured, Verified};
 use crate::shared::Shared;
 use crate::{archive, list, quorum, read, repair, server, write};
 
-/// The file bytes of one hub on one node. Clones share everything.
+/// Stores the bytes of one hub's files on one node. A "content" is one immutable version of a file. Clones refer to the
+/// same store.
 ///
 /// Every operation may be cancelled by dropping its future.
 #[derive(Clone)]
@@ -86,7 +87,7 @@ impl FileStore {
         write::put_block(&self.shared, key, id, body, expect).await
     }
 
-    /// Stores a body as a content of its own. The same bytes give the same content.
+    /// Stores a body as a complete content, without a block list. The same bytes give the same content.
     ///
     /// # Errors
     /// [`WriteError`].
@@ -276,8 +277,8 @@ impl FileStore {
         self.shared.on_disk(Disk::remove_all).await
     }
 
-    /// Returns the length of all blocks and manifests on this node. The first call visits every file; later ones are
-    /// quick.
+    /// Returns the total size of all blocks and manifests on this node. The first call visits every file; later ones
+    /// are quick.
     ///
     /// # Errors
     /// If the disk fails.
@@ -302,7 +303,7 @@ impl FileStore {
     /// Checks an export of `content`, and stores it on a majority.
     ///
     /// # Errors
-    /// [`WriteError`]; `Body` with the kind `InvalidData` if the export is damaged or of another content.
+    /// [`WriteError`]; `Body` with the kind `InvalidData` if the export is damaged or belongs to another file.
     pub async fn import(
         &self,
         partition: PartitionId,

@@ -70,7 +70,7 @@ pub(crate) async fn put_whole(
         if block.size == 0 {
             return Ok((Manifest::new(Vec::new()).content(key.upload), written));
         }
-        // The manifest of one block needs no file, so the block is all that a replica has to store.
+        // A single-block manifest needs no file, so the block is all that a replica has to store.
         let manifest = Manifest::new(vec![block.clone()]);
         let replicas = fanout.finish(block).await?;
         if shared.peers.replicas(key.partition).voters != replicas.voters {

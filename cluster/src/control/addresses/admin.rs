@@ -26,7 +26,7 @@ pub struct AddressStatus {
     pub hub: String,
     /// The assigned holder.
     pub node: u64,
-    /// Whether that node has it.
+    /// Whether that node currently holds the address.
     pub held: bool,
     /// What is wrong; null when nothing is.
     pub problem: Option<String>,
@@ -128,7 +128,7 @@ impl Cluster {
     /// Moves addresses one at a time to balance them over the nodes, first per hub and then overall.
     ///
     /// # Errors
-    /// [`HubAdminError`]; the addresses before the one that it names have moved.
+    /// [`HubAdminError`]; addresses that were moved before the failure stay moved.
     pub async fn spread_addresses(&self) -> Result<(), HubAdminError> {
         let meta = self.shared.meta_state();
         for (ip, record) in &meta.addresses {

@@ -1,7 +1,8 @@
 //! Shares the list of connections to an address with the hub's other nodes.
 //!
 //! A holder that loses power or its network closes no connections, so idle devices would only notice at their next
-//! keep-alive, which takes minutes with the SDKs. The next holder sends each listed connection a tickle ACK instead.
+//! keep-alive, which takes minutes with the SDKs. The next holder sends each listed connection a tickle ACK: an
+//! unsolicited TCP acknowledgement that makes the client notice at once.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,10 +22,10 @@ use crate::net::rpc::{Lane, Stream};
 use crate::shared::Shared;
 
 const VERSION: u8 = 1;
-/// Base interval between two lists. It grows with each connection, which bounds the CPU share spent on listing.
+/// Base interval between listings. It grows with each connection, which bounds the CPU share spent on listing.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_PER_CONNECTION: Duration = Duration::from_micros(200);
-/// Connections in one message.
+/// Maximum connections per message.
 const CHUNK: usize = 2_000;
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 

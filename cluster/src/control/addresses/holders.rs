@@ -66,7 +66,7 @@ impl Shared {
     /// Returns the subset of `nodes` that could hold `ip` now.
     ///
     /// # Errors
-    /// No node can. The error includes each node's reason.
+    /// Fails if no node can hold the address. The error includes each node's reason.
     pub(crate) async fn eligible_holders(
         &self,
         ip: IpAddr,
@@ -161,8 +161,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Moves a hub's addresses to its nodes, one per call and only after the previous one was taken. Returns true when
-    /// all have moved.
+    /// Moves a hub's addresses to its nodes, one per call and only after the previous address is held again. Returns
+    /// true when all have moved.
     pub(crate) async fn migrate_addresses(&self, unit: UnitId) -> bool {
         let meta = self.meta_state();
         let home = meta.nodes_of(unit);

@@ -17,7 +17,7 @@ use crate::shared::Shared;
 /// Time after which the previous holder's lease has expired, even if its clock is 5 % slow and this node's 5 % fast.
 /// Any machine that still answers for the address is a conflicting host.
 const FORMER_LEASE_EXPIRY: Duration = ADDRESS_RIGHT.saturating_add(Duration::from_millis(500));
-/// The intervals of probes while the former holder answers, and while a conflicting host does.
+/// The probe intervals while the former holder or a conflicting host, respectively, still answers for the address.
 const TAKEOVER_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const CONFLICT_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of probes for address conflicts while the address is held.
@@ -202,7 +202,7 @@ impl Holder {
                 return no_quorum();
             }
             let renewed = async { self.daemon.hold(self.ip, self.valid_until()?).await };
-            // Tolerate one failure: the address outlives it, and a release would disconnect its devices.
+            // Tolerate one failed renewal: the address is still valid, and releasing it would disconnect its devices.
             match renewed.await {
                 Err(error) if has_failed => return error,
                 renewed => has_failed = renewed.is_err(),

@@ -37,7 +37,7 @@ async fn run(shared: Arc<Shared>, daemon: Arc<dyn AddressKeeper>) {
     let mut last_started = Instant::now();
     loop {
         let state = meta.borrow_and_update().clone();
-        // The meta state may be stale until this node's announcement is applied.
+        // The meta state may be stale until it includes the entry that announces this node's start.
         let assigned = state.addresses_at(shared.me).filter(|_| announced(&shared));
         let assigned: BTreeMap<IpAddr, u64> = assigned.collect();
         shared

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-/// Returns the range of acceptable times, given the readings in `readings` out of `voters` clocks. Returns `None`
+/// Returns the range of acceptable times, given the number of voters and the available clock readings. Returns `None`
 /// without readings from a majority, in which case the time is not adjusted.
 ///
 /// Regardless of the missing readings, a majority of all clocks is at or above the lower bound, and a majority at or

@@ -17,7 +17,7 @@ pub(super) struct Reading {
     pub(super) wall: Timestamp,
     /// The cluster's time, if the node knows it.
     pub(super) agreed: Option<Timestamp>,
-    /// How much longer the node suspends expiry by age.
+    /// How much longer the node keeps events from expiring by age.
     pub(super) unsettled_for: Duration,
 }
 
@@ -33,7 +33,7 @@ impl Reading {
         out.freeze()
     }
 
-    /// A later release may append more fields.
+    /// Ignores trailing bytes, since a later release may append more fields.
     pub(super) fn decode(mut bytes: Bytes) -> Result<Reading, Malformed> {
         Ok(Reading {
             uptime: Duration::from_millis(bytes.try_get_u64_le()?),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use humantime_serde::re::humantime::format_duration;
 use roost_model::NodeId;
 
-/// Milliseconds by which a clock may be off without a warning. A leap second does not reach it.
+/// Milliseconds by which a clock may be off without a warning. A leap second does not exceed it.
 const TOLERATED_SKEW_MS: u64 = 1_000;
 /// A larger skew is logged as an error: other systems refuse tokens at this offset.
 const SERIOUS_SKEW_MS: u64 = 10_000;

@@ -71,7 +71,7 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
     let mut units: BTreeSet<UnitId> = groups.iter().copied().filter_map(unit_of).collect();
     units.extend(roost_partition::stored_units(&storage.state).map_err(io::Error::other)?);
     for unit in units.into_iter().filter(|unit| meta.is_deleted(*unit)) {
-        // First, because its flush also makes the deletion in the meta state durable.
+        // Erase the state before the logs, because its flush also makes the deletion in the meta state durable.
         roost_partition::destroy_unit(&storage.state, unit).map_err(io::Error::other)?;
         let mut own = groups.clone();
         own.retain(|group| unit_of(*group) == Some(unit));
@@ -81,11 +81,11 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
     Ok(())
 }
 
-/// The hubs of which this node may hold data.
+/// Returns the hubs that may have data on this node.
 pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<UnitId> {
     let state = shared.storage.state.clone();
     let stored = blocking::run(move || roost_partition::stored_units(&state)).await;
-    // A database that cannot be read makes the node exit elsewhere.
+    // Errors are ignored here: another task exits the node if a database cannot be read.
     stored.into_iter().flatten().flatten().collect()
 }
 

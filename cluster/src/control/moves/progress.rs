@@ -14,7 +14,7 @@ type Reports = BTreeMap<NodeId, NodeUsage>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MoveProgress {
-    /// The hub's future nodes; empty for all.
+    /// The nodes that the hub is moving to. An empty list means all nodes.
     pub to: Vec<u64>,
     /// The current phase.
     pub phase: MovePhase,
@@ -91,7 +91,8 @@ impl MoveProgress {
     }
 }
 
-/// Returns the replicas that the copying phase creates, each estimated at its partition's largest replica.
+/// Returns the replicas that the copying phase creates, assuming that each will be as large as its partition's largest
+/// replica.
 pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<NewReplica> {
     let mut copies = Vec::new();
     for (number, learners) in (0..).zip(&moving.learners) {
@@ -124,7 +125,7 @@ fn replicas(partition: u16, reports: &Reports) -> impl Iterator<Item = (NodeId, 
     all.filter(move |(_, replica)| replica.partition == partition)
 }
 
-/// Returns the partition's leader if exactly one node claims to lead. A deposed leader may still do so.
+/// Returns the partition's leader if exactly one node claims to lead. A deposed leader may still claim to.
 fn leader_of(partition: u16, reports: &Reports) -> Option<(NodeId, &LeaderProgress)> {
     let mut leaders = replicas(partition, reports)
         .filter_map(|(node, replica)| Some((node, replica.lead.as_ref()?)));

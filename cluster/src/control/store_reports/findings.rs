@@ -63,7 +63,7 @@ impl StoreReports {
         problems
     }
 
-    /// Describes a replica on another node that lacks data, of which `node` may have the last copy.
+    /// Describes a replica on another node that lacks data. `node` may have the last copy of that data.
     pub(crate) fn lag_of_others(&self, node: NodeId) -> Option<String> {
         let mut others = self.all().filter(|(other, _)| *other != node);
         others.find_map(|(other, store)| describe_lag(other, store, |_| true))

@@ -1,4 +1,5 @@
-//! Tells leaders which of this node's followers serve event readers, so that their updates are not deferred.
+//! Tells leaders which of this node's followers serve event readers, so that the leaders replicate to them without
+//! delay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::replica::group::{Group, Role};
 use crate::replica::raft::deferral::READER_TIMEOUT;
 use crate::shared::Shared;
 
-/// Periodically asks for the read index of each replica that was read. Never returns.
+/// Periodically requests the read index for each replica that was read since the last round. The leader takes that
+/// request as the announcement. Never returns.
 pub(crate) async fn announce_readers(shared: Arc<Shared>) {
     loop {
         let deadline = Instant::now() + READER_TIMEOUT / 3;

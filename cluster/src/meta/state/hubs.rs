@@ -1,4 +1,4 @@
-//! The rules for several hubs in one cluster: names are unique, numbers are never reused.
+//! The rules for several hubs in one cluster: names are unique, and ids are never reused.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +14,9 @@ use crate::meta::command::NewUnit;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
 
-/// Every node keeps the settings and documents of all hubs in memory.
+/// Maximum hubs per cluster. Every node keeps the settings and documents of all hubs in memory.
 const MAX_HUBS: usize = 100;
-/// A partition takes up to three of the 4,096 streams between two nodes.
+/// Maximum partitions per cluster. A partition takes up to three of the 4,096 streams between two nodes.
 const MAX_CLUSTER_PARTITIONS: usize = 1024;
 
 impl MetaState {
@@ -134,7 +134,8 @@ impl MetaState {
         }
     }
 
-    /// Refuses a hub that would begin with a partition without a majority. Its voters could never be changed.
+    /// Refuses a new hub if one of its partitions would lack a majority of running nodes. That partition's voters could
+    /// never be changed.
     pub(crate) fn check_majorities(
         &self,
         unit: &NewUnit,

@@ -1,7 +1,7 @@
-//! Writes the state in the layout of its level, and reads that of any version.
+//! Encodes the meta state in the layout for the cluster's level, and decodes the layout of any version.
 //!
-//! At the first level the bytes are those of release 0.1, which can take snapshots of them and open them
-//! again.
+//! At the first level the encoding matches release 0.1, so that release can still read the snapshots and the stored
+//! state.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;

@@ -27,7 +27,7 @@ impl MetaState {
         replicas.iter().chain(extra).copied().collect()
     }
 
-    /// Returns a hub's nodes: those of its home, and any substitutes for removed ones.
+    /// Returns a hub's nodes: the nodes to which it is confined, and any substitutes for removed ones.
     pub(crate) fn nodes_of(&self, unit: UnitId) -> BTreeSet<NodeId> {
         let placed = self.units.get(&unit).map(|unit| &unit.placement);
         let placed: BTreeSet<_> = placed.into_iter().flatten().flatten().collect();
@@ -116,7 +116,7 @@ impl MetaState {
         Ok(())
     }
 
-    /// Sets the home of a hub that need not move for it.
+    /// Confines a hub to the nodes in `home`, which must already be its nodes.
     fn confine(&mut self, unit: UnitId, home: BTreeSet<NodeId>) -> Result<(), MetaRejection> {
         self.settings(unit)?;
         if self.homes.get(&unit) != Some(&home) && !self.would_only_confine(unit, &home) {
@@ -199,7 +199,7 @@ impl MetaState {
                 Some(moving) if moving.phase == MovePhase::Copying => {
                     moving.learners =
                         load.plan(&moving.learners, &moving.to, unit.replication, weight);
-                    // Fence pending `EndPhase` commands, which may be based on the old learners.
+                    // Invalidate pending `EndPhase` commands, which may be based on the old learners.
                     self.revision += 1;
                     moving.id = self.revision;
                 }

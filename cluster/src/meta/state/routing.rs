@@ -8,8 +8,8 @@ use roost_model::{Level, UnitId};
 use super::MetaState;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 
-/// Before level 6 the settings of all hubs are one row, which must stay far below the size that those releases can
-/// decode.
+/// The limit on all hubs' routing below level 6. There, the settings of all hubs share one row, which must stay far
+/// below the size that earlier releases can decode.
 const MAX_CLUSTER_ROUTING_BYTES: usize = 4 << 20;
 
 impl MetaState {

@@ -60,7 +60,8 @@ impl MetaState {
         Ok(self.next_revision())
     }
 
-    /// Sets a node's zone. Zones arrive in a rolling restart, so replicas move only once every node has one.
+    /// Sets a node's zone. Nodes report their zones one by one during a rolling restart, so replicas move only once
+    /// every node has one.
     fn set_zone(&mut self, node: NodeId, zone: Option<Zone>) -> Result<(), MetaRejection> {
         if !self.nodes.contains_key(&node) {
             return Err(MetaRejection::UnknownNode(node));
@@ -112,7 +113,7 @@ impl MetaState {
                 future.add(&before, weight);
                 future.heal(&mut moving.learners, &moving.to, outage, weight);
                 if moving.learners != before {
-                    // Fence pending `EndPhase` commands, which are based on the old learners.
+                    // Invalidate pending `EndPhase` commands, which are based on the old learners.
                     moving.id = self.revision + 1;
                 }
             }

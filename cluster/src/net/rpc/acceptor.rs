@@ -21,10 +21,11 @@ pub trait Acceptor: Send + Sync + 'static {
     /// Handles a call. A peer's calls arrive in the order in which it made them.
     fn on_call(&self, from: NodeId, kind: u8, payload: Bytes, reply: Responder);
 
-    /// A peer opened a stream. Dropping it resets it.
+    /// Handles a stream that a peer opened. Dropping the stream resets it.
     fn on_stream(&self, from: NodeId, kind: u8, header: Bytes, stream: Stream);
 
-    /// Whether calls of a kind, made or received, overtake other traffic and have a call window of their own.
+    /// Returns whether outgoing and incoming calls of this kind overtake other traffic and have a separate flow-control
+    /// window.
     fn is_urgent_call(&self, _kind: u8) -> bool {
         false
     }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::metrics;
 
-/// Events that a slow subscriber may lag behind before it misses some.
+/// Number of buffered events. A subscriber that falls further behind misses some.
 const BACKLOG: usize = 256;
 
 /// A change of the control link that this node dialed.

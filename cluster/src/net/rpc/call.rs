@@ -35,7 +35,7 @@ pub enum CallError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("refused with {code}: {message}")]
 pub struct Refused {
-    /// The application's code. Codes from `0xff00` on belong to the mux.
+    /// The application's code. Codes from `0xff00` on are reserved for the RPC layer.
     pub code: u16,
     /// A description for the log; cut after 1 KiB.
     pub message: String,
@@ -44,7 +44,7 @@ pub struct Refused {
 // === impl Refused ===
 
 impl Refused {
-    /// The peer has too many unanswered calls of this node. Not acted on: may be retried.
+    /// The peer has too many unanswered calls from this node. The call was not handled, and may be retried.
     pub const OVERLOADED: u16 = 0xff01;
     /// The peer dropped the call without a response.
     pub const UNANSWERED: u16 = 0xff02;

@@ -25,8 +25,8 @@ use super::violation::Violation;
 
 type Response = Result<Bytes, Refused>;
 
-/// A connection with one peer on one lane. The node that dialed it makes the calls and opens the
-/// streams, the other one has an acceptor for them.
+/// A connection with one peer on one lane (control, bulk or tunnel). The node that dialed it makes the calls and opens
+/// the streams; the other node handles them.
 pub(crate) struct Connection {
     peer: NodeId,
     incarnation: Incarnation,
@@ -35,7 +35,7 @@ pub(crate) struct Connection {
     calls: Mutex<Table<oneshot::Sender<Response>>>,
     streams: Mutex<Table<Arc<StreamState>>>,
     next_call: AtomicU64,
-    /// Credit for calls that wait for their responses.
+    /// Limits the total size of the calls that await a response.
     unanswered: Semaphore,
     urgent_unanswered: Semaphore,
     call_window: u32,
@@ -215,8 +215,8 @@ impl Connection {
         );
     }
 
-    /// Opens a stream. The caller must have checked the header's size. Every open is urgent, so that ids rise on the
-    /// wire and no message overtakes the open of its stream.
+    /// Opens a stream. The caller must have checked the header's size. `Open` frames are always urgent, so that stream
+    /// ids are sent in increasing order and no message overtakes the frame that opens its stream.
     pub(crate) async fn open(
         self: &Arc<Self>,
         kind: u8,
@@ -234,7 +234,7 @@ impl Connection {
         if streams.entries.len() >= self.max_streams {
             return Err(Refused::new(Refused::OVERLOADED, "too many open streams").into());
         }
-        // Pushed under the lock: ids must rise on the wire.
+        // Push under the lock, because ids must be sent in increasing order.
         let id = streams.last + 1;
         let frame = Frame::new(FrameKind::Open, kind, id, header);
         self.outbox

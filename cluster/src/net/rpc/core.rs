@@ -1,4 +1,4 @@
-//! The shared state of a node's mux.
+//! The shared state of a node's RPC multiplexer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -83,7 +83,7 @@ impl Core {
         }
     }
 
-    /// This node's hello.
+    /// Returns this node's hello, the first message of a handshake.
     pub(crate) fn hello(&self, lane: LinkLane) -> Hello {
         Hello {
             node: self.me,
@@ -156,7 +156,7 @@ impl Core {
         self.removed.read().contains(&node)
     }
 
-    /// On a connection from a peer, redials it at once and closes links to its older incarnations.
+    /// Handles a new connection from a peer: redials the peer at once, and closes links that predate its restart.
     pub(crate) fn on_peer_connected(&self, node: NodeId, incarnation: Incarnation) {
         if let Some(peer) = self.peers.read().get(&node) {
             peer.control.notify_peer_up(incarnation);

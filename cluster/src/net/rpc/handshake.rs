@@ -14,11 +14,11 @@ use crate::net::transport::{ByteStream, PeerStream, TransportError};
 
 /// Longest text of a refusal that is logged, in characters.
 const MAX_REASON: usize = 500;
-/// Goodbye detail for a generic refusal, explained by its text.
+/// The `detail` byte of a `Goodbye` frame for a generic refusal. The payload gives the reason.
 const REFUSED: u8 = 0;
-/// Detail of a goodbye to a node that was removed from the cluster.
+/// The `detail` byte of a `Goodbye` frame sent to a node that was removed from the cluster.
 const REMOVED: u8 = 1;
-/// Hello detail indicating that a ping with the node's identity follows.
+/// The `detail` byte of a `Hello` frame that is followed by a ping carrying the node's identity.
 const IDENTIFIED: u8 = 1;
 
 /// Why a handshake failed.
@@ -80,7 +80,7 @@ pub(crate) enum HandshakeError {
 // === impl HandshakeError ===
 
 impl HandshakeError {
-    /// Returns whether the error may only mean that the peer is not running.
+    /// Returns whether the error could simply mean that the peer is not running.
     pub(crate) fn is_peer_down(&self) -> bool {
         match self {
             // `InvalidData` is a TLS error, so something is listening at the address.

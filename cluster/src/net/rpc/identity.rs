@@ -33,7 +33,7 @@ impl ClusterIdentity {
         let mut out = BytesMut::with_capacity(32);
         let mut field = |tag, value: &[u8]| {
             out.put_u8(tag);
-            // 16 bytes at most.
+            // The cast cannot truncate: a value has at most 16 bytes.
             out.put_u16_le(value.len() as u16);
             out.put_slice(value);
         };

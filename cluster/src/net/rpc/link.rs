@@ -29,7 +29,7 @@ use super::reader::{self, Ended};
 /// How long after a peer's clean shutdown its absence is not logged.
 const RESTART_GRACE: Duration = Duration::from_secs(60);
 
-/// The outgoing link to one peer on one lane.
+/// The outgoing link to one peer on one lane (control, bulk or tunnel).
 #[derive(Debug)]
 pub(crate) struct Link {
     id: u64,

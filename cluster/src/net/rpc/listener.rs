@@ -17,7 +17,7 @@ use crate::net::transport::{Incoming, TransportError};
 /// Pause after a failed accept: it usually means that the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Accepts until the mux stops.
+/// Accepts connections until the network shuts down.
 pub(crate) async fn listen(core: Arc<Core>) {
     let stop = core.stop.clone();
     stop.run_until_cancelled(accept_all(core)).await;
@@ -100,7 +100,7 @@ async fn accept_handshake(
     })
 }
 
-/// A connection of an older incarnation must not replace a newer one's.
+/// Rejects a connection from an earlier run of a peer, so that it cannot replace one from the current run.
 fn check_incarnation(core: &Core, theirs: &Hello) -> Result<(), HandshakeError> {
     let accepted = core.accepted.lock();
     match accepted.get(&(theirs.node, theirs.lane)) {
@@ -111,7 +111,7 @@ fn check_incarnation(core: &Core, theirs: &Hello) -> Result<(), HandshakeError> 
     }
 }
 
-/// Runs the connection to its end. Closes it gracefully when the mux stops.
+/// Runs the connection to its end. Closes it gracefully when the network shuts down.
 async fn serve(core: &Arc<Core>, accepted: Accepted) {
     let Accepted {
         connection,

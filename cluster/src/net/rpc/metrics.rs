@@ -1,4 +1,4 @@
-//! The metrics of the mux.
+//! The metrics of the RPC layer.
 
 use metrics::{Counter, Unit, counter, describe_counter, describe_gauge, gauge};
 
@@ -16,7 +16,7 @@ const LINKS_LOST: &str = "roost_rpc_links_lost_total";
 const CALLS_FAILED: &str = "roost_rpc_calls_failed_total";
 const VIOLATIONS: &str = "roost_rpc_protocol_violations_total";
 
-/// Registers names, units and meanings, for the endpoint's HELP lines.
+/// Registers the metrics' units and descriptions, which the metrics endpoint shows as HELP lines.
 pub fn describe_metrics() {
     describe_counter!(
         FRAMES_SENT,

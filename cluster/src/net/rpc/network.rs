@@ -1,4 +1,4 @@
-//! A node's handle to its mux.
+//! A node's handle to its RPC multiplexer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -116,7 +116,7 @@ impl Network {
         self.inner.core.turn_away(nodes);
     }
 
-    /// Closes all connections and allows no new ones, or allows them again.
+    /// Suspends or resumes networking. Suspending closes all connections and prevents new ones.
     pub(crate) fn set_suspended(&self, is_suspended: bool) {
         let core = &self.inner.core;
         core.suspended.send_replace(is_suspended);
@@ -206,7 +206,8 @@ impl Network {
         connection.open(kind, header).await
     }
 
-    /// Like [`Network::open`], on the lane of tunnels. A peer whose release has none is unreachable.
+    /// Like [`Network::open`], on the connection reserved for tunnels. A peer whose release lacks tunnels counts as
+    /// unreachable.
     pub(crate) async fn open_tunnel(
         &self,
         to: NodeId,

@@ -1,4 +1,4 @@
-//! The settings of a node's mux.
+//! The settings of a node's RPC multiplexer.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::identity::ClusterIdentity;
 /// Settings of a [`Network`](super::Network).
 #[derive(Debug, Clone)]
 pub struct NetworkOptions {
-    /// Links between clusters of differing names are refused.
+    /// The cluster's name. Links to nodes with another cluster name are refused.
     pub cluster: String,
     /// The cluster identity for handshakes. Without one the node uses the handshake of release 0.1.
     pub identity: Option<ClusterIdentity>,
@@ -25,16 +25,16 @@ pub struct NetworkOptions {
     pub backoff_first: Duration,
     /// Longest delay between two attempts.
     pub backoff_longest: Duration,
-    /// Bytes that a peer may send on a stream before they are taken; at least 64 KiB.
+    /// Bytes that a peer may send on a stream before the receiver reads them; at least 64 KiB.
     pub stream_window: u32,
-    /// Bytes of unanswered calls to one peer; further callers wait. A peer's calls beyond twice
+    /// Maximum bytes of unanswered calls to one peer; further callers wait. A peer's calls beyond twice
     /// this are refused with [`Refused::OVERLOADED`](super::Refused::OVERLOADED).
     pub call_window: u32,
     /// Maximum bytes queued for one connection's writer. Senders wait when it is full.
     pub queue_bytes: u32,
-    /// Open streams per connection.
+    /// Maximum open streams per connection.
     pub max_streams: usize,
-    /// Handshakes of peers that run at the same time.
+    /// Maximum concurrent incoming handshakes.
     pub max_handshakes: usize,
     /// Makes the jitter of reconnects repeatable; random when absent.
     pub seed: Option<u64>,

@@ -39,7 +39,7 @@ pub(crate) async fn write(
             () = connection.outbox().filled() => {}
             _ = ticks.tick() => connection.signal(Frame::signal(FrameKind::Ping, 0)),
         }
-        // Yields so that other senders can share this flush, if any shared the last one.
+        // If the last flush carried several frames, yield so that other senders can add theirs to this one.
         if frames > 1 {
             tokio::task::yield_now().await;
         }

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use self::pipe::{Wire, pipe};
 use super::{Credential, Incoming, PeerStream, Transport, TransportError};
 
-/// Connections that wait to be accepted; more are refused.
+/// Maximum connections waiting to be accepted; more are refused.
 const BACKLOG: usize = 256;
 
 /// The network that some transports of one process share. Cheap to clone.
@@ -186,7 +186,7 @@ impl Transport for MemoryTransport {
 
 impl Drop for MemoryTransport {
     fn drop(&mut self) {
-        // A successor may listen at the address by now; its queue is open, ours is closing.
+        // Another transport may have bound the address by now. Close this queue first, to tell the two listeners apart.
         self.accepted.get_mut().close();
         let listeners = &mut self.network.state.lock().listeners;
         if listeners

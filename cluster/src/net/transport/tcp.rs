@@ -159,8 +159,8 @@ fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
     } else {
         TcpSocket::new_v6()
     }?;
-    // The mux's own pings find a dead peer much sooner; this is for connections that never
-    // got as far as the mux.
+    // The RPC layer's pings detect a dead peer much sooner. TCP keepalive covers connections that have not finished
+    // their handshake.
     socket.set_keepalive(true)?;
     Ok(socket)
 }

@@ -1,14 +1,15 @@
 //! Decides when queued writes become a log entry.
 //!
-//! An entry costs far more than a write in it. Clients that were just acknowledged usually write again, so the next
-//! entry waits briefly for as many writes as were recently outstanding at once. A lone writer never waits.
+//! An extra entry costs far more than an extra write within an entry. Clients that were just acknowledged usually write
+//! again, so the next entry waits briefly until it has as many writes as were recently outstanding at once. A lone
+//! writer never waits.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Entries proposed and not yet applied, per partition.
+/// Maximum entries proposed and not yet applied, per partition.
 const MAX_IN_FLIGHT: usize = 4;
 /// A slower commit indicates overload. Only one entry is then in flight, because more would shrink the batches.
 const SLOW_COMMIT: Duration = Duration::from_millis(30);
@@ -18,7 +19,7 @@ const ENOUGH_BYTES: usize = 64 << 10;
 const ENOUGH_WRITES: usize = 128;
 /// A write waits for others for twice the last commit's duration, but no longer than this.
 const MAX_DELAY: Duration = Duration::from_millis(5);
-/// The expected number of writes is the highest concurrency at this many commits.
+/// The expected number of writes is the highest concurrency seen over this many recent commits.
 const RECENT_COMMITS: usize = 3;
 /// After this long without a commit, earlier concurrency no longer predicts further writes.
 const IDLE_TIME: Duration = Duration::from_millis(20);

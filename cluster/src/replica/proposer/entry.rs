@@ -9,8 +9,8 @@ use crate::meta::UPGRADE_UNFINISHED;
 
 /// An entry is closed once it reaches this size.
 const ENTRY_BYTES: usize = 512 << 10;
-/// The longest proposal to any group. An append request holds up to 4 MiB of entries and one more, and must fit a frame
-/// between nodes: a longer entry would stop its group permanently.
+/// The maximum size of a proposal to any group. An append request holds up to 4 MiB of entries plus one more entry, and
+/// must fit in one RPC frame. A larger entry could never be replicated, and would stop its group permanently.
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 10 << 20;
 
 /// Why a proposal has no outcome.

@@ -12,7 +12,7 @@ use roost_model::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a follower is updated at once after it has asked for a read index.
+/// How long a follower receives updates without delay after it has asked for a read index.
 pub(crate) const READER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The standby is also updated after this many entries, so that it stays close enough to be made leader.
 pub(super) const STANDBY_BATCH_ENTRIES: u64 = 32;
@@ -44,7 +44,8 @@ impl Deferral {
         }
     }
 
-    /// Records an acknowledgement. Between periods, a follower that is not the first to send it becomes the standby.
+    /// Records an acknowledgement. Once the standby period has ended, a follower that acknowledges an index later than
+    /// another one becomes the standby.
     pub(super) fn note_ack(&self, follower: NodeId, index: u64) {
         let now = Instant::now();
         let mut state = self.state.lock();

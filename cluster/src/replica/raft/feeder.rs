@@ -88,7 +88,8 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
                 } else if Instant::now() < self.commit_sent_at + MAX_DEFERRAL
                     && has_uncommitted(&request)
                 {
-                    // The follower then applies several entries in one batch. Their commit causes another request.
+                    // Withhold the new commit index, so that the follower applies several entries in one batch. Another
+                    // request follows when this request's entries are committed.
                     request.leader_commit = self.commit_sent;
                 }
             }
@@ -116,7 +117,8 @@ impl<S: Stream<Item = Request> + Unpin> Feeder<S> {
         }
     }
 
-    /// Holds the standby's entries until `deadline` at most, and then adds those that have followed.
+    /// Delays a request to the standby (a follower that the majority does not need) until `deadline` at the latest,
+    /// then merges in the entries that arrived meanwhile.
     async fn hold(&mut self, request: &mut Request, deferral: &Deferral, deadline: Instant) {
         if request.entries.is_empty() || is_large(request) {
             return;

@@ -67,7 +67,7 @@ pub(crate) struct HistoryGuard {
     is_enabled: bool,
     /// The term and the link's start time when each follower was last compared.
     admitted: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
-    /// The peers whose logs contradict this one, each with the index of an entry.
+    /// The peers whose logs contradict this one, each with the index of a conflicting entry.
     contradictions: watch::Sender<BTreeMap<NodeId, u64>>,
 }
 

@@ -3,8 +3,8 @@
 //! Raft assumes that no voter loses acknowledged entries. A machine that is rolled back does, and with one more
 //! voter it forms a majority that commits other entries in the place of the lost ones. Raft does not notice:
 //! openraft assumes that every entry at or below its commit index matches, and the second history may even use the same
-//! terms again. So replicas exchange the ids *and checksums* of a few entries. Equal commands at one position come from
-//! one leader, and therefore follow equal entries.
+//! terms again. So replicas exchange the ids *and checksums* of a few entries. If two logs have the same command at the
+//! same position, it came from the same leader, so all earlier entries match too.
 
 use std::io;
 
@@ -16,14 +16,16 @@ use roost_partition::Position;
 use super::encoding::{entry_bytes, position};
 use super::log_store::LogStore;
 
-/// Blank entries are equal in both histories, so a sample reaches back to the last command, but no further than this.
+/// Maximum entries per sample. A sample reaches back to the last command, because blank entries look the same even in
+/// logs that have diverged.
 const SAMPLED_ENTRIES: usize = 8;
 
 /// A sample of one replica's log: its last committed entries, and its last entries overall.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct History {
     marks: Vec<Mark>,
-    /// The term of its vote, read after the marks: none of them was committed in a later one.
+    /// The term of the replica's vote. It is read after the sampled entries, so none of them was committed in a later
+    /// term.
     term: u64,
     /// The elected leader of that term, if known.
     leader: Option<u64>,
@@ -82,7 +84,7 @@ impl History {
             && self.marks.iter().any(|mark| mark.at.index > last)
     }
 
-    /// The reverse: the log is longer, and has purged every entry that this history samples.
+    /// Returns whether `log` is longer than this history, and has purged every entry that this history samples.
     pub(crate) fn ends_in_purged_range_of(&self, log: &LogStore) -> bool {
         let last = self
             .marks
@@ -171,8 +173,8 @@ fn end_of(log: &LogStore) -> u64 {
     log.last_index().or(purged).unwrap_or(0)
 }
 
-/// Returns the last position known to be committed. The commit mark counts only if the log has its entry: while a
-/// snapshot is installed, the mark is ahead of entries that are about to be discarded.
+/// Returns the last position known to be committed. The stored commit position counts only if the log has its entry:
+/// while a snapshot is installed, that position is ahead of entries that are about to be discarded.
 fn committed(log: &LogStore) -> io::Result<Option<Position>> {
     if let Some(mark) = log.committed()?.as_ref().map(position)
         && read(log, mark.index)?.is_some_and(|entry| entry.at == mark)

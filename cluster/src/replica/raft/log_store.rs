@@ -21,7 +21,7 @@ use super::encoding::{
 };
 use super::types::{Entry, LogId, Membership, TypeConfig, Vote};
 
-/// One read hands at most this much to a replication stream or to apply.
+/// Maximum bytes per read for replicating or applying entries.
 const READ_BYTES: usize = 4 << 20;
 /// Appends wait while this many bytes of all groups are not on disk yet.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
@@ -98,7 +98,7 @@ impl LogStore {
         }
     }
 
-    /// Whether it has never had an entry, nor has an earlier log of the group on this node.
+    /// Returns whether neither this log nor an earlier log of the group on this node has ever had an entry.
     pub(crate) fn is_new(&self) -> Result<bool, io::Error> {
         Ok(self.is_empty() && self.prior_log_end()?.is_none())
     }
@@ -140,7 +140,7 @@ impl LogStore {
         self.log.last_index()
     }
 
-    /// The commit mark. After a crash it may lag.
+    /// Returns the stored commit position. After a crash it may lag.
     pub(crate) fn committed(&self) -> Result<Option<LogId>, io::Error> {
         match self.log.committed() {
             None => Ok(None),

@@ -1,4 +1,4 @@
-//! The leader's side of Raft traffic: one client per group and peer over the node's mux.
+//! The leader's side of Raft traffic: one client per group and peer over the node's RPC layer.
 
 use std::future::Future;
 use std::io;
@@ -224,7 +224,7 @@ impl PeerClient {
 async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, io::Error> {
     let (mut sender, mut receiver) = stream.split();
     loop {
-        // The next chunk is read from disk; only as many are in memory as the peer gave credit.
+        // The next chunk is read from disk; the peer's flow control limits how many chunks are in memory.
         let (rest, chunk) = blocking::run_in_background(move || {
             let chunk = export.next_chunk();
             (export, chunk)
@@ -297,7 +297,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         Ok(append_result_from(response).map_err(malformed)?.into())
     }
 
-    /// Sends without waiting for responses; the mux keeps both directions in order.
+    /// Sends without waiting for responses; the RPC stream keeps both directions in order.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -307,11 +307,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // Every node acts on its replica of the meta group.
+            // Meta group updates are never deferred, because every node reads its own replica.
             let deferral = (self.group != META_GROUP).then(|| self.deferral.clone());
             let mut input = Feeder::new(input, self.target, deferral);
-            // The input applies the back-off: a caller that opens the stream before asking for the first
-            // request never waits, and spins for as long as the peer is down.
+            // Take the first request before opening the stream, because openraft applies its backoff in `input`. In the
+            // other order, this would spin for as long as the peer is down.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };

@@ -12,8 +12,8 @@ use tokio::task::unconstrained;
 
 use super::Raft;
 
-/// Beats without leader contact after which a replica's election timer resumes. Leaders beat at the same rate, so one
-/// missed beat is normal.
+/// The number of heartbeat intervals ("beats") without leader contact after which a replica's election timer resumes.
+/// Leaders beat at the same rate, so one missed beat is normal.
 const QUIET_BEATS: u8 = 2;
 /// The higher limit after a local stall: the leader's requests may still be unread, or its link may have to be dialed
 /// again.

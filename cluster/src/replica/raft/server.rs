@@ -45,7 +45,7 @@ const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Smaller append requests count as live traffic and are not rate-limited.
 const CATCH_UP_BYTES: usize = 64 << 10;
 
-/// Requests of one append stream that may wait for the disk.
+/// Maximum requests per append stream that may wait for the disk.
 const MAX_PIPELINED: usize = 64;
 
 /// One in this many append requests is decoded and timed for the background budget.
@@ -244,7 +244,7 @@ impl RaftServer {
                         continue;
                     };
                     let is_timed = group != META_GROUP && is_sample(&request, &mut unsampled);
-                    // The cooperative budget could let a later request reach the replica first.
+                    // Tokio's cooperative budget could let a later request reach the replica first.
                     results.push(unconstrained(self.append_timed(&raft, request, is_timed)));
                 }
                 else => break,
@@ -287,7 +287,7 @@ impl RaftServer {
         };
         let rate = rate_of(group);
         let import_lock = rate.map_or(&self.import_lock, |_| &self.throttled_import_lock);
-        // Bound the wait: a blocked sender holds a view that keeps its disk space from being reclaimed.
+        // Bound the wait: a blocked sender holds a database snapshot that keeps its disk space from being reclaimed.
         let Ok(_guard) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, import_lock.lock()).await else {
             return tracing::debug!("a snapshot is postponed: others are still being installed");
         };

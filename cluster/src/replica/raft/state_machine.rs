@@ -1,4 +1,5 @@
-//! openraft's state machine over a [`Machine`]: one batch per apply, snapshots by view.
+//! Implements openraft's state machine for a [`Machine`]. Each apply writes one batch, and snapshots are streamed from
+//! a consistent view of the database.
 
 use std::io;
 use std::path::PathBuf;
@@ -22,7 +23,7 @@ use crate::blocking;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
-/// Entries of more bytes may take milliseconds to apply, so the thread hands its other tasks to another one first.
+/// A larger batch may take milliseconds to apply, so the thread first hands its other tasks to another worker.
 const LONG_BATCH_BYTES: usize = 128 << 10;
 
 /// The adapter that openraft's state machine worker owns.
@@ -170,7 +171,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        // A view that cannot be opened surfaces when the snapshot is built.
+        // If the view cannot be opened, `build_snapshot` returns an error later.
         let (applied, view) = match self.machine.export() {
             Ok((applied, view)) => (applied, Some(view)),
             Err(error) => {

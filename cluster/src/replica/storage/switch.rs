@@ -15,7 +15,7 @@ use super::{LOG, STAGING, STATE};
 
 /// Where new databases are assembled.
 pub(crate) const UNFINISHED: &str = "replacement.part";
-/// Where the replaced ones are kept.
+/// Where the replaced databases are kept.
 pub(crate) const BEFORE: &str = "before-rescue";
 const FINISHED: &str = "replacement";
 

@@ -1,4 +1,4 @@
-//! The layout of a base or a segment.
+//! The layout of an archive object, which is either a base (a full backup) or a log segment.
 //!
 //! ```text
 //! object = body, footer (JSON), u32 LE length of the footer, SHA-256 of the footer, "roost-archive", u8 format (1)
@@ -33,13 +33,13 @@ pub(super) const LOG: &str = "log";
 pub(super) struct Footer {
     pub(super) key: String,
     pub(super) hub: String,
-    /// In Unix milliseconds: when a base ended, or the time up to which a segment completes the log.
+    /// In Unix milliseconds: for a base, when it was finished; for a segment, the time up to which the log is complete.
     pub(super) time: u64,
     pub(super) encrypted: bool,
     /// Identifies the public keys of an encrypted body.
     pub(super) recipients_sha256: Option<String>,
     pub(super) body_sha256: String,
-    /// The number of the first segment after the latest gap.
+    /// The number of the first segment in this segment's chain. A chain is a run of segments without a gap.
     pub(super) chain_start: u64,
     /// The SHA-256 of the previous segment's footer, unless this segment starts a chain.
     pub(super) previous: Option<String>,
@@ -70,7 +70,7 @@ pub(super) struct Damaged {
     reason: &'static str,
 }
 
-/// Reads a body, and fails before its last part if the checksum is wrong.
+/// Reads a body, and fails instead of returning the last part if the checksum is wrong.
 struct BodyReader {
     object: Object,
     unread: Range<u64>,
@@ -135,7 +135,7 @@ impl Footer {
 }
 
 impl Object {
-    /// Reads the footer. Fails with [`Damaged`] unless the store or a later format is the cause.
+    /// Reads the footer. The error is [`Damaged`] unless the read itself failed or the object has a newer format.
     pub(super) fn open(archive: &Archive, key: &str, size: u64) -> anyhow::Result<Self> {
         let start = size.saturating_sub(TAIL_BYTES);
         let tail = archive

@@ -1,4 +1,4 @@
-//! Resolves a time to a base and its segments, and reads them.
+//! Finds and reads the base (a full backup) and the log segments that are needed to restore a given time.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -35,7 +35,7 @@ pub struct RestorePlan {
     base: Object,
     /// The number and size of each segment.
     segments: Vec<(u64, u64)>,
-    /// Hub records that were read after this time are not restored.
+    /// Hub records that were captured after this time are not restored.
     records_until: Timestamp,
 }
 
@@ -44,9 +44,11 @@ pub struct RestorePlan {
 pub enum Shipped {
     /// The hub's record after a change.
     Hub(Box<HubRecord>),
-    /// The first record that was read after the planned time, if its changes may be older than that time.
+    /// The first hub record captured after the restore time. Reported only if it may contain changes made before that
+    /// time.
     LaterHub(Box<HubRecord>),
-    /// A piece of a file. It precedes the page that commits it, unless it was unreadable then. A file may be repeated.
+    /// A piece of a file. A file precedes the log page that commits it, unless it was unreadable at that point. A file
+    /// may be repeated.
     File(PartitionId, FilePiece),
     /// A partition's next entries.
     Page(PartitionId, LogPage),

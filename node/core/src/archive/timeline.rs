@@ -22,7 +22,7 @@ pub struct Timeline {
     pub gaps: Vec<String>,
     /// The objects that are known to be missing or damaged.
     pub damage: Vec<String>,
-    /// The highest number among those objects.
+    /// The highest object number in `damage`.
     pub(super) last_damaged: u64,
     /// Maps each object's number to its size.
     pub(super) bases: BTreeMap<u64, u64>,
@@ -39,7 +39,7 @@ pub struct RestorableRange {
     pub to: Timestamp,
 }
 
-/// Consecutive segments without a gap, and the bases that they continue.
+/// Consecutive segments without a gap, and the bases (full backups) on which they can be replayed.
 #[derive(Debug, Clone)]
 pub(super) struct Chain {
     pub(super) numbers: RangeInclusive<u64>,

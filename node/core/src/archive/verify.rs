@@ -1,4 +1,4 @@
-//! Reads every object of a timeline.
+//! Verifies an archive by reading every object.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ struct Verifier<'a> {
 }
 
 impl Archive {
-    /// Checks the checksums, the chain and the contents of `timelines`.
+    /// Checks the checksums, the continuity of the segments and the contents of `timelines`.
     ///
     /// # Errors
     /// The thread that reads them fails.
@@ -67,7 +67,7 @@ impl Archive {
 impl Verifier<'_> {
     fn check_chain(&mut self, timeline: &Timeline, chain: &Chain) {
         let mut previous = None;
-        // The end of the oldest intact base since the last problem.
+        // The end time of the oldest intact base (full backup) since the last problem.
         let mut base_time: Option<u64> = None;
         for (number, &size) in timeline.segments.range(chain.numbers.clone()) {
             if let Some(base) = chain.bases.get(number) {

@@ -1,4 +1,5 @@
-//! Appends segments and bases to a timeline, and prunes it.
+//! Appends log segments and bases (full backups) to a timeline, and prunes it. A timeline is a hub's history between
+//! two restores.
 
 use std::io;
 
@@ -94,7 +95,8 @@ impl TimelineWriter {
         Ok(())
     }
 
-    /// Continues the log, or starts a new chain if the slot's `positions` are past its end.
+    /// Continues the log, or starts a new chain of segments if the backup slot's `positions` are past the end of the
+    /// archived log.
     ///
     /// # Errors
     /// The archive is unreadable.
@@ -187,7 +189,8 @@ impl TimelineWriter {
         })
     }
 
-    /// Deletes everything before the newest restorable base that ended by `cutoff`. Returns the number of objects.
+    /// Deletes everything before the newest restorable base that ended by `cutoff`. Returns the number of deleted
+    /// objects.
     ///
     /// # Errors
     /// The store fails, or that base is damaged.

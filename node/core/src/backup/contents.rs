@@ -4,7 +4,8 @@
 //!  hub ─► rows of each partition ─► files of each ─► events of each ─► hub ─► end
 //! ```
 //!
-//! The second hub record takes precedence, so a key that was replaced during the backup stays replaced.
+//! The hub's record appears twice. The second one takes precedence, so a key that was replaced during the backup stays
+//! replaced.
 
 use std::fmt;
 

@@ -83,7 +83,8 @@ fn check_count(before: u16, count: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Copies the pieces of files to their new partitions. `discarded` has the number of each partition's first valid piece.
+/// Copies the pieces of files to their new partitions. `discarded` maps a partition to the index of its first valid
+/// piece; earlier pieces are skipped.
 fn copy_files(
     conversion: &Repartition,
     pieces: &Path,

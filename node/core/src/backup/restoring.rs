@@ -13,8 +13,8 @@ use roost_partition::BackupCounts;
 use super::Backup;
 use crate::clock::to_the_second;
 
-/// Applies `options` to the hub record. Home nodes and floating IPs are restored only on request, because the original
-/// hub may still hold the IPs and the nodes may differ.
+/// Applies `options` to the hub record. The hub's home (the nodes to which it is confined) and its floating IPs are
+/// restored only on request, because the original hub may still hold the IPs and the nodes may differ.
 pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     let configuration = &mut hub.unit.settings.configuration;
     if let Some(name) = &options.name {

@@ -44,7 +44,7 @@ const AUDIT: &str = "audit";
 const INTERNAL: &str = "roost::log";
 /// The file in the data folder that receives the lines still unwritten at exit.
 const FALLBACK_FILE: &str = "unwritten.log";
-/// The time between two summaries of one cause.
+/// How often suppressed lines are summarized.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
 
 static QUEUE: LazyLock<Queue> = LazyLock::new(|| Queue::new(roost_http::set_audit_log_full));

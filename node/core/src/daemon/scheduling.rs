@@ -2,8 +2,8 @@
 //!
 //! A message passes through four threads on each node. By default Linux lets a thread that wakes up preempt the one
 //! that woke it, so on busy cores every message is passed on individually. Under `SCHED_BATCH` (`sched(7)`) the waker
-//! first finishes its time slice, and passes on a batch. Idle cores and the threads' shares of busy ones are not
-//! affected.
+//! first finishes its time slice, and passes on a batch. The policy changes nothing on idle cores, and does not change
+//! a thread's share of a busy core.
 
 use std::{fs, io};
 

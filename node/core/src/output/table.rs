@@ -20,7 +20,7 @@ impl Table {
         }
     }
 
-    /// Creates a table whose columns are known only at run time. Rows must have as many cells.
+    /// Creates a table whose columns are known only at run time. Each row must have one cell per column.
     pub fn with_header(header: Vec<String>) -> Self {
         Self {
             rows: vec![header],

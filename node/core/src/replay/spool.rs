@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use roost_model::file::{FileContent, FilePiece};
 
 const PIECE_BYTES: u64 = 512 << 10;
-/// The name of the content that is being written.
+/// The temporary name of the file that is being written.
 const PARTIAL: &str = "partial";
 
 pub(super) struct Spool {
@@ -24,7 +24,7 @@ impl Spool {
         })
     }
 
-    /// Writes the next piece. An unfinished content is discarded, and never replaces a complete copy.
+    /// Writes the next piece. An unfinished file is discarded, and never replaces a complete copy.
     pub(super) fn write(&mut self, piece: FilePiece) -> io::Result<()> {
         match (piece, self.current.take()) {
             (FilePiece::Begin(content), _) => {
@@ -42,7 +42,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Passes a content's pieces to `visit`. Does nothing if it is absent: the restore then reports the file as left out.
+    /// Passes a file's pieces to `visit`. Does nothing if the file is absent: the restore then reports it as left out.
     pub(super) fn read(
         &self,
         content: &FileContent,

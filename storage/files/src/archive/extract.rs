@@ -9,7 +9,7 @@ use roost_model::file::FileContent;
 use super::decoder::Decoder;
 use crate::block::{finish_digest, new_hasher};
 
-/// Checks an exported content and writes its bytes to a file. Its methods do blocking I/O.
+/// Verifies an export and writes its bytes to a file. Its methods do blocking I/O.
 pub struct Extract {
     decoder: Decoder,
     hasher: ring::digest::Context,
@@ -29,7 +29,7 @@ impl Extract {
     /// Writes the next bytes of the export, which may be split at any point.
     ///
     /// # Errors
-    /// `InvalidData` if the export is damaged or of another content; an error of the disk.
+    /// `InvalidData` if the export is damaged or belongs to another file; an I/O error if the write fails.
     pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while let Some(part) = self.decoder.next_part(&mut bytes)? {
             if let Some(chunk) = part.chunk {

@@ -19,7 +19,7 @@ const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 53;
 const STAMP: Range<usize> = 1..9;
 
-/// Consecutive chunks of a block, and the block's stamp.
+/// Consecutive chunks of a block, and the block's timestamp.
 #[derive(Debug)]
 pub(crate) struct Chunks {
     pub(crate) stamp: u64,
@@ -41,7 +41,7 @@ pub(super) fn file_length(size: u64) -> u64 {
     size.saturating_add(HEADER_BYTES as u64 + chunk_count(size) * CHECKSUM_BYTES as u64)
 }
 
-/// Returns the bytes of data in a file of this length.
+/// Returns the number of data bytes in a file of this length.
 pub(super) fn data_size(file_length: u64) -> u64 {
     let stored = file_length.saturating_sub(HEADER_BYTES as u64);
     let chunks = stored.div_ceil((CHUNK_BYTES + CHECKSUM_BYTES) as u64);

@@ -15,7 +15,7 @@ use crate::manifest::Manifest;
 use crate::metrics;
 
 impl Disk {
-    /// Reads the manifest of a content. A damaged one is deleted.
+    /// Reads the manifest (the block list) of `content`. A damaged manifest is deleted.
     pub(crate) fn manifest(
         &self,
         partition: PartitionId,
@@ -103,7 +103,8 @@ impl Disk {
         index: u64,
     ) -> Result<Chunks, ReplicaError> {
         let read = |name| block_file::salvage(&self.upload_folder(key).join(name), block, index);
-        // A repair that finishes in between publishes the block, and then deletes the quarantined file.
+        // Try the normal name again last: a concurrent repair restores the block, and then deletes the quarantined
+        // file.
         read(names::block(block))
             .or_else(|_| read(names::damaged(block)))
             .or_else(|_| read(names::block(block)))
@@ -124,7 +125,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Returns the newest block of each id of an upload, with its stamp.
+    /// Returns an upload's newest block for each block id, with its timestamp.
     pub(crate) fn newest_blocks(
         &self,
         key: UploadKey,
@@ -173,7 +174,7 @@ impl Disk {
         let name = names::manifest(manifest.digest());
         let shard = self.shard(shard_of(key));
         let mut is_new = false;
-        // The reserve of free bytes is not checked: the blocks are here, and are useless without their list.
+        // Skip the free space check: the blocks are already stored, and are useless without their manifest.
         if manifest.needs_file() {
             let (temporary, mut file) = self.create_temporary()?;
             file.write_all(manifest.bytes())?;

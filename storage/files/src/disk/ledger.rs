@@ -53,7 +53,8 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Checks that a block of `size` bytes fits. `in_flight` counts it and the upload's other unfinished blocks.
+    /// Checks that a block of `size` bytes fits. `in_flight` is the total size of the upload's unfinished blocks,
+    /// including this one.
     pub(super) fn check_block(
         &self,
         id: &BlockId,

@@ -19,17 +19,17 @@ const MAX_UNSYNCED_FACTOR: u64 = 8;
 pub(crate) struct BlockWriter {
     key: UploadKey,
     id: BlockId,
-    /// The limit, and this block's part of the upload's unfinished bytes.
+    /// The upload's size limit, and this block's contribution to the total size of the upload's unfinished blocks.
     quota: Option<(u64, CounterGuard)>,
     file: Option<Temporary>,
     size: u64,
     unsynced: CounterGuard,
 }
 
-/// The limit of a client's write. Repairs and imports have none.
+/// The size limit for a client's write. Repairs and imports have none.
 pub(crate) struct Quota {
     pub(crate) max_bytes: u64,
-    /// The bytes of the upload's unfinished blocks.
+    /// The total size of the upload's unfinished blocks.
     pub(crate) in_flight: Arc<AtomicU64>,
 }
 
@@ -136,7 +136,7 @@ impl BlockWriter {
         if let Some((max_bytes, _in_flight)) = self.quota.take() {
             ledger.check_block(&self.id, self.size, self.size, max_bytes)?;
         }
-        // The same bytes may have been sent again meanwhile. Their stamp must not decrease.
+        // The same bytes may have been sent again meanwhile. The block's timestamp must not decrease.
         let existing = block_file::read(&folder.join(&name), block, 0..0);
         let is_superseded = existing.is_ok_and(|existing| existing.stamp > stamp);
         if !is_superseded && let Some(file) = self.file.take() {

@@ -46,7 +46,7 @@ struct Streams {
     outcomes: mpsc::Receiver<(NodeId, Result<(), ReplicaError>)>,
     tally: Tally,
     started: Instant,
-    /// The time spent waiting for a minority alone.
+    /// The time spent waiting for slow replicas while a majority was ready.
     waited: Duration,
     queue_timeout: Duration,
 }
@@ -120,8 +120,8 @@ impl Streams {
         let replicas = shared.peers.replicas(key.partition);
         let voters = replicas.all_voters();
         let (outcome_tx, outcomes) = mpsc::channel(voters.len().max(1));
-        // The buffer's permits run out before the queue fills: only the last chunk and the end cost less than a full
-        // chunk.
+        // The buffer's permits run out before the queue fills: only the last chunk and the `End` message cost less than
+        // a full chunk.
         let capacity = shared.options.peer_buffer_bytes / CHUNK_BYTES + 2;
         let open = |node: NodeId| {
             let (queue, queued) = mpsc::channel(capacity);
@@ -159,7 +159,7 @@ impl Streams {
         let cost = message.len().max(MIN_MESSAGE_COST) as u32;
         let enqueue = |target: &Target, permit: OwnedSemaphorePermit| {
             let message = message.clone();
-            // A feeder that has stopped reports its own error.
+            // If the task that sends to this replica has stopped, it reports its own error.
             let _ = target.queue.try_send(Queued {
                 message,
                 permit,

@@ -61,7 +61,7 @@ pub(super) async fn feed(
     }
 }
 
-/// Returns only if the write is aborted.
+/// Sends the queued messages. Returns only if the write is aborted.
 async fn send_queued(
     sender: &mut Sender,
     mut queue: mpsc::Receiver<Queued>,

@@ -41,7 +41,7 @@ impl StreamReceiver {
         poll_fn(|context| self.poll_recv(context)).await
     }
 
-    /// [`StreamReceiver::recv`] as a poll.
+    /// The polling version of [`StreamReceiver::recv`].
     pub fn poll_recv(
         &mut self,
         context: &mut Context<'_>,

@@ -40,7 +40,7 @@ impl StreamSender {
         }
     }
 
-    /// Lets the messages overtake other traffic of the connection. Call it before the first one.
+    /// Lets the messages overtake other traffic of the connection. Call it before sending the first message.
     pub(crate) fn make_urgent(&mut self) {
         self.is_urgent = true;
     }

@@ -13,7 +13,7 @@ use crate::net::rpc::violation::Violation;
 /// A message's cost besides its payload, so that empty messages are bounded, too.
 const OVERHEAD: usize = 64;
 
-/// One stream at one end.
+/// The state of one end of a stream.
 #[derive(Debug)]
 pub(crate) struct StreamState {
     id: u64,

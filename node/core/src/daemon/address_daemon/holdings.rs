@@ -29,7 +29,8 @@ const INITIAL_ANNOUNCE_DELAYS: [Duration; 3] = [
     Duration::from_millis(1100),
     Duration::from_millis(2200),
 ];
-/// Refreshes switches' MAC tables, which expire after five minutes, while routers' ARP caches last twenty.
+/// The interval of later announcements. They refresh switches' MAC tables, which expire after five minutes, while
+/// routers' ARP caches last twenty.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60);
 /// Gives the next holder time to announce itself, and in-flight responses time to be sent.
 const DELAY_BEFORE_RESETS: Duration = Duration::from_millis(500);
@@ -91,7 +92,8 @@ impl HeldAddresses {
         Ok(link)
     }
 
-    /// Acquires or renews an address. It is set every time, because network managers remove unknown addresses.
+    /// Acquires or renews an address. The address is set on the interface each time, because network managers remove
+    /// unknown addresses.
     pub(super) async fn hold(&mut self, ip: IpAddr, until: Duration) -> anyhow::Result<()> {
         let now = SystemClock.uptime();
         let until = until.min(now + ADDRESS_RIGHT);

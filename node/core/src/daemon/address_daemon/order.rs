@@ -17,7 +17,8 @@ use tokio::net::UnixStream;
 const VERSION: u8 = 1;
 pub(super) const MAX_BYTES: u64 = codec::DECODE_LIMIT as u64;
 
-/// A call of a [`roost_cluster::AddressKeeper`] method. It is encoded after its address; the response is the result.
+/// A call of a [`roost_cluster::AddressKeeper`] method. A request is the IP address followed by this command, and the
+/// response is the method's result.
 #[derive(Debug, Encode, Decode)]
 pub(super) enum Command {
     Check,

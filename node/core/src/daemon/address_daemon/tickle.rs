@@ -1,7 +1,7 @@
 //! Makes idle clients notice that their connection's other end is gone.
 //!
-//! A bare ACK with a wrong sequence number makes a client answer with the right ones. This machine has no such
-//! connection, so its kernel resets it. CTDB calls that a tickle.
+//! A bare ACK with a wrong sequence number makes a client answer with an ACK that has the right numbers. This machine
+//! has no such connection, so its kernel responds with a reset. Samba's CTDB calls this technique a "tickle".
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -11,10 +11,10 @@ use roost_cluster::ClientConnection;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::time::sleep;
 
-/// The size of a burst, and the pause after it: 10,000 a second.
+/// The number of ACKs per burst, and the pause after each burst. Together they allow 10,000 ACKs per second.
 const BURST: usize = 100;
 const BURST_INTERVAL: Duration = Duration::from_millis(10);
-/// The ACKs are sent again after the second announcement, in case the first was lost.
+/// The ACKs are sent again after the address is announced a second time, in case the first was lost.
 const REPEAT_DELAY: Duration = Duration::from_millis(1200);
 
 /// Sends the tickles from an address that this machine holds, in a task of its own.

@@ -96,7 +96,7 @@ impl LogConfig {
 /// # Errors
 /// A directive is neither a level nor a known target.
 pub fn directives(filter: &str) -> Result<String, String> {
-    // Spans have commas and punctuation of their own.
+    // A filter with span directives is not split, because they may contain commas.
     let normalized = if filter.contains('[') {
         filter.to_owned()
     } else {

@@ -20,7 +20,7 @@ pub(super) struct Problem {
 
 impl Problem {
     pub(super) fn of(error: Error, figment: &Figment) -> Self {
-        // The last one is the cause; there is one for each file that was tried.
+        // Figment may chain several errors, one for each file that was tried. Only the most recent one is reported.
         let error = error
             .into_iter()
             .next()

@@ -9,7 +9,7 @@ use super::NodeConfig;
 pub(super) const PREFIX: &str = "ROOST_";
 pub(super) const SEPARATOR: &str = "__";
 
-/// Variables of the scripts and tests of the project.
+/// Variables that the project's scripts and tests use.
 const SCRIPT_VARIABLES: [&str; 8] = [
     "ROOST_BINARY",
     "ROOST_CACHE",

@@ -32,7 +32,7 @@ struct State {
     bytes: VecDeque<u8>,
     /// Bytes that were written since the start.
     offset: u64,
-    /// The offset at which a flush has timed out. Later ones do not wait unless the output has moved on.
+    /// The offset at which a flush has timed out. Later flushes do not wait unless more has been written since.
     stuck_at: Option<u64>,
     dropped: u64,
     reported_drops: u64,

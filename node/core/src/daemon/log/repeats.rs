@@ -1,6 +1,7 @@
 //! Rate limits for repeated lines: a token bucket for each call site and cause, and one for all of them together.
 //!
-//! A cause that has used up its burst is counted and not written, until an interval in which it is rare again.
+//! A line's cause is its content without client-specific details. Once a cause has used up its burst, its lines are
+//! counted instead of written, until an interval passes in which they are rare.
 
 use std::collections::HashMap;
 
@@ -10,15 +11,15 @@ use tracing::{Level, Metadata};
 
 use super::cause::Cause;
 
-/// Lines that one cause may write after a quiet time.
+/// Maximum lines written for one cause after a quiet period.
 const BURST: u32 = 1_000;
 /// Tokens that a cause regains per interval, unless more lines than this were suppressed in it.
 const REFILL: u32 = 50;
-/// Lines that all causes together may write beyond the first [`REFILL`] of each.
+/// Maximum lines written for all causes together, not counting the first [`REFILL`] of each.
 const SHARED_BURST: u32 = 10_000;
 /// Shared tokens regained per interval.
 const SHARED_REFILL: u32 = 250;
-/// Causes that are distinguished at one call site; additional ones share a bucket.
+/// Maximum causes tracked per call site; additional ones share a bucket.
 const MAX_CAUSES: usize = 64;
 
 /// The buckets of all call sites.

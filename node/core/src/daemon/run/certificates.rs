@@ -34,7 +34,7 @@ pub(super) struct Certificates {
 pub(super) struct Expiry {
     holder: Holder,
     not_after: Timestamp,
-    /// Whole days, or `None` if it has expired.
+    /// The number of whole days until the certificate expires, or `None` if it has expired.
     days_left: Option<u64>,
 }
 

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 /// The values that the label `hub` has had since the node started.
 #[derive(Debug, Default)]
 pub(super) struct HubLabels {
-    /// The hub that had each name last. Series of a renamed hub may still carry an earlier name.
+    /// Maps each name to the hub that most recently had it. Series of a renamed hub may still carry an earlier name.
     holders: BTreeMap<String, UnitId>,
     /// The hubs that exist, each with the names of its endpoints.
     existing: BTreeMap<UnitId, BTreeSet<String>>,

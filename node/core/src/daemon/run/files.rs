@@ -22,7 +22,7 @@ const RECOMMENDED_FILES: usize = 65_536;
 
 /// The shortest time between two counts of the open files.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay after a count is at least this multiple of its duration.
+/// After counting the open files, wait at least this many times as long as the count took.
 const COUNT_DELAY_FACTOR: u32 = 100;
 /// The shortest time between two warnings of rejected connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -71,7 +71,8 @@ impl FileLimit {
         self.0.saturating_sub(others + headroom)
     }
 
-    /// Returns the budget of the listeners. A task keeps it up to date for as long as the runtime runs.
+    /// Returns the file descriptor budget for client connections. A task keeps it up to date for as long as the runtime
+    /// runs.
     pub(super) fn budget(self) -> FileBudget {
         let connections = self.connection_limit(count_open().unwrap_or(self.growth_reserve()));
         if self.0 < RECOMMENDED_FILES {
@@ -138,7 +139,7 @@ impl FileLimit {
 
 /// Returns the number of open files of this process.
 pub(super) fn count_open() -> Option<usize> {
-    // Since Linux 6.2 the folder's size is that number; before, it is 0.
+    // Since Linux 6.2 the folder's size is the number of open files. Older kernels report 0.
     match std::fs::metadata(DESCRIPTORS).ok()?.len() {
         0 => Some(std::fs::read_dir(DESCRIPTORS).ok()?.count()),
         count => count.try_into().ok(),

@@ -27,7 +27,8 @@ pub(super) fn check(config: &NodeConfig) -> anyhow::Result<()> {
         files.dir.display(),
         data.display()
     );
-    // A node that joins checks the owner once it knows its cluster. The storage layer reports an interrupted restore.
+    // A joining node checks which cluster the files belong to after it has joined. The storage layer reports an
+    // interrupted restore.
     let is_restoring = ["replacement", "replacement.part"]
         .iter()
         .any(|name| data.join(name).exists());
@@ -51,8 +52,8 @@ pub(super) fn check(config: &NodeConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks the files' ownership, and keeps those newer than the data folder from being deleted: the data folder may be
-/// an older snapshot that lacks their rows.
+/// Checks that the uploaded files belong to this cluster, and keeps those newer than the data folder from being
+/// deleted: the data folder may be an older snapshot that lacks their rows.
 pub(super) fn protect_files(
     config: &NodeConfig,
     cluster: &Cluster,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// The system's text for `ENOSPC`. RocksDB passes on the text alone.
+/// The system's text for `ENOSPC`. RocksDB errors carry only this text, not the error number.
 const NO_SPACE: &str = "No space left on device";
 
 /// The free space that a node needs to start: it rewrites the log's write-ahead files (at most 256 MiB) as tables, and

@@ -13,7 +13,7 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
     let start = cluster.incarnation();
     let mut meta = cluster.meta();
     tokio::spawn(async move {
-        // Once the meta state has this node's current incarnation, it also has all earlier changes.
+        // Once the meta state records this node's current start, it also has all earlier changes.
         let caught_up = meta.wait_for(|meta| {
             let node = meta.nodes.get(&me);
             node.is_some_and(|node| node.start.incarnation == start)

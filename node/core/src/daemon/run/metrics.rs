@@ -78,7 +78,7 @@ pub(super) fn file_limits(process: usize, connections: usize) {
     gauge!(CONNECTION_FILES_ALLOWED).set(connections as f64);
 }
 
-/// Records the open files of clients' connections.
+/// Records the number of file descriptors that client connections use.
 pub(super) fn connection_files(used: usize) {
     gauge!(CONNECTION_FILES).set(used as f64);
 }

@@ -111,8 +111,8 @@ fn receive(
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
-/// Applies the restore options. Rejects a hub that is named after an address, as a rename would, because clients of
-/// other hubs may connect to the nodes by that address.
+/// Applies the restore options. Like a rename, it rejects a hub name that is an IP address or `localhost`, because
+/// clients of other hubs may connect to the nodes by that address.
 fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
     let name = hub.unit.settings.configuration.name.as_str();
     ensure!(
