@@ -101,7 +101,7 @@ impl HubClient {
     /// Applies a `modulesContent` to the twins of an Edge device's modules, in one log entry.
     ///
     /// # Errors
-    /// 400004 for invalid content or a non-Edge device, 404001 for an unknown one, 409000 if a deployment targets it.
+    /// 400004 for invalid content or a non-Edge device, 404001 for an unknown one.
     pub async fn apply_configuration_content(
         &self,
         device: &DeviceId,
