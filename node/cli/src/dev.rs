@@ -52,7 +52,7 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 6
 /// The default folder of `roost dev`, in which the other commands look for a cluster.
 pub(crate) const DEFAULT_DATA: &str = "roost-data";
 
-/// The options of the command line; missing ones come from the folder's earlier run.
+/// The command-line options. Omitted ones take the values that an earlier run saved in the folder.
 #[derive(Debug)]
 pub(crate) struct Options {
     pub(crate) directory: PathBuf,

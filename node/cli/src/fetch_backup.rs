@@ -29,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_BURST: Duration = Duration::from_millis(50);
 /// The batch size for files. It is limited because the file ids are in the request URL.
 pub(crate) const FILES_PER_REQUEST: usize = 64;
-/// After each renewal, nodes keep the data of deleted files for this long.
+/// How long a hold lasts unless it is renewed. During a hold, nodes keep the data of deleted files for the backup.
 const HOLD_DURATION: Duration = Duration::from_secs(90);
 const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
 const NO_PARTITION: PartitionId = PartitionId(0);
@@ -39,7 +39,7 @@ const NO_PARTITION: PartitionId = PartitionId(0);
 pub(crate) struct Options {
     pub(crate) events: bool,
     pub(crate) files: bool,
-    /// Whether the log will be replayed on the backup.
+    /// Whether the backup must have all the state needed to replay the log on top of it, as a continuous backup does.
     pub(crate) exact: bool,
     /// The maximum bytes per second.
     pub(crate) rate: Option<ByteSize>,
@@ -125,8 +125,8 @@ pub(crate) async fn fetch(
     Ok((backup, fetch.bytes))
 }
 
-/// Keeps the bytes of files that are deleted or replaced while `work` runs. A hub of an earlier release has no files,
-/// and refuses the hold.
+/// Asks the nodes to keep the data of files that are deleted or replaced while `work` runs. Errors are ignored, because
+/// an earlier release without file storage refuses the request.
 async fn with_files_held<T>(client: &ServiceClient, work: impl Future<Output = T>) -> T {
     let id = rand::random::<u64>().to_string();
     let hold = async |duration: Duration| {
@@ -195,7 +195,7 @@ impl Fetch<'_> {
                 return Ok(());
             };
             let is_transient = match error.downcast_ref::<ServiceError>() {
-                // If the hub was never reached, its name is more likely wrong than the hub down, so do not retry.
+                // Do not retry if the hub was never reached: a wrong host name is more likely than an outage.
                 Some(ServiceError::Unreachable { .. }) => self.bytes > 0,
                 Some(error) => error.is_transient(),
                 None => error.is::<Truncated>(),

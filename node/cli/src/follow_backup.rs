@@ -1,7 +1,9 @@
 //! `roost backup --follow`: ships a hub's log to an archive until it is stopped.
 //!
-//! A session lasts as long as its slot. Its three loops run concurrently: [`ship`] stores segments, [`bases`] takes
-//! bases and prunes, and [`Session::renew`] advances the slot. Each retries its own failures.
+//! A *slot* on the hub records how much of the log is archived, so that the nodes keep the rest. A session lasts as
+//! long as its slot, and runs three loops concurrently: [`ship`] stores the log in pieces called *segments*, [`bases`]
+//! takes full backups and prunes the archive, and [`Session::renew`] advances the slot. Each loop retries its own
+//! failures.
 
 mod bases;
 mod session;

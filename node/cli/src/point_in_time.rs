@@ -14,7 +14,7 @@ use roost::signals::Signals;
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
-/// Unlike `/tmp`, this is on disk on all common systems.
+/// The default folder for temporary files. Unlike `/tmp`, it is on disk on all common systems.
 const DEFAULT_TEMP_DIR: &str = "/var/tmp";
 const INTERRUPTED_STATUS: i32 = 130;
 

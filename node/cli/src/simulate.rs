@@ -6,7 +6,7 @@
 //!                                        └────── connection lost ◄─────┘   un-acknowledged are sent again
 //! ```
 //!
-//! Latency runs from the moment at which a message was due, so that a stall shows in full.
+//! Latency is measured from a message's scheduled send time, so it includes any time that the sender was stalled.
 
 mod cold_room;
 mod device;
@@ -126,7 +126,7 @@ impl Shared {
     }
 }
 
-/// Cold rooms that run in the background until this is dropped.
+/// Simulated cold room devices that run in the background until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Fleet {
     shared: Arc<Shared>,

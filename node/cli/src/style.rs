@@ -26,7 +26,8 @@ pub(crate) fn time(time: impl Display) -> String {
     readable.unwrap_or_else(|| one_line(&text).into_owned())
 }
 
-/// Formats the UTC time of an event as `2026-05-01T10:00:00.123Z`, or returns `piped`.
+/// Formats the UTC time of an event as `2026-05-01T10:00:00.123Z`. Returns `piped` instead if the output is not a
+/// terminal.
 pub(crate) fn event_time(time: &str, piped: &str) -> String {
     match time.get(..23) {
         Some(time) if is_terminal() => format!("{time}Z"),
@@ -40,7 +41,7 @@ pub(crate) fn quantity(number: impl Display, singular: &str, plural: &str) -> St
     format!("{number} {}", if number == "1" { singular } else { plural })
 }
 
-/// Like [`quantity`] on a terminal. Piped output keeps the plural that released commands print.
+/// Like [`quantity`] on a terminal. Piped output always uses the plural, as earlier releases do.
 pub(crate) fn count(number: impl Display, singular: &str, plural: &str) -> String {
     quantity(
         number,

@@ -172,7 +172,7 @@ impl BackupArgs {
     }
 }
 
-/// Keeps a mistyped command from writing all keys of the hub into a new file of its name.
+/// Refuses a target that looks like a mistyped subcommand, which would otherwise become a file with all the hub's keys.
 fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
     let is_word = |word: &&str| word.chars().all(|c| c.is_ascii_alphabetic());
     let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {

@@ -142,7 +142,7 @@ enum Kind {
 }
 
 impl Kind {
-    /// Returns the name of its list in the routing document.
+    /// Returns the name of the routing document's list for endpoints of this kind.
     fn list(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -232,7 +232,7 @@ impl EndpointArgs {
     }
 }
 
-/// Renames the hub's `--token` in the commands where that option is the endpoint's secret.
+/// Renames the hub's access token option to `--hub-token`, for commands in which `--token` is the endpoint's secret.
 fn rename_access_token(argument: clap::Arg) -> clap::Arg {
     argument.long("hub-token")
 }

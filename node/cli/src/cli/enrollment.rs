@@ -152,7 +152,8 @@ impl EnrollmentArgs {
 }
 
 impl EnrollmentRef {
-    /// Returns the individual enrollment of this id, or else the group, with the first segment of its path.
+    /// Looks up the individual enrollment with this id, or else the group. Also returns the client and the first
+    /// segment of the enrollment's API path.
     async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, Enrollment)> {
         let client = self.common.connect()?;
         let kinds: &[bool] = if self.group { &[true] } else { &[false, true] };

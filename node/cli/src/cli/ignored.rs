@@ -61,7 +61,7 @@ fn intended_property(name: &str) -> Option<&'static str> {
         .filter(|suggestion| !suggestion.eq_ignore_ascii_case(name))
 }
 
-/// Warns of the settings that an endpoint's kind allows, but its URL leaves unused.
+/// Warns about endpoint settings that the hub accepts, but that have no effect with the endpoint's URL.
 pub(super) fn endpoint_settings(endpoint: &Endpoint) {
     for unused in unused_settings(endpoint) {
         warn(&format!("endpoint {}: {unused}", endpoint.name));

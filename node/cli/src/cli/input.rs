@@ -71,7 +71,8 @@ pub(super) fn warn(text: &str) {
     eprintln!("{}: {}", Paint::stderr().bad("warning"), one_line(text));
 }
 
-/// Reads `--tags` and `--desired`. Each takes its section, or a twin with that section.
+/// Reads `--tags` and `--desired`. Each option accepts the content of its twin section, or a whole twin that contains
+/// it.
 ///
 /// # Errors
 /// A value is neither an object nor `null`, or [`twin_section`] refuses it.

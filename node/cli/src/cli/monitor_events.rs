@@ -1,6 +1,6 @@
 //! `roost monitor-events`
 //!
-//! The node merges and filters the partitions. Where it cannot, each partition has a reader and a stream of its own.
+//! The node normally merges and filters the partitions. If it cannot, this command reads each partition separately.
 //! Events reach the printer through one bounded queue, so a slow terminal slows the readers down.
 
 mod merged;
@@ -244,8 +244,8 @@ impl MonitorEventsArgs {
         first_failure(&mut readers).await
     }
 
-    /// Returns the filters for the node. [`Self::matches_filters`] applies them again, for the events that it has not
-    /// filtered.
+    /// Returns the filters as query parameters. [`Self::matches_filters`] also applies them locally, because the node
+    /// cannot always do so.
     fn query(&self, start: (&'static str, String)) -> Vec<(&'static str, String)> {
         let mut query = vec![start];
         query.extend(

@@ -52,8 +52,8 @@ impl NodeArgs {
     }
 }
 
-/// Exits without the exit handlers of its libraries. Threads of the listeners, the runtime and RocksDB still run, and
-/// would crash on memory that these handlers free. All durable state is already synced.
+/// Exits the process without running libraries' exit handlers. Threads of the listeners, the runtime and RocksDB still
+/// run, and would crash on memory that these handlers free. All durable state is already synced.
 fn exit_immediately(status: i32) -> ! {
     #[expect(
         unsafe_code,

@@ -183,7 +183,7 @@ impl RescueArgs {
     }
 }
 
-/// Refuses a folder that is named twice, whose second lock would look like a running node's.
+/// Refuses a folder that is named twice. Locking it again would fail with a misleading error about a running node.
 fn refuse_repeated_folders(local_dir: &Path, others: &[PathBuf]) -> anyhow::Result<()> {
     let canonical = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     let mut seen = BTreeSet::new();

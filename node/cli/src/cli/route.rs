@@ -298,7 +298,7 @@ fn routing_within(document: &Value) -> anyhow::Result<Option<&Value>> {
     }
 }
 
-/// Refuses a description of a hub that has parts of a routing beside its `routing`, where they would be lost.
+/// Refuses an Azure hub description with routing fields outside its `routing` object, which the import would drop.
 fn refuse_parts_outside(document: &Value) -> anyhow::Result<()> {
     let resources = document["resources"].as_array().into_iter().flatten();
     let properties = resources.map(|resource| &resource["properties"]);

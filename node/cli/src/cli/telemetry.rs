@@ -303,7 +303,8 @@ impl TelemetryArgs {
     }
 }
 
-/// Formats a time for the API. The ISO form of the epoch is that of "never", which the API refuses.
+/// Formats a time for the API. The epoch is sent as `0`, because `to_iso` formats it as the "never" timestamp, which
+/// the API refuses.
 fn time_parameter(time: Timestamp) -> String {
     if time.is_never() {
         "0".to_owned()
@@ -317,7 +318,7 @@ fn print_csv_row(cells: &[&str]) {
     print_csv(&format!("{}\n", cells.join(",")));
 }
 
-/// Escapes control characters only for a terminal, so that a file gets the device's text.
+/// Escapes control characters only for a terminal, so that redirected output keeps the device's text unchanged.
 fn print_csv(csv: &str) {
     if std::io::stdout().is_terminal() {
         tell!("{}", lines(csv));

@@ -143,7 +143,7 @@ impl Manifest {
     }
 }
 
-/// Removes the manifest of an earlier run, so that its presence means that the cluster serves.
+/// Removes the manifest of an earlier run, so that the file's appearance signals that the cluster is ready.
 ///
 /// # Errors
 /// The folder cannot be written.

@@ -64,7 +64,7 @@ pub(super) fn storage_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}"))
 }
 
-/// Returns the configuration of node `id`.
+/// Returns the path of the configuration file for node `id`.
 pub(super) fn config_of(directory: &Path, id: u8) -> PathBuf {
     directory.join(format!("node-{id}.toml"))
 }
@@ -72,7 +72,7 @@ pub(super) fn config_of(directory: &Path, id: u8) -> PathBuf {
 /// Returns the nodes that the settings describe. The first also accepts clients at `listen`.
 ///
 /// # Errors
-/// The loopback network has no room for them, or `listen` takes the ports of another node.
+/// The loopback network has too few addresses for the nodes, or `listen` takes the ports of another node.
 pub(super) fn plan(
     directory: &Path,
     settings: &Settings,

@@ -16,7 +16,7 @@ enum Usage {
     Replaced,
 }
 
-/// Returns `None` for a name that `roost dev` does not write.
+/// Returns how the entry `name` is treated, or `None` if `roost dev` does not write it.
 fn usage(name: &str) -> Option<Usage> {
     let name = name.strip_suffix(".new").unwrap_or(name);
     if let Some(rest) = name.strip_prefix("node-")

@@ -1,4 +1,4 @@
-//! The policies of a development cluster, with random keys or the one of `--key`.
+//! The policies of a development cluster, with random keys or the key given with `--key`.
 
 use std::path::Path;
 

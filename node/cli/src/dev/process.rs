@@ -16,8 +16,8 @@ const TAIL_LINES: usize = 20;
 /// The number of bytes to read from the end of the log.
 const TAIL_BYTES: u64 = 16 * 1024;
 
-/// Starts `roost node` for `node`, with its output in a new log file. The process has a group of its
-/// own, so that Ctrl-C reaches only `roost dev`, which then stops the nodes in order.
+/// Starts `roost node` for `node`, with its output in a new log file. The node gets its own process group, so that
+/// Ctrl-C reaches only `roost dev`, which then stops the nodes in order.
 ///
 /// # Errors
 /// The log cannot be created, or the process cannot be started.

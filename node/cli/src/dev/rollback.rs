@@ -11,7 +11,7 @@ use super::settings;
 #[derive(Debug)]
 pub(super) struct Rollback {
     directory: PathBuf,
-    /// Whether the folder held a cluster, of which nothing is removed.
+    /// Whether the folder already held a cluster, in which case nothing is removed.
     had_cluster: bool,
     /// The folder and those of its parents that do not exist, innermost first.
     missing: Vec<PathBuf>,

@@ -17,7 +17,7 @@ const FILE: &str = "dev.toml";
 
 const HEADER: &str = "# Made by `roost dev`; what the cluster in this folder looks like.\n";
 
-/// The cluster of a development folder.
+/// The settings of the cluster in a development folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
@@ -152,7 +152,7 @@ pub(super) fn exist_in(directory: &Path) -> bool {
 /// Deletes the files that earlier runs created in `directory`, and nothing else.
 ///
 /// # Errors
-/// The folder holds something else, or cannot be emptied.
+/// The folder has files but no development cluster, or a file cannot be deleted.
 pub(super) fn wipe(directory: &Path) -> Result<(), DevError> {
     let folder_error = |source| DevError::Folder {
         path: directory.to_owned(),

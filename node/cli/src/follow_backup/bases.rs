@@ -21,7 +21,7 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let mut backoff = Backoff::default();
     let mut segment = 0;
     loop {
-        // A base has the number of a stored segment, which no other base may have.
+        // Each base is numbered after a stored segment. Wait for a new segment, so that the number is unique.
         drop(
             session
                 .progress

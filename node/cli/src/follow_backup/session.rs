@@ -1,4 +1,5 @@
-//! The state that the loops of a follower share, and the renewal of its slot.
+//! The state shared by the tasks of a continuous backup, and the renewal of its *slot*: the hub's record of how much of
+//! the log is archived.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(crate) struct FollowOptions {
     pub(crate) interval: Duration,
     pub(crate) base_every: Duration,
     pub(crate) keep: Duration,
-    /// The maximum bytes per second of a base.
+    /// The rate limit for reading a base (a full backup), in bytes per second.
     pub(crate) rate: Option<ByteSize>,
     pub(crate) recipients: Vec<Recipient>,
 }
@@ -47,7 +48,7 @@ pub(super) struct Progress {
     pub(super) positions: Vec<u64>,
     /// The time up to which the log is complete.
     pub(super) time: Timestamp,
-    /// The end of a base that the log continues.
+    /// The end time of the newest base on which the archived log can be replayed.
     pub(super) base: Option<Timestamp>,
 }
 
@@ -64,7 +65,7 @@ impl Progress {
 }
 
 impl Session<'_> {
-    /// Returns a copy, so that no lock is held across an await.
+    /// Returns a copy of the progress, so that no lock is held across an await.
     pub(super) fn stored(&self) -> Progress {
         self.progress.borrow().clone()
     }

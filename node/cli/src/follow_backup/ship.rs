@@ -1,4 +1,5 @@
-//! Polls every partition's log, and stores it as segments. Nothing is polled while a segment is being stored.
+//! Polls every partition's log, and writes it to the archive in objects called *segments*. Nothing is polled while a
+//! segment is being stored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,19 +21,19 @@ use super::session::{Backoff, Session, log, status_of};
 use crate::fetch_backup::{Chunks, FILES_PER_REQUEST, request_files};
 use crate::service::ServiceClient;
 
-/// Bounds how late a change of the hub's record is noticed.
+/// The longest time between polls. It bounds the delay in noticing a change to the hub's record (its settings).
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle hub gets a segment after this many intervals, and at least once a minute.
 const IDLE_INTERVALS: u32 = 12;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 const CONCURRENT_PAGES: usize = 8;
-/// How often a file is requested before it is recorded as unreadable.
+/// How many times a file is requested before it is recorded as unreadable.
 const FILE_ATTEMPTS: u32 = 3;
-/// An unreadable file is requested again after this delay, which doubles up to the maximum. A refused commit never
-/// becomes readable.
+/// An unreadable file is requested again after this delay, which doubles up to the maximum. Retries then stop, because
+/// a file whose commit was refused never becomes readable.
 const MIN_FILE_DELAY: Duration = Duration::from_secs(4);
 const MAX_FILE_DELAY: Duration = Duration::from_secs(2048);
-/// The maximum number of batches awaiting a retry. Any other unreadable files wait for the next base.
+/// The maximum number of batches awaiting a retry. Any other unreadable files wait for the next full backup.
 const MAX_FILE_RETRIES: usize = 4096;
 
 struct Shipper<'a> {
@@ -40,7 +41,7 @@ struct Shipper<'a> {
     writer: LogWriter,
     /// The revision of the last hub record that was fetched.
     revision: Option<u64>,
-    /// Whether the buffered segment changes the hub.
+    /// Whether the buffered segment contains changes to the hub, rather than only bookkeeping entries.
     has_changes: bool,
     file_retries: Vec<FileRetry>,
 }
@@ -53,7 +54,7 @@ struct FileRetry {
     delay: Duration,
 }
 
-/// Ships the log until the follower is stopped or needs a new session.
+/// Ships the log until the backup is stopped or needs a new session.
 ///
 /// # Errors
 /// The archive has another writer.
@@ -76,7 +77,7 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
         file_retries: Vec::new(),
     };
     match shipper.ship().await {
-        // The last request of a killed follower may reach the store after its successor has listed it.
+        // The last write of a killed backup process may reach the store after this process has listed the archive.
         Err(error) if error.is::<SecondWriter>() && session.stored().segment == 0 => {
             log("the archive has grown since it was listed; resuming after its new end");
         }
@@ -93,7 +94,7 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
     Ok(())
 }
 
-/// Returns the hub's own name, of which the client's may be an alias.
+/// Returns the hub's canonical name. The client may have connected under an alias.
 pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
     let mut reader = HubRecordReader::default();
     for piece in fetch_record(client).await? {
@@ -298,7 +299,7 @@ impl Shipper<'_> {
         Ok(())
     }
 
-    /// Stores the segment, however long that takes.
+    /// Stores the buffered segment, retrying until it succeeds or another writer is detected.
     async fn flush(&mut self) -> anyhow::Result<()> {
         let mut backoff = Backoff::default();
         let segment = loop {

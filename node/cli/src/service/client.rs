@@ -39,7 +39,7 @@ pub(crate) struct ServiceClient {
 /// The hub's addresses, and which of them is in use.
 #[derive(Debug)]
 struct Hosts {
-    /// Never empty.
+    /// The `host[:port]` addresses. Never empty.
     all: Vec<String>,
     /// The index of the current host, modulo the number of hosts.
     current: AtomicUsize,
@@ -361,7 +361,7 @@ impl ServiceClient {
             request = request.header(AUTHORIZATION, authorization);
         }
         if !self.credential.is_key() {
-            // Only a SAS token names its hub.
+            // Without a SAS token, which names its hub, the `Host` header must select the hub.
             let host = match self.hosts.current().rsplit_once(':') {
                 Some((_, port)) if port.parse::<u16>().is_ok() => format!("{}:{port}", self.host()),
                 _ => self.host().to_string(),

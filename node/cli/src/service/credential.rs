@@ -27,7 +27,8 @@ pub(crate) enum Credential {
     Token {
         hub: HubName,
         token: String,
-        /// Read again for each request, so that another program can renew the token of a long command.
+        /// The token's file. It is reread for each request, so that another program can renew the token while a command
+        /// runs.
         file: Option<PathBuf>,
     },
     /// The tokens that `roost login` has stored.

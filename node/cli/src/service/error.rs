@@ -216,7 +216,7 @@ impl std::fmt::Display for Refusal {
             (401, _) if self.is(ErrorCode::IotHubNotFound) => {
                 f.write_str("; check the connection string's HostName")
             }
-            // These refusals name their remedy.
+            // These messages already say what to do, so no advice is added.
             (401, _) if self.text.contains(" is not in access.") => Ok(()),
             (401, None) if self.text.contains("cluster key") => Ok(()),
             (401, Some(clock_lag)) => write!(

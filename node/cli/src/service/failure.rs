@@ -11,7 +11,7 @@ use rustls_pki_types::UnixTime;
 /// The environment variables that name an HTTPS proxy, in order of precedence.
 const PROXIES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"];
 
-/// A failure below HTTP. Its text follows the address in a message.
+/// A failure below HTTP. Its message is worded to follow the server's address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(

@@ -86,7 +86,7 @@ impl ServiceClient {
         self.send(request.body(file.body)).await?.json().await
     }
 
-    /// Stores a file of a backup with its headers. Replaces only the version with `etag`.
+    /// Uploads a file from a backup, with its headers. An existing file is replaced only if its ETag is `etag`.
     ///
     /// # Errors
     /// The hub has another version, or returns another error.

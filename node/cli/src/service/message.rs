@@ -33,7 +33,7 @@ struct BatchItem<'a> {
     properties: &'a [(String, String)],
 }
 
-/// Writes an object whose fields keep their order, which those of a [`Value`] do not.
+/// Serializes the pairs as a JSON object in their given order, which a [`Value`] would not preserve.
 fn in_order<S: Serializer>(pairs: &[(String, String)], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_map(pairs.iter().map(|(name, value)| (name, value)))
 }

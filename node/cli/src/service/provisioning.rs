@@ -9,7 +9,7 @@ use super::{ServiceClient, ServiceError};
 
 const CONTINUATION: &str = "x-ms-continuation";
 
-/// Returns the first segment of the paths of groups, or of individual enrollments.
+/// Returns the first API path segment for enrollment groups, or for individual enrollments.
 pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
     if is_group {
         "enrollmentGroups"

@@ -1,4 +1,4 @@
-//! The slots of continuous backups.
+//! Requests for backup slots, which make the nodes keep their log until a continuous backup has stored it.
 
 use reqwest::Method;
 use roost_admin::slot::{Slot, SlotRequest};

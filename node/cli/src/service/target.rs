@@ -88,8 +88,8 @@ impl TargetArgs {
     /// Finds the cluster, for a command that needs the cluster key once there is one.
     ///
     /// # Errors
-    /// As for [`TargetArgs::resolve`]. Also fails if `self.hub` is set, so a command that supports `--hub` must take it
-    /// first.
+    /// As for [`TargetArgs::resolve`]. Also fails if `self.hub` is set, so a command that supports `--hub` must first
+    /// remove the value with `Option::take`.
     pub(crate) fn resolve_cluster(&self) -> Result<Target, ServiceError> {
         match self.hub {
             Some(_) => Err(ServiceError::WholeCluster),
@@ -171,7 +171,7 @@ fn development_key(
 }
 
 /// Returns whether a connection string is the development cluster's. A hub's name does not prove that, because a real
-/// hub may have the same: the key must match too.
+/// hub may have the same name, so the key must match too.
 fn is_development(manifest: &Manifest, data: &Path, explicit: &ConnectionString) -> bool {
     let mut addresses = manifest.nodes.iter().map(|node| node.address.to_string());
     if addresses.any(|address| address == explicit.host.as_str()) {

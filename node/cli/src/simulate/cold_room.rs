@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const GET_TWIN: &str = "$iothub/twin/GET/?$rid=1";
 const REPORT: &str = "$iothub/twin/PATCH/properties/reported/?$rid=2";
 const FACTORY_FIRMWARE: &str = "1.0";
-/// In degrees Celsius.
+/// The default target temperature, in degrees Celsius.
 const DEFAULT_SETPOINT: f64 = 4.0;
 const COMPRESSOR_CYCLE_SECONDS: u64 = 240;
 const DOOR_OPEN_SECONDS: f64 = 20.0;
@@ -19,7 +19,7 @@ const MESSAGES_ON_BATTERY: u64 = 3;
 /// Measures a room, follows the desired `setpoint` and `fw.version`, and answers the method `ping`.
 #[derive(Debug)]
 pub(crate) struct ColdRoom {
-    /// Shifts the room's cycles against those of the others.
+    /// The room's number, which offsets its compressor and door cycles from those of other rooms.
     number: u64,
     /// Whether it goes offline after a few messages.
     is_on_battery: bool,

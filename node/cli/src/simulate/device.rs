@@ -265,7 +265,7 @@ async fn next_ack(pending: &mut VecDeque<Pending>, shared: &Shared) -> Result<()
     Ok(())
 }
 
-/// Resolves when the next message is due, with that moment.
+/// Waits until the next message is due, and returns its scheduled time.
 async fn next_due(schedule: Option<&mut Interval>) -> Instant {
     match schedule {
         Some(schedule) => schedule.tick().await,

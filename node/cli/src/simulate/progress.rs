@@ -15,7 +15,7 @@ pub(super) fn counter_bar(label: &'static str, total: usize) -> ProgressBar {
     bar.with_style(style("{msg} {wide_bar} {pos}/{len}"))
 }
 
-/// Follows the counters of a simulation until it is dropped, which clears the bar.
+/// Shows a simulation's counters in a progress bar until the future is dropped, which clears the bar.
 pub(super) async fn follow(stats: &Stats, plan: &Plan) {
     let bar = ClearOnDrop(match plan.duration {
         Some(duration) => ProgressBar::new(duration.as_secs().max(1))

@@ -71,7 +71,8 @@ async fn credential(
     primary_key(id, &device)
 }
 
-/// Like [`credential`], but queries first: the hub records a refused creation or lookup as an error.
+/// Like [`credential`], but first checks with a query whether the device exists, because the hub records a refused
+/// creation or lookup as an error.
 pub(super) async fn find_or_create(
     service: &ServiceClient,
     id: DeviceId,

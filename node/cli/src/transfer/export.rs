@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::service::{ServiceClient, ServiceError};
 
-/// A stream silent for longer than this is dead: the hub waits half a minute for a leader.
+/// How long the stream may be silent before it counts as dead. It exceeds the 30 s that the hub may wait for a leader.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);

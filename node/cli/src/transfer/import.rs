@@ -48,7 +48,7 @@ pub(crate) struct Imported {
     pub(crate) failed: u64,
     /// Failed lines that the hub counted but did not list.
     pub(crate) unlisted: u64,
-    /// Why they failed.
+    /// A summary of why lines failed.
     pub(crate) causes: Causes,
     /// Devices and modules for which the hub made keys, because the file had none.
     pub(crate) new_keys: u64,
@@ -105,8 +105,8 @@ impl Import {
         Self::from_source(client, source, file, errors, 1)
     }
 
-    /// Creates an import of a temporary file. Keeps the errors of the `earlier_lines` that the same command has
-    /// imported.
+    /// Creates an import of a temporary file. `earlier_lines` is the number of lines that this command has already
+    /// imported, whose errors stay in the error file.
     ///
     /// # Errors
     /// An earlier command's error file cannot be removed.

@@ -23,7 +23,7 @@ impl std::fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// Returns the journal of an import from line `first` on. A resumed one keeps the errors of the lines before.
+    /// Creates the journal for an import that starts at line `first`. If `first` is above 1, existing errors are kept.
     ///
     /// # Errors
     /// The errors of an earlier import cannot be removed.

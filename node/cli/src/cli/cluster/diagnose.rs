@@ -134,7 +134,7 @@ impl DiagnoseArgs {
     }
 }
 
-/// Adds the hubs that `status` lists, and those of the remaining `keys`.
+/// Adds the hubs that `status` lists, and then any other hub for which `keys` has a connection string.
 async fn add_hubs(
     bundle: &mut Bundle,
     target: &Target,

@@ -62,7 +62,7 @@ impl KeyArgs {
         Ok(())
     }
 
-    /// Checks that the output file can be written, before the caller's current key loses its rights.
+    /// Checks that the output file can be written, before the new key replaces the caller's current one.
     fn check_writable(&self) -> std::io::Result<()> {
         match files::target(&self.out)? {
             Target::File(file) => PartFile::of(file).create().map(drop),

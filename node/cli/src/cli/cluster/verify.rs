@@ -88,7 +88,8 @@ impl VerifyArgs {
     }
 }
 
-/// Returns the partitions of one hub or of all, each with its hub's name unless the cluster has only that hub.
+/// Returns the partitions of `hub`, or of all hubs if it is `None`. The hub name is omitted if none was given and the
+/// cluster has only one hub.
 async fn list_partitions(
     client: &ServiceClient,
     hub: Option<String>,

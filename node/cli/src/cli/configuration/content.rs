@@ -22,7 +22,7 @@ const SETTINGS: [&str; 6] = [
     "schemaVersion",
     "targetCondition",
 ];
-/// Fields that the hub or an editor writes.
+/// Fields that the hub or a text editor adds, and that are ignored without a warning.
 const GENERATED: [&str; 5] = [
     "$schema",
     "createdTimeUtc",
@@ -34,7 +34,7 @@ const GENERATED: [&str; 5] = [
 /// The value of `--content`.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// IoT Hub's `content`.
+    /// The configuration's `content` object, keyed by kind, such as `deviceContent`.
     pub(super) kinds: RawObject,
     /// The other writable fields, if the value is a whole configuration.
     pub(super) settings: Map<String, Value>,

@@ -103,7 +103,8 @@ async fn create_rollout(client: &ServiceClient) -> anyhow::Result<()> {
     if jobs.iter().any(|job| job["jobId"] == ROLLOUT) {
         return Ok(());
     }
-    // Once the job's record has expired, a new one must not downgrade the rooms.
+    // The job is created again once its record has expired, so it skips rooms that have a desired version and could be
+    // downgraded.
     let condition = "tags.kind = 'cold-room' AND tags.power = 'mains' AND NOT IS_DEFINED(properties.desired.fw.version)";
     let job = json!({
         "type": "scheduleUpdateTwin",

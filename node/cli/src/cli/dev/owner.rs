@@ -21,7 +21,7 @@ pub(super) fn target(manifest: &Manifest) -> anyhow::Result<Target> {
     })
 }
 
-/// Turns on the hub's setting `mqtt.plaintext`, without which it refuses the devices of a plaintext listener.
+/// Turns on the hub's setting `mqtt.plaintext`, without which the hub refuses devices that connect without TLS.
 pub(super) async fn allow_plaintext(manifest: &Manifest) -> Result<(), DevError> {
     let change = async {
         let setting = json!({"mqtt": {"plaintext": true}});

@@ -101,7 +101,7 @@ impl CreateArgs {
     }
 }
 
-/// Returns the scope by which children name an IoT Edge device.
+/// Returns an IoT Edge device's `deviceScope`, which its children use to refer to it.
 pub(super) async fn scope_of(client: &ServiceClient, parent: &DeviceId) -> anyhow::Result<Value> {
     let found = client.identity(&Identity::device(parent.clone())).await;
     let mut document = found

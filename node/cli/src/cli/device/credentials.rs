@@ -54,7 +54,7 @@ pub(in crate::cli) struct CredentialChangeArgs {
 pub(in crate::cli) enum CredentialChange {
     Keep,
     GenerateKeys,
-    /// The whole `authentication` field.
+    /// Replaces the whole `authentication` field.
     Replace(Value),
     /// `None` keeps a thumbprint, and null removes it.
     Thumbprints {
@@ -87,7 +87,7 @@ impl CredentialArgs {
 }
 
 impl CredentialChangeArgs {
-    /// Returns the change, with the content of key files.
+    /// Returns the requested change, reading any keys that are given as files.
     pub(in crate::cli) fn read(&self) -> anyhow::Result<CredentialChange> {
         if self.generate_keys {
             return Ok(CredentialChange::GenerateKeys);

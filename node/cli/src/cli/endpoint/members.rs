@@ -100,7 +100,7 @@ pub(super) struct SettingArgs {
 }
 
 impl SettingArgs {
-    /// Returns the fields that were given, with the content of files.
+    /// Returns the given options as JSON fields, reading any files that they name.
     pub(super) fn read(&self) -> anyhow::Result<Map<String, Value>> {
         let secret = |given: &Option<String>| given.as_deref().map(read_secret).transpose();
         let file = |path: &Option<PathBuf>| path.as_deref().map(files::read).transpose();

@@ -50,7 +50,7 @@ impl PutArgs {
         let name = self.target_name()?;
         let input = files::open(&self.file)?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        // A streamed body cannot be sent again, so this also finds a reachable node.
+        // A streamed body cannot be retried at another node, so this request also serves to find a reachable one.
         let prefix_matches = client.list_files(name.as_str(), None).await?;
         if !self.force
             && prefix_matches

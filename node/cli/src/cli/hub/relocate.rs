@@ -39,7 +39,7 @@ pub(super) struct MoveArgs {
     /// The hub's name
     name: HubName,
 
-    /// The destination nodes, such as 4,5,6; or `total`
+    /// The destination nodes, such as 4,5,6; or `all`
     #[arg(long, value_name = "IDS", value_parser = parse_nodes)]
     to: Option<BTreeSet<u64>>,
 
@@ -59,7 +59,7 @@ pub(super) struct MoveArgs {
     target: TargetArgs,
 }
 
-/// Parses node ids. `total` becomes the empty set.
+/// Parses node ids. `all` becomes the empty set.
 fn parse_nodes(text: &str) -> Result<BTreeSet<u64>, String> {
     if text.trim().eq_ignore_ascii_case("all") {
         return Ok(BTreeSet::new());

@@ -12,7 +12,7 @@ use crate::service::ServiceClient;
 use crate::style;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A node or a leader may be unavailable this long while a job is followed.
+/// How long polling errors are tolerated while following a job, such as during a failover.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {

@@ -62,7 +62,7 @@ fn needs_fallback(error: &ServiceError) -> bool {
     error.is_not_found() || error.is(ErrorCode::ThrottlingException)
 }
 
-/// Returns the cursor at which the partitions begin.
+/// Encodes the partitions' start positions as a cursor for the merged stream.
 pub(super) fn cursor(starts: &[(u16, Start)]) -> String {
     let positions = starts.iter().map(|(partition, start)| match start {
         Start::Earliest => format!("{partition}:0"),
@@ -71,7 +71,7 @@ pub(super) fn cursor(starts: &[(u16, Start)]) -> String {
     positions.collect::<Vec<_>>().join(",")
 }
 
-/// Moves the partitions that the cursor names to its positions.
+/// Updates `starts` with the positions in `cursor`.
 fn advance(starts: &mut [(u16, Start)], cursor: &str) {
     for (partition, start) in starts {
         let prefix = format!("{partition}:");

@@ -101,8 +101,8 @@ async fn get(client: &ServiceClient, query: &[(&str, &str)]) -> Result<Page, Ser
     client.get(PATH, query).await?.json().await
 }
 
-/// Returns where the range ends in each partition, once that is known. The first late event does not end the range,
-/// because partitions are merged only roughly by time.
+/// Returns where the range ends in each partition, once that is known. Reading cannot stop at the first event past the
+/// end time, because partitions are merged only roughly by time.
 async fn resolve(client: &ServiceClient, end: End) -> Result<Option<Positions>, ServiceError> {
     let from = match end {
         End::Stored => "latest".to_owned(),

@@ -64,7 +64,7 @@ impl Rights {
         }
         let mut request = PolicyRequest::default();
         request.rights = Some(self.rights.join(", "));
-        // Earlier releases refuse the field.
+        // `roles` is sent only if needed, because earlier releases refuse the field.
         if !self.role.is_empty() {
             request.roles = Some(self.role.iter().map(Role::to_string).collect());
         }

@@ -1,4 +1,4 @@
-//! Gathers the uploaded files of other survivors. Their names identify their content, so none is replaced.
+//! Copies uploaded files from other surviving nodes. Equal names imply equal content, so existing files are kept.
 
 use std::fs::{self, File};
 use std::io;

@@ -116,7 +116,7 @@ impl TestArgs {
         }
         let twin = read("--twin", &self.twin)?;
         let fields = twin.as_deref().and_then(input::fields).unwrap_or_default();
-        // A twin that the hub has printed has many other fields.
+        // A twin with `deviceId` came from the hub, so its other fields need no warning.
         if !fields.contains_key("deviceId") {
             for name in fields
                 .keys()

@@ -52,8 +52,8 @@ impl TargetArgs {
         Ok(Some(target))
     }
 
-    /// Returns whether the command is meant for the hub of `login`. One that may be meant for a development cluster
-    /// must never reach a production hub.
+    /// Returns whether the command is meant for the hub of `login`. A command that may be meant for a development
+    /// cluster must never reach a production hub.
     fn is_for(&self, login: &Login, scope: Scope<'_>) -> bool {
         match (scope, Manifest::read(&self.data_folder())) {
             (Scope::Hub(Some(hub)), _) => hub.as_str() == login.hub,

@@ -1,4 +1,5 @@
-//! Collects the files of a diagnosis. A part that cannot be fetched is recorded, and never stops the others.
+//! Collects the files for the diagnostic archive. If one cannot be fetched, the reason is recorded and collection
+//! continues.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,7 +13,8 @@ use serde_json::Value;
 use super::redact;
 use crate::service::{ServiceClient, Target, http_client};
 
-/// The files of a hub, and their routes below `/admin`. None of these routes returns keys, twins or messages.
+/// The name of each per-hub file, and the route below `/admin` that supplies it. None of these routes returns keys,
+/// twins or messages.
 const HUB_FILES: [(&str, &str); 5] = [
     ("settings", "hub"),
     ("overview", "overview"),
@@ -123,7 +125,7 @@ impl Bundle {
         status
     }
 
-    /// Adds a hub's partitions, which the cluster key may read.
+    /// Adds the status of a hub's partitions, which the cluster key may read.
     pub(super) async fn add_partitions(&mut self, target: &Target, hub: &str) {
         let status = fetch(target, &format!("cluster?hub={hub}"), self.timeout).await;
         self.add_document(format!("hubs/{}/status.json", file_name(hub)), status);

@@ -1,4 +1,4 @@
-//! Finds a cluster's problems, even in the response of a node of release 0.1.
+//! Finds a cluster's problems, even if the responding node runs release 0.1, which does not list them.
 
 use roost_admin::ClusterStatus;
 
@@ -15,7 +15,7 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
         .unwrap_or_else(|| infer_problems(status))
 }
 
-/// Derives problems from the response of a node of release 0.1, which lists none.
+/// Infers problems from the status that a release 0.1 node returns, which has no list of problems.
 fn infer_problems(status: &ClusterStatus) -> Vec<String> {
     let down = status.nodes.iter().filter(|node| !node.reachable);
     let mut problems: Vec<String> = down

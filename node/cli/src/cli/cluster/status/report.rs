@@ -19,7 +19,7 @@ const ZONE_COLUMN: usize = 2;
 /// The output of `roost cluster status`.
 pub(super) struct Report<'a> {
     pub(super) status: &'a ClusterStatus,
-    /// Whether each partition has a line.
+    /// Whether to print a line for each partition.
     pub(super) partitions: bool,
 }
 
@@ -106,7 +106,8 @@ fn nodes(status: &ClusterStatus) -> Table {
     table
 }
 
-/// Returns a node's version. Earlier releases do not report versions, so they are inferred from the levels.
+/// Returns a node's version. Earlier releases do not report versions, so theirs is inferred from the newest format
+/// level that they support.
 fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
     let inferred = match node.newest_level {
         Some(1) => "0.1.0",

@@ -45,7 +45,8 @@ pub(super) async fn read(
     lines
 }
 
-/// Lists a gateway's first children. A caller who may not query still sees the other fields.
+/// Lists up to `MAX_CHILDREN` of a gateway's children. An error is returned as text, so that a caller without
+/// permission to query still sees the other fields.
 async fn children(client: &ServiceClient, scope: &str) -> String {
     let scope = scope.replace('\'', "''");
     let query =

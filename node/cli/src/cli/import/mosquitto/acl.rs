@@ -1,8 +1,8 @@
 //! Translates a mosquitto ACL file into profiles.
 //!
 //! mosquitto applies the first match among a user's `topic deny` rules, that user's other `topic` rules, all
-//! `pattern deny` rules, and all other patterns. In a profile every denial comes first. Where the two cannot agree, the
-//! profile grants less, and a warning names the line.
+//! `pattern deny` rules, and all other patterns. In a profile every denial comes first. Where a profile cannot
+//! reproduce mosquitto's result, it grants less, and a warning names the line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ impl Acl {
                         acl.patterns.push(rule);
                     }
                 }
-                // The line is not quoted: this may be a password file.
+                // The error does not quote the line, in case a password file was passed by mistake.
                 _ => bail!("expected `user`, `topic` or `pattern`"),
             }
             Ok(())
@@ -90,7 +90,8 @@ impl Acl {
         Ok(())
     }
 
-    /// Returns whether a profile can express a rule, and warns if not. Fails if skipping the rule would grant more.
+    /// Returns whether a profile can express a rule, and warns if not. Fails instead for a `deny` rule, because
+    /// skipping it would widen access.
     fn is_translatable(&mut self, rule: &Rule, is_pattern: bool) -> anyhow::Result<bool> {
         let topic = rule.filter.as_str();
         if topic.starts_with("$SYS") && rule.grants(Access::Read) {
@@ -148,7 +149,8 @@ impl Acl {
         Ok(profile)
     }
 
-    /// Returns the templates that a user is granted and denied for reading, or for writing.
+    /// Returns the topic templates that a user is granted, and those that are denied, for reading or writing as
+    /// `direction` selects.
     fn templates(
         &mut self,
         user: &str,
@@ -247,7 +249,7 @@ impl Rule {
         levels.collect::<Vec<_>>().join("/")
     }
 
-    /// Returns the filter of a pattern for a user with any client id.
+    /// Expands a pattern into a filter: `%u` becomes `user`, and each level with `%c` becomes `+`.
     fn expanded(&self, user: &str) -> Filter {
         let levels = self.filter.as_str().split('/');
         let levels = levels.map(|level| if level.contains("%c") { "+" } else { level });

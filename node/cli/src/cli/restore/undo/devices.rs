@@ -1,4 +1,4 @@
-//! Plans and imports each step of a restore of devices.
+//! Restores devices in steps, each of which plans its changes and applies them as an import.
 
 use std::fs::File;
 use std::io::{BufWriter, Seek as _, Write as _};
@@ -57,7 +57,8 @@ pub(super) async fn restore(
     totals.report(saved, policy)
 }
 
-/// Overwrites named devices without an export, which needs every partition and takes long in a large hub.
+/// Overwrites the devices named with `--device`. It skips exporting the registry, which needs every partition to be
+/// available and is slow in a large hub.
 async fn overwrite_all(
     client: &ServiceClient,
     saved: &Saved,

@@ -121,7 +121,7 @@ fn body(mut file: File) -> io::Result<Body> {
 }
 
 impl SavedFiles {
-    /// Reads the named files with their contents, or the rows of all files.
+    /// Reads the named files with their contents. If `names` is `None`, reads only the metadata of all files.
     fn read(&mut self, input: &InputArgs, names: Option<&[FileName]>) -> anyhow::Result<Backup> {
         input.read(|item| {
             match item {
@@ -165,7 +165,7 @@ impl SavedFiles {
         Ok(())
     }
 
-    /// Returns a file's row, completed with its SHA-256, and its content.
+    /// Returns a file's metadata, including its SHA-256, and its content.
     fn open(&self, name: &FileName) -> anyhow::Result<(StoredFile, File)> {
         let Some((_, stored)) = self.rows.get(name) else {
             bail!("the backup has no file {name}; --list files shows what it has");

@@ -1,6 +1,6 @@
 //! Compares the export lines of a device in the backup and in the hub, and builds the lines to import.
 //!
-//! The hub stores a device, its login and its modules in separate writes. A device that needs several is created
+//! The hub stores a device, its login and its modules in separate writes. A device that needs several writes is created
 //! disabled, with the reason [`UNFINISHED`], and gets its status last. A later run can thus tell a credential that was
 //! never restored from one that was revoked.
 
@@ -11,7 +11,8 @@ const UNFINISHED: &str = "roost restore has not finished";
 const ENABLED: &str = "is disabled, and the restore enables it, as in the backup";
 const OLD_CREDENTIALS: &str = "has new credentials, and the restore makes the old ones valid again";
 
-/// The fields that an update resets unless it repeats them, and its preconditions.
+/// The fields copied from the current identity into every update: its ids, the ETags that make the update conditional,
+/// and fields that the hub would reset if they were omitted.
 const REPEATED_FIELDS: [&str; 10] = [
     "id",
     "moduleId",
@@ -28,7 +29,7 @@ const REPEATED_FIELDS: [&str; 10] = [
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Policy {
     pub(super) scope: Scope,
-    /// Whether revocations are undone too.
+    /// Whether to also restore replaced credentials, and disabled or deleted devices.
     pub(super) force: bool,
     pub(super) is_dry_run: bool,
 }

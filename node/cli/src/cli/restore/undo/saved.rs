@@ -29,7 +29,7 @@ pub(super) struct SavedDevice {
     login: Option<Login>,
 }
 
-/// Reads the devices that are among `ids`, unless that is empty, and meet `condition`.
+/// Reads the devices that are in `ids` and meet `condition`. An empty `ids` selects all devices.
 pub(super) fn read(
     input: &InputArgs,
     ids: &[DeviceId],
@@ -142,7 +142,7 @@ impl SavedDevice {
         Ok(())
     }
 
-    /// Returns whether it has modules or a login, which the hub stores in separate writes.
+    /// Returns whether the device has modules or a login, which the hub stores in separate writes.
     pub(super) fn has_dependents(&self) -> bool {
         self.identities.len() > 1 || self.login.is_some()
     }
