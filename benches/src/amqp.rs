@@ -1,4 +1,4 @@
-//! AMQP 1.0 at a hub: devices that send, and a back end that reads the event stream.
+//! AMQP 1.0 benchmarks: devices that send telemetry, and a back end that reads the event stream.
 
 mod publish;
 mod read;

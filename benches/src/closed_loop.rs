@@ -10,7 +10,7 @@ use crate::measurement::{Measurement, Phases, Recorder};
 /// How long the last acknowledgements may take after the end of the load.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Sends whenever there is room in the window.
+/// Sends a message whenever fewer than `window` messages are unacknowledged.
 ///
 /// # Errors
 /// The recorder cannot be created. A broken connection is recorded in the measurement.

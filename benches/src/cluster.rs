@@ -17,7 +17,7 @@ use tokio::process::Command;
 use crate::process::Process;
 use crate::targets::Targets;
 
-/// Both keys of every imported device.
+/// The primary and secondary key of every imported device.
 pub(crate) const KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 /// Timeout for a node to stop or become ready, even while a fleet is waiting to connect.
@@ -26,7 +26,7 @@ const NODE_TIMEOUT: Patience = Patience::seconds(120);
 const IMPORT_BATCH: usize = 20_000;
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A cluster on this machine. Nodes are named by their index.
+/// A cluster on this machine. Its methods identify nodes by index, not by node id.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     folder: PathBuf,
@@ -137,7 +137,8 @@ impl Cluster {
         Ok(Paused(process))
     }
 
-    /// Starts a node again, once its process has exited. It outlives this program; `roost dev` adopts it.
+    /// Starts a node again, once its process has exited. The new process outlives this program, and `roost dev` stops
+    /// it with the other nodes.
     pub(crate) async fn start(&self, node: usize) -> anyhow::Result<()> {
         until("the exit of a node", NODE_TIMEOUT, async || {
             match self.process(node) {

@@ -12,7 +12,7 @@ use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Etcd;
 use crate::report::Report;
 
-/// Keys that each connection writes in turn.
+/// The number of keys that each writer cycles through.
 const KEYS: u64 = 1000;
 
 /// Sends put requests over gRPC, in plaintext, `window` at a time on each connection. Every put is on disk on a

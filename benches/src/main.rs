@@ -7,7 +7,7 @@
 //!                                         one JSON line or a table ◄── measurement ◄┘
 //! ```
 //!
-//! Only loopback addresses are targets; anything else is refused before a socket is opened.
+//! Only loopback addresses are accepted as targets; anything else is refused before a socket is opened.
 
 mod amqp;
 mod closed_loop;

@@ -42,7 +42,7 @@ pub(crate) struct Measurement {
     pub(crate) latency: Histogram<u64>,
     /// The total number of acknowledgements, including those before and after the measurement phase.
     pub(crate) acked_in_all: u64,
-    /// Connections that broke, with their reasons.
+    /// The error messages of failed connections and requests.
     pub(crate) errors: Vec<String>,
 }
 

@@ -32,7 +32,7 @@ use crate::options::Neighbours;
 /// Measures one kind of request after the other at the hub's first node, and prints the tables.
 ///
 /// # Errors
-/// The hub or its process cannot be used. A kind that is refused is recorded in the report.
+/// The hub or its process cannot be used. A request that the hub refuses is only recorded in the report.
 pub(crate) async fn run(options: &Neighbours) -> anyhow::Result<()> {
     let node = Node::first_of(&options.hub)?;
     let mut fleet = Fleet::new(options.fleet);

@@ -9,7 +9,8 @@ use crate::connect::Connection;
 use crate::in_flight::InFlight;
 use crate::measurement::{Measurement, Phases, Recorder};
 
-/// Sends on the pacer's schedule. Time spent waiting for the window counts as latency.
+/// Sends a message at each time received from `due`. Time spent waiting because `window` messages are unacknowledged
+/// counts as latency.
 ///
 /// # Errors
 /// The recorder cannot be created. A broken connection is recorded in the measurement.

@@ -2,12 +2,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-/// The memory and the processor time of a process, as the kernel counts it.
+/// A process id, used to read the process's memory use and CPU time from `/proc`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Process(pub(crate) u32);
 
 impl Process {
-    /// Resident memory now, in bytes.
+    /// Returns the current resident memory, in bytes.
     pub(crate) fn resident(self) -> anyhow::Result<u64> {
         self.read("VmRSS:")
     }
@@ -23,7 +23,7 @@ impl Process {
         std::fs::write(&path, "5").with_context(|| path)
     }
 
-    /// User and system time of all its threads.
+    /// Returns the total user and system CPU time of all threads.
     pub(crate) fn cpu_time(self) -> anyhow::Result<Duration> {
         let path = format!("/proc/{}/stat", self.0);
         let stat = std::fs::read_to_string(&path).with_context(|| path.clone())?;
@@ -45,7 +45,7 @@ impl Process {
     }
 }
 
-/// The value of a line like `VmRSS:     1024 kB`.
+/// Parses the value from a line like `VmRSS:     1024 kB`.
 fn kibibytes(status: &str, name: &str) -> Option<u64> {
     let value = status.lines().find_map(|line| line.strip_prefix(name))?;
     value.split_whitespace().next()?.parse().ok()

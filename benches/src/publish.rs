@@ -104,7 +104,7 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
     Ok(sum)
 }
 
-/// Varies the bytes so that no layer benefits from compression.
+/// Returns a payload of `size` bytes, which vary so that no layer benefits from compression.
 pub(crate) fn payload(size: usize) -> Vec<u8> {
     (0..size).map(|index| (index * 167 % 251) as u8).collect()
 }

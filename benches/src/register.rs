@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Registers every device once, and prints one line of JSON.
 ///
 /// # Errors
-/// A device is not assigned.
+/// A device's registration does not end with its assignment to a hub.
 pub(crate) async fn run(options: &Register) -> anyhow::Result<()> {
     let hub = DevFile::read(
         options
@@ -129,7 +129,7 @@ async fn send_request(client: &Client, request: &str, body: &str) -> anyhow::Res
     Ok(serde_json::from_str(&text)?)
 }
 
-/// The length of all partitions' logs at one node.
+/// Returns the sum of the partitions' last log indexes, as reported by one node.
 async fn log_entries(owner: &ServiceClient) -> anyhow::Result<u64> {
     let partitions = owner.cluster().await?.partitions;
     Ok(partitions

@@ -21,10 +21,10 @@ pub(crate) struct Report {
     connect_seconds: f64,
     /// Length of the measurement.
     seconds: f64,
-    /// Acknowledged messages during the measurement.
+    /// The number of messages acknowledged during the measurement.
     acked: u64,
     acked_per_second: f64,
-    /// Acknowledged messages from the first to the last, warm-up included.
+    /// The total number of acknowledged messages, including the warm-up.
     acked_in_all: u64,
     /// The latency from the actual or scheduled send time to PUBACK.
     p50_us: u64,

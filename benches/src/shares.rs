@@ -26,7 +26,7 @@ const PHASES: [(&str, [f64; 3]); 6] = [
     ("that node is killed", [0.75, 0.75, 0.0]),
 ];
 
-/// The outcomes of one phase's requests, by when they were due.
+/// The outcome counts for the requests that were scheduled in one phase.
 #[derive(Debug, Clone, Copy, Default)]
 struct Outcomes {
     /// Requests admitted after [`ADAPTATION`].

@@ -11,7 +11,7 @@ use crate::seat::ClientSpec;
 /// How long the last messages may take to arrive.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// One durable QoS 1 subscriber. Without it most brokers acknowledge and store nothing.
+/// One durable QoS 1 subscriber. Without a subscriber, most brokers acknowledge messages but do not store them.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     client: Client,
@@ -21,7 +21,7 @@ pub(crate) struct Subscriber {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Delivered {
     pub(crate) messages: u64,
-    /// From the first message to the last.
+    /// The time between the first and the last message.
     pub(crate) span: Duration,
 }
 

@@ -71,7 +71,7 @@ async fn patch(
     Ok(recorder.finish())
 }
 
-/// Patches whenever there is room in the window. Responses are matched by request id.
+/// Sends a patch whenever fewer than `window` patches await a response. Responses are matched by request id.
 async fn exchange(
     connection: &Connection,
     size: usize,
@@ -123,7 +123,7 @@ fn parse_response_topic(topic: &str) -> Option<(&str, u64)> {
     Some((status, rid.parse().ok()?))
 }
 
-/// A patch with one property, whose value has `size` characters and differs from the one before.
+/// Returns a patch that sets one property to `number`, padded to `size` characters, so every patch changes the value.
 fn patch_body(number: u64, size: usize) -> String {
     format!("{{\"state\":\"{number:0>size$}\"}}")
 }

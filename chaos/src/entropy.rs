@@ -20,7 +20,8 @@ pub(crate) fn seed(number: u64) {
     SEEDED.set(Some(StdRng::seed_from_u64(number)));
 }
 
-/// Returns `false` if system randomness is unavailable.
+/// Fills `bytes` from this thread's seeded generator, or else from the system. Returns `false` if system randomness is
+/// unavailable.
 fn fill(bytes: &mut [u8]) -> bool {
     let seeded = SEEDED.try_with(|seeded| match &mut *seeded.borrow_mut() {
         Some(random) => {

@@ -1,4 +1,5 @@
-//! Real clusters on loopback, from the outside: processes, the service API and a device's credentials.
+//! A harness for black-box tests of real clusters on loopback: node processes, a service API client and device
+//! credentials.
 
 pub mod amqp;
 mod binary;

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! devices, each at its home node ──► publish QoS 1, note every PUBACK ──────────────┐
-//! nemesis: find the busiest node, kill -9, wait, start it again, wait until even    ├─► report
+//! nemesis: find the busiest node, kill -9, wait, restart, await balanced leaders    ├─► report
 //! afterwards: read every partition, compare with what was acknowledged ─────────────┘
 //! ```
 //!
-//! A device whose node dies waits for that node; see [`crate::load`].
+//! The nemesis is the task that injects the faults. Each device uses only one node, its home node, and waits for that
+//! node to return if it dies; see [`crate::load`].
 
 mod hit;
 mod nemesis;

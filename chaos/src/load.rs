@@ -1,5 +1,5 @@
-//! Publishing devices, and an audit of their acknowledgements against the event stream. Both sides are stored as
-//! ranges, so any number of messages can be checked.
+//! Publishing devices, and an audit of their acknowledgements against the event stream. Both are recorded as ranges of
+//! message numbers, so any number of messages can be checked.
 //!
 //! A message contains its number and the connection that sent it. A device whose connection breaks goes
 //! on with the first message that was not acknowledged, so that such a message may be stored twice:
@@ -48,7 +48,7 @@ pub(crate) const COVERAGE_TIMEOUT: Patience = Patience {
     interval: Duration::from_millis(250),
 };
 
-/// Running devices.
+/// A set of devices that publish telemetry in the background.
 #[derive(Debug)]
 pub(crate) struct Load {
     devices: Vec<Device>,
@@ -128,8 +128,8 @@ impl Load {
         .await
     }
 
-    /// Waits until every device whose home is among `homes` has messages acknowledged that it sent
-    /// after now.
+    /// Waits until each selected device has had a message acknowledged that it sent after this call. `homes` selects
+    /// devices by their home node, the node that they connect to first.
     ///
     /// # Errors
     /// The wait times out.

@@ -1,13 +1,13 @@
 //! Nodes join, leave and are replaced while devices keep sending.
 //!
 //! ```text
-//! 3, 1, 2 start in this order ─► 4 joins ─► 3 is removed alive, and comes again on its old data
-//!      ─► 2 dies with its data, and 5 takes its place ─► 4 is away until it needs a snapshot
+//! 3, 1, 2 start in this order ─► 4 joins ─► 3 is removed while running, and restarts with its old data
+//!      ─► 2 dies and loses its data, and 5 replaces it ─► 4 is down until it needs a snapshot
 //! ```
 //!
-//! In each phase devices at the other nodes keep their connections and hardly notice, and at its end
-//! every partition has three replicas and every node its share of the leaders. At the very end
-//! everything that was acknowledged is there, in order.
+//! The numbers are node ids. During each phase, devices at the unaffected nodes must keep their connections and see
+//! only short delays. After each phase, every partition must have three replicas and leaders must be balanced. At the
+//! end of the run, every acknowledged message must be stored, in order.
 
 pub(crate) mod overview;
 mod phase;

@@ -9,9 +9,9 @@
 //! nemesis: find the busiest node, kill -9, wait for progress, restart it, wait for balanced leaders
 //! ```
 //!
-//! Each client makes sequential attempts and records their outcomes. After all nodes are up and the workload has
-//! drained, the invariants compare those records with the stored data. Twin change events provide a full history to
-//! compare with, not only a final state.
+//! Each client makes sequential attempts and records their outcomes in a per-device ledger. After all nodes are up and
+//! the workload has drained, the invariants compare those records with the stored data. Twin change events provide a
+//! full history to compare with, not only a final state.
 
 mod archive;
 mod back_end;
@@ -57,7 +57,7 @@ use nemesis::Nemesis;
 use tunnel::Tunnels;
 
 const NODES: u64 = 3;
-/// A multiple of the node count, so that no node is always the busiest.
+/// The partition count. It is a multiple of the node count, so that no node is always the busiest.
 const PARTITIONS: u16 = 15;
 /// Short feedback batching and locks, so that feedback is delivered and redelivered quickly.
 pub(crate) const LIMITS: &str = "feedback_batch_seconds = 1\ndevicebound_lock_seconds = 10";
@@ -74,8 +74,8 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, &Evidence::default(), 0).await
 }
 
-/// Like [`run`], but keeps the load running until the workloads have produced `minimum` and at least `min_acked`
-/// telemetry messages are acknowledged.
+/// Like [`run`], but keeps the load running until the workloads have reached the operation counts in `minimum` and at
+/// least `min_acked` telemetry messages are acknowledged.
 ///
 /// # Errors
 /// As for [`run`], or the load stops making progress.
@@ -88,7 +88,8 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
         publishers: plan.publishers,
         pace: Pace::Rate(RATE),
     };
-    // Publishers that fail over all end up on one node. Pinned ones keep connections on the survivors of every round.
+    // Publishers that fail over all end up on one node. Pin most of them to their first node, so that the surviving
+    // nodes have connections in every round.
     let pinned = plan.publishers - plan.publishers / 4;
     let work = Work::start_pinned(&fleet, workload_size, pinned).await?;
     let tunnels = Tunnels::start(&fleet, NODES).await?;

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Each fault is injected into a healthy cluster, and reverted a while after the other nodes have taken over. The
-//! cluster must then recover within a timeout. Each fault reports whether it took effect. Faults that need unavailable
-//! namespaces or disks are reported as skipped.
+//! cluster must then recover within a timeout. Each fault reports whether it took effect. Faults that need namespaces
+//! or disks that this machine cannot provide are reported as skipped.
 
 mod availability;
 mod chance;
@@ -62,7 +62,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     Box::pin(run_until(plan, &Evidence::default())).await
 }
 
-/// Like [`run`], but keeps the load running until the workloads have produced `minimum`.
+/// Like [`run`], but keeps the load running until the workloads have reached the operation counts in `minimum`.
 ///
 /// # Errors
 /// As for [`run`].

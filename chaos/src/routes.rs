@@ -16,14 +16,14 @@ pub use audit::{Delivery, Report};
 
 const NODES: [u64; 3] = [1, 2, 3];
 const PARTITIONS: u16 = 4;
-/// Longer than a route worker's timeout and its longest pause together.
+/// The timeout for each wait. It exceeds a route worker's delivery timeout plus its longest backoff.
 const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 const JSON: [(&str, &str); 2] = [("$.ct", "application/json"), ("$.ce", "utf-8")];
 
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub devices: usize,
-    /// Messages per second and device.
+    /// Messages per second per device.
     pub rate: u32,
     /// Number of rounds. Each kills a node while endpoints work, and one while they are down.
     pub rounds: usize,
@@ -41,7 +41,7 @@ struct Scenario {
 /// Runs the scenario with the endpoints that [`Target::start_chosen`] starts.
 ///
 /// # Errors
-/// The cluster or an endpoint does not come back. Broken promises are in the report.
+/// The cluster or an endpoint does not recover. Violated guarantees are recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     run_until(plan, 0).await
 }

@@ -8,9 +8,10 @@
 //!   SimHubs ─────┘   per hub a Workload: clients at every node ──► History ──► invariants
 //! ```
 //!
-//! One thread does everything in an order that follows from the seed, so a seed twice gives the same
-//! history. That takes a process of its own per seed, whose thread gets its randomness from the
-//! seed too (`entropy` in this crate's binary): some counters of the libraries underneath are global.
+//! A *world* is one simulated cluster with its network and clocks, and the *nemesis* injects faults into it. One thread
+//! does everything in an order determined by the seed, so the same seed always gives the same history. Each seed needs
+//! its own process, because some dependencies have global counters. The thread's system randomness is also derived from
+//! the seed (see `entropy` in this crate's binary).
 
 mod audit;
 mod clock;

@@ -91,7 +91,8 @@ fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// The runtime catches a task's panic, and the hub may recover from it unnoticed.
+/// Installs a hook that records the first panic. The runtime catches task panics, so the hub could otherwise recover
+/// from one unnoticed.
 fn record_first_panic() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

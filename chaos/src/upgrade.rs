@@ -6,10 +6,11 @@
 //! ```
 //!
 //! After each step the cluster must recover with equal replicas. At the end the invariants are checked against the
-//! clients' records, as in [`mixed`](crate::mixed). If the earlier release has them, the cluster has two hubs with
+//! clients' records, as in [`mixed`](crate::mixed). If the earlier release supports it, the cluster has two hubs with
 //! routes, and every acknowledged message must arrive at their endpoints.
 //!
-//! If both releases have the same level, `roost cluster upgrade` must change nothing, and a rollback stays possible.
+//! If both releases have the same level (format version), `roost cluster upgrade` must change nothing, and a rollback
+//! stays possible.
 
 mod plan;
 mod report;
@@ -42,7 +43,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     scenario.end().await
 }
 
-/// The same with fewer partitions, each kind of step once, and replicas that are compared in the end only.
+/// Like [`run`], but uses fewer partitions, runs each kind of step once, and compares replicas only at the end.
 ///
 /// # Errors
 /// As for [`run`].

@@ -1,11 +1,12 @@
-//! The files that clients have uploaded, and the versions that a hub may return. The simulation and the real runs share
-//! it.
+//! The files that clients have uploaded, and the versions that a hub may return. Both the simulation and the runs on
+//! real clusters use this module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 
-/// The versions of each name, by the numbers of their contents. `None` is no file. A name has one writer.
+/// The possible versions of each file. A version is the number from which its content is generated, and `None` means
+/// that the file does not exist. Each file has only one writer.
 #[derive(Debug, Default)]
 pub(crate) struct Uploads(Mutex<BTreeMap<String, Versions>>);
 
@@ -17,7 +18,7 @@ struct Versions {
     acknowledgements: u64,
 }
 
-/// The bytes of a version. Every fifth has several chunks.
+/// Generates the content of a version. Every fifth version is large enough to span several chunks.
 pub(crate) fn content(number: u64) -> Vec<u8> {
     let words = match number % 5 {
         0 => 35_000,
@@ -43,7 +44,7 @@ impl Uploads {
         let versions = names.entry(name.to_owned()).or_default();
         versions.acknowledged = version;
         versions.acknowledgements += 1;
-        // An earlier deletion may still be in progress.
+        // Keep `None` among the possible versions, because an earlier deletion may still be in progress.
         if version.is_some() {
             versions.unknown.remove(&version);
         }
@@ -57,7 +58,7 @@ impl Uploads {
         self.0.lock().values().map(|one| one.acknowledgements).sum()
     }
 
-    /// Names the violation if a read has given neither the last acknowledged version nor one of unknown outcome.
+    /// Returns a violation if a read returned neither the last acknowledged version nor one of unknown outcome.
     pub(crate) fn check(&self, name: &str, read: Option<&[u8]>) -> Option<String> {
         let names = self.0.lock();
         let versions = names.get(name)?;

@@ -16,11 +16,11 @@ use crate::options::{AmqpPublish, Run};
 use crate::provision;
 use crate::report::Report;
 
-/// The link of a device's telemetry.
+/// The handle of a device's telemetry link.
 const LINK: u32 = 7;
 
-/// Sends telemetry with one thread and device per connection. Like a PUBACK, an outcome means that the message is
-/// durable on a majority.
+/// Sends telemetry with one thread and one device per connection. Like a PUBACK, the `accepted` outcome means that the
+/// message is durable on a majority.
 ///
 /// # Errors
 /// A connection cannot be made. Connections that break later are recorded in the report.
@@ -83,7 +83,7 @@ fn message(run: &Run) -> bytes::Bytes {
     Message::data(body).to_bytes()
 }
 
-/// Sends whenever there is room in the window.
+/// Sends a message whenever fewer than `window` messages are unacknowledged.
 fn send(
     peer: &mut Peer,
     message: &[u8],

@@ -29,7 +29,8 @@ struct ReadReport {
     events_per_second: f64,
 }
 
-/// Reads partitions from the start over one connection, one link each, until the stream or the time is exhausted.
+/// Reads partitions from the start over one connection, one link each, until no events are left or the time limit is
+/// reached.
 ///
 /// # Errors
 /// The hub refuses a link or closes the connection.

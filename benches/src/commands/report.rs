@@ -17,10 +17,10 @@ pub(super) struct Report {
     size: usize,
     /// Length of the measurement.
     seconds: f64,
-    /// Messages that devices received during the measurement.
+    /// The number of messages that devices received during the measurement.
     delivered: u64,
     delivered_per_second: f64,
-    /// Messages that devices received from the first to the last, warm-up included.
+    /// The total number of messages that devices received, including the warm-up.
     delivered_in_all: u64,
     /// The latency from the request to its response.
     stored_p50_us: u64,
@@ -28,7 +28,7 @@ pub(super) struct Report {
     /// The latency from the request until the device has the message.
     delivered_p50_us: u64,
     delivered_p99_us: u64,
-    /// Messages in queues at the end; 0 when every delivered message was completed.
+    /// The number of messages still queued at the end; 0 when every delivered message was completed.
     left: u64,
     errors: usize,
     first_error: Option<String>,

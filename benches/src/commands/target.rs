@@ -80,7 +80,7 @@ impl Target {
                     .first_chunk()
                     .map(|n| u64::from_be_bytes(*n));
                 let waiting = number.and_then(|number| lock(&arrived).remove(&number));
-                // A redelivery has no waiter.
+                // No sender is waiting for a message that is delivered a second time.
                 if let Some(waiting) = waiting {
                     let _ = waiting.send(());
                 }

@@ -14,7 +14,7 @@ use super::stage::{POLICY, Stage};
 use crate::process::Process;
 
 const WAIT_GOAL_SECONDS: f64 = 2.0;
-/// Other nodes detect a pause only by timeout.
+/// The latency goal while a node is paused. It is higher because the other nodes detect a pause only by timeout.
 const PAUSE_WAIT_GOAL_SECONDS: f64 = 4.0;
 const RECONNECT_GOAL: Duration = Duration::from_secs(90);
 const MEMORY_GOAL: f64 = 2.0;
@@ -24,7 +24,7 @@ const LOG_GOAL_MB: f64 = 10.0;
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the devices of a paused node wait before switching to another node.
 const PAUSE_DETECTION: Duration = Duration::from_secs(5);
-/// How long the fleet dials a cluster that is down.
+/// How long the cluster stays down before a cold start, while the devices keep trying to connect.
 const OUTAGE: Duration = Duration::from_secs(3);
 
 /// A node's resource usage before the failure.
@@ -35,7 +35,7 @@ struct NodeBaseline {
     log_bytes: u64,
 }
 
-/// Runs the scenario of the options, and checks its goals.
+/// Runs the selected scenario, and checks its goals.
 pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
     let scenario = stage.options.scenario;
     let mut before = Vec::new();
@@ -160,7 +160,8 @@ async fn check_reconnect(
     Ok(())
 }
 
-/// Waits until the sessions of a node that failed at time `at` have been cleaned up, which is part of the cost.
+/// Waits until the sessions of a node that failed at time `at` have been cleaned up, so that the measurement includes
+/// the cleanup.
 async fn await_cleanup(stage: &Stage<'_>, at: Instant) {
     sleep(stage.options.phase(15, 12).saturating_sub(at.elapsed())).await;
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The number of devices per gateway.
 pub(super) const GATEWAY_SIZE: usize = 1_000;
-/// Maximum number of distinct reasons recorded.
+/// The maximum number of distinct failure reasons that are recorded.
 const MAX_REASONS: usize = 32;
 
 /// A worker's fixed configuration, sent as the first line of its input.
@@ -17,13 +17,13 @@ const MAX_REASONS: usize = 32;
 pub(super) struct Assignment {
     pub(super) folder: PathBuf,
     pub(super) role: Role,
-    /// The numbers of its devices.
+    /// The range of device numbers that the worker simulates.
     pub(super) devices: Range<usize>,
     /// Selects the initial node of all the worker's connections. If `None`, they are spread over the nodes.
     pub(super) first_turn: Option<usize>,
     pub(super) message_size: usize,
     pub(super) reads_twins: bool,
-    /// The credential of nine in ten connections until the first disturbance.
+    /// A credential that will become invalid. Nine in ten connections use it until the first injected failure.
     pub(super) temporary: Option<Temporary>,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Settings {
     /// Incremented with each disturbance (an injected failure).
     pub(super) disturbance: u32,
     pub(super) affected: Affected,
-    /// The index of a node that devices leave and do not dial.
+    /// The index of a node that devices must disconnect from and not reconnect to.
     pub(super) avoided: Option<usize>,
 }
 
@@ -66,7 +66,8 @@ pub(super) enum Load {
     InFlight(usize),
 }
 
-/// The connections that a disturbance may end. All others that were there before it are bystanders.
+/// The connections that a disturbance may end. All other connections that were open before the disturbance are called
+/// bystanders.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) enum Affected {
     #[default]
@@ -118,7 +119,7 @@ impl Counts {
         *self.waits.entry(micros.next_multiple_of(step)).or_default() += 1;
     }
 
-    /// Counts a reason. Words that name a device or a tracking id are left out.
+    /// Counts a failure reason. Words that name a device or a tracking id are left out.
     pub(super) fn record_reason(&mut self, reason: &str) {
         let is_general =
             |word: &&str| word.len() < 2 || word.ends_with(')') || !word.contains(char::is_numeric);

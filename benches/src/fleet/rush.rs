@@ -11,7 +11,7 @@ use super::protocol::{Assignment, Counts, Load, Role};
 use super::stage::{Stage, VISITORS, print_reasons};
 use super::workers::Workers;
 
-/// The rush offers this many times the peak.
+/// The offered load during the overload, as a multiple of the peak throughput.
 const OVERLOAD: f64 = 3.0;
 /// The fraction of its peak throughput that the hub should sustain under overload.
 const COMPLETION_GOAL: f64 = 0.8;

@@ -237,7 +237,7 @@ async fn temporary_credential(
     Ok(match options.scenario {
         Scenario::DeletedPolicy => Some(Temporary::Policy(cluster.put_policy(POLICY).await?)),
         Scenario::ExpiredTokens => {
-            // Devices per second: half of the rate that two cores achieve.
+            // A cautious estimate of the devices attached per second: half the rate reached on two cores.
             let attach_rate = match options.over {
                 Transport::Amqp => 5_000,
                 Transport::Mqtt => 400,

@@ -1,4 +1,4 @@
-//! A worker process: one thread that keeps its devices connected, offers their load and reports ten times a second.
+//! A worker process: one thread that keeps its devices connected, generates their load and reports ten times a second.
 
 mod connection;
 mod gateway;
@@ -39,7 +39,7 @@ pub(crate) async fn work() -> anyhow::Result<()> {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files)?;
-    // A runtime of one thread spends no time on handing tasks between threads.
+    // A single-threaded runtime spends no time handing tasks between threads.
     let thread = tokio::task::spawn_blocking(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -121,7 +121,7 @@ async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Recei
     }
 }
 
-/// Distributes messages or connects across the slots, round-robin.
+/// Distributes messages or connects round-robin across the slots. A slot is one gateway or one MQTT device.
 async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
     let mut turns = queues.iter().enumerate().cycle();
     let mut last = Instant::now();

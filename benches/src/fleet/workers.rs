@@ -51,7 +51,8 @@ impl Workers {
         if assignment.role == Role::Gateways {
             per_worker = per_worker.next_multiple_of(GATEWAY_SIZE);
         }
-        // Use one node per worker, so that reconnect handshakes in the same process do not delay bystanders.
+        // Connect each worker to a single node. Otherwise, the handshakes of reconnecting devices would delay
+        // unaffected devices in the same process.
         let has_own_node = assignment.role == Role::Sockets && processes >= 3;
         let reports = Arc::new(Mutex::new(Reports::default()));
         let mut workers = Vec::new();
@@ -160,12 +161,12 @@ impl Workers {
         sum.unwrap_or_default()
     }
 
-    /// The counts since the start.
+    /// Returns the counts since the workers started.
     pub(super) fn total(&self) -> Counts {
         self.reports.lock().total.clone()
     }
 
-    /// The counts since the last call.
+    /// Returns the counts since the last call, and resets them.
     pub(super) fn take_recent(&self) -> Counts {
         std::mem::take(&mut self.reports.lock().recent)
     }

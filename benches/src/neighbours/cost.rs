@@ -11,7 +11,7 @@ const ROUNDS: usize = 11;
 /// The cost of a request on an otherwise idle node.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Cost {
-    /// Median, in seconds.
+    /// The median request duration, in seconds.
     pub(super) seconds: f64,
     /// Memory growth on the first request, in bytes. Later requests reuse retained memory.
     pub(super) memory: u64,

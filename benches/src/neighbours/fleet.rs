@@ -11,11 +11,11 @@ use super::request::Size;
 
 /// The length of the `long` reported property. The `short` one has a tenth of that.
 pub(super) const LONG_STRING_CHARS: usize = 4_000;
-/// One in this many devices reports these strings.
+/// One in this many devices reports the `long` and `short` properties.
 const LONG_STRING_INTERVAL: usize = 6;
 /// The key of all imported devices, which never connect.
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
-/// No device has this number.
+/// A device number beyond the fleet, for queries that must match nothing.
 pub(super) const UNUSED_NUMBER: u32 = 2_000_000;
 /// Timeout for all partitions to build their indexes.
 const INDEX_TIMEOUT: Patience = Patience::seconds(120);
@@ -25,7 +25,7 @@ const INDEX_TIMEOUT: Patience = Patience::seconds(120);
 /// | | |
 /// |---|---|
 /// | `tags.n` | the device's number |
-/// | `tags.many`, `tags.few` | one of 10,000, and one of 1,000 numbers |
+/// | `tags.many`, `tags.few` | the device's number modulo 10,000 and modulo 1,000 |
 /// | `tags.texts` | 1 for the devices that report a `long` and a `short` text |
 #[derive(Debug)]
 pub(super) struct Fleet {
@@ -42,7 +42,7 @@ impl Fleet {
         size.of(self.size)
     }
 
-    /// Imports the devices that are missing, and waits for the indexes of all.
+    /// Imports the devices that are missing, and waits until the query indexes are built.
     pub(super) async fn grow(&mut self, node: &Node, size: Size) -> anyhow::Result<()> {
         let target = self.of(size);
         if self.imported >= target {
@@ -55,7 +55,7 @@ impl Fleet {
     }
 }
 
-/// An import of the devices with these numbers.
+/// Builds a request that imports the devices with these numbers.
 pub(super) fn import(node: &Node, numbers: Range<usize>) -> Https {
     let mut lines = String::new();
     for number in numbers {

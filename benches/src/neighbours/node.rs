@@ -22,13 +22,13 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(300);
 /// The timeout for work that the hub does after it has responded.
 pub(super) const BACKGROUND_TIMEOUT: Patience = Patience::seconds(120);
 
-/// The link on which a device sends telemetry over AMQP.
+/// The handle of the link on which a device sends telemetry over AMQP.
 pub(super) const TELEMETRY: u32 = 7;
 
 /// The node that is measured, with its connection settings.
 #[derive(Debug, Clone)]
 pub(super) struct Node {
-    /// The hub restricted to this node, because delays at other nodes are not measured.
+    /// The hub's `dev.json` with only this node listed, because delays at other nodes are not measured.
     hub: DevFile,
     dev_node: DevNode,
     pub(super) owner: ServiceClient,
@@ -37,7 +37,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// The first node of a hub on this machine.
+    /// Returns the first node of a hub on this machine.
     ///
     /// # Errors
     /// `dev.json` cannot be read, or names another machine.

@@ -111,8 +111,8 @@ async fn neighbours(node: &Node) -> anyhow::Result<Vec<Neighbour>> {
     Ok(neighbours)
 }
 
-/// Sends requests on a fixed schedule, one at a time. Latency counts from the scheduled time, which avoids coordinated
-/// omission.
+/// Sends requests on a fixed schedule, one at a time. Latency counts from the scheduled time, so a stall also counts
+/// against the requests that it delays (no coordinated omission).
 async fn send_on_schedule(
     mut neighbour: Neighbour,
     after: Duration,

@@ -8,9 +8,9 @@ use super::others::{Latency, NeighbourLatencies};
 
 /// The upper bound for the other clients' p99 latency.
 const MAX_P99_MILLIS: f64 = 100.0;
-/// Maximum cost ratio for ten times the input.
+/// The maximum factor by which time and memory may grow when the request is ten times as large.
 const MAX_GROWTH: f64 = 12.0;
-/// The memory by which one request may grow the node, in MiB.
+/// The maximum growth in the node's memory use that one request may cause, in MiB.
 const MAX_MEBIBYTES: f64 = 64.0;
 /// Noise floor of memory measurements, in bytes.
 const MEMORY_NOISE_BYTES: u64 = 2 * 1024 * 1024;

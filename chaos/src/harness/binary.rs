@@ -2,7 +2,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
-/// The `roost` binary to start: `ROOST_BINARY`, or the one that was built beside the running program.
+/// Returns the path of the `roost` binary to start: `ROOST_BINARY`, or the one that was built beside the running
+/// program.
 ///
 /// # Errors
 /// There is no such file; the error explains how to build it.
@@ -15,7 +16,7 @@ pub fn roost_binary() -> anyhow::Result<PathBuf> {
         };
     }
     let program = std::env::current_exe().context("the path of the running program")?;
-    // A program lies in `target/release`, a test in `target/release/deps`.
+    // Programs are built in `target/release`, and tests in `target/release/deps`.
     let candidates = program
         .ancestors()
         .skip(1)

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-/// Debian's path of the library, below `/usr/lib` or its architecture subfolder.
+/// The path of `libfaketime` on Debian, below `/usr/lib` or its architecture subfolder.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
-/// The files that the library leaves in shared memory for every killed process.
+/// The name prefixes of the files that the library leaves in shared memory for every killed process.
 const SHARED: [&str; 2] = ["faketime_shm_", "sem.faketime_sem_"];
 const SHARED_FOLDER: &str = "/dev/shm";
 
@@ -20,7 +20,7 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// Creates the clocks in `folder`, with zero offsets.
+    /// Creates a clock with a zero offset in `folder` for each place (a simulated machine, numbered from 1).
     ///
     /// # Errors
     /// `libfaketime` is missing or has no effect.

@@ -12,7 +12,7 @@ pub struct ClusterStatus {
     /// The leader of the meta group, according to the responding node.
     #[serde(default)]
     pub meta_leader: Option<u64>,
-    /// The level that all nodes understand; the first release reports none.
+    /// The format version that all nodes support; the first release reports none.
     #[serde(default)]
     pub level: Option<u8>,
     pub nodes: Vec<NodeStatus>,
@@ -47,7 +47,7 @@ pub struct PartitionStatus {
 }
 
 impl ClusterStatus {
-    /// How many partitions each node leads, in the order of `nodes`.
+    /// Returns how many partitions each node leads, in the order of `nodes`.
     pub fn leaders(&self) -> Vec<(u64, usize)> {
         let led_by = |id| {
             self.partitions
@@ -61,7 +61,7 @@ impl ClusterStatus {
             .collect()
     }
 
-    /// The node that leads the most partitions.
+    /// Returns the node that leads the most partitions.
     pub fn busiest(&self) -> Option<u64> {
         self.leaders()
             .into_iter()
@@ -69,7 +69,7 @@ impl ClusterStatus {
             .map(|(id, _)| id)
     }
 
-    /// Whether every partition has a leader, and no node leads two more than another.
+    /// Returns whether every partition has a leader, and the numbers of partitions led per node differ by at most one.
     pub fn is_even(&self) -> bool {
         let counts = self.leaders().into_iter().map(|(_, led)| led);
         let spread = counts.clone().max().unwrap_or(0) - counts.min().unwrap_or(0);
@@ -90,7 +90,7 @@ impl ClusterStatus {
 }
 
 impl ServiceClient {
-    /// Nodes and leaders as this node sees them.
+    /// Returns the cluster status as reported by this client's node.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

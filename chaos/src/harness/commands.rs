@@ -7,7 +7,7 @@ use super::ServiceClient;
 use super::service::{accepted, device_path};
 
 impl ServiceClient {
-    /// Sends a message to a device; returns its number in the device's queue.
+    /// Sends a message to a device; returns the message's sequence number in the device's queue.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

@@ -27,19 +27,19 @@ impl DeviceCredential {
         }
     }
 
-    /// Connection string, as a device's SDK takes it.
+    /// Returns the connection string for a device SDK.
     pub fn connection_string(&self) -> String {
         let host = self.host.clone();
         let key = self.key.clone();
         ConnectionString::identity(host, self.identity.clone(), key).to_string()
     }
 
-    /// User name of CONNECT.
+    /// Returns the MQTT user name.
     pub fn username(&self) -> String {
         azure::username(self.host.as_str(), &self.identity)
     }
 
-    /// A token that is valid for a day: the password of CONNECT, or `Authorization` over HTTPS.
+    /// Returns a token that is valid for a day, for use as the MQTT password or the `Authorization` header.
     pub fn token(&self) -> String {
         azure::password(
             self.host.as_str(),
@@ -49,7 +49,7 @@ impl DeviceCredential {
         )
     }
 
-    /// Topic of telemetry with these properties.
+    /// Returns the telemetry topic for a message with these properties.
     pub fn topic(&self, properties: &[(&str, &str)]) -> String {
         azure::telemetry_topic(&self.identity, properties)
     }

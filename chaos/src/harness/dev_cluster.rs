@@ -10,7 +10,7 @@ use anyhow::{Context, bail};
 
 use super::{DevFile, roost_binary};
 
-/// A cold start takes two seconds; a machine that compiles next to it takes longer.
+/// The timeout for starting a cluster. A start normally takes two seconds, but longer while the machine is compiling.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ impl DevCluster {
     /// Starts `nodes` nodes on `first_address` and the addresses after it, with empty data folders
     /// below `folder`, and waits until they serve. Blocks the thread.
     ///
-    /// A cluster of an earlier run on the same addresses that is still stopping is waited for.
+    /// If a cluster from an earlier run is still stopping on the same addresses, waits for it first.
     ///
     /// # Errors
     /// There is no binary, or the cluster does not come up; the error contains its log.
@@ -73,7 +73,7 @@ impl DevCluster {
         &self.file
     }
 
-    /// The log of node `id`.
+    /// Returns the log of node `id`.
     pub fn node_log(&self, id: u64) -> String {
         std::fs::read_to_string(self.log_of(id)).unwrap_or_default()
     }
@@ -82,7 +82,7 @@ impl DevCluster {
         self.folder.join(format!("node-{id}.log"))
     }
 
-    /// The process that runs node `id` now.
+    /// Returns the current process id of node `id`.
     pub fn pid(&self, id: u64) -> Option<u32> {
         let restarted = self.restarted.iter().find(|(node, _)| *node == id);
         let first = self.file.nodes.iter().find(|node| node.id == id);
@@ -135,7 +135,7 @@ impl DevCluster {
     }
 }
 
-/// A node that was started by hand. `roost dev` stops it with the others.
+/// A node that was restarted outside `roost dev`. `roost dev` stops it with the others.
 #[derive(Debug)]
 struct Restarted(Child);
 
@@ -172,7 +172,7 @@ impl DevProcess {
                 "ROOST_HUB__EVENTS",
                 r#"["twinChangeEvents", "deviceLifecycleEvents"]"#,
             )
-            // Tests cover several workers on a machine of any size.
+            // Use two workers whatever the number of cores, so that tests always cover more than one worker.
             .env("ROOST_MQTT__WORKERS", "2")
             .env("ROOST_HTTPS__WORKERS", "2")
             .args(arguments)

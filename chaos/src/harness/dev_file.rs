@@ -38,7 +38,7 @@ pub struct DevNode {
 }
 
 impl DevFile {
-    /// Its name in the cluster's folder.
+    /// The file's name in the cluster's folder.
     pub const NAME: &str = "dev.json";
 
     /// Reads `dev.json` of a cluster's folder.

@@ -19,7 +19,7 @@ pub struct Event {
     body: String,
 }
 
-/// Some events of one partition.
+/// A page of events from one partition.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
@@ -29,13 +29,13 @@ pub struct EventPage {
 }
 
 impl Event {
-    /// The device that sent it.
+    /// Returns the id of the device that sent the event.
     pub fn device(&self) -> &str {
         self.system("iothub-connection-device-id")
             .unwrap_or_default()
     }
 
-    /// Whether a device sent it, and not the hub itself.
+    /// Returns whether the event was sent by a device rather than by the hub itself.
     pub fn is_telemetry(&self) -> bool {
         self.system("iothub-message-source") == Some("Telemetry")
     }
@@ -48,17 +48,17 @@ impl Event {
         Ok(Timestamp::parse_iso(&self.enqueued_time_utc)?)
     }
 
-    /// A system property, by its name on the Event Hubs side.
+    /// Returns the system property that Event Hubs clients know as `name`.
     pub fn system(&self, name: &str) -> Option<&str> {
         self.system_properties.get(name).map(String::as_str)
     }
 
-    /// An application property that has a value.
+    /// Returns the value of an application property, or `None` if it is missing or null.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name)?.as_deref()
     }
 
-    /// The payload.
+    /// Returns the decoded payload.
     ///
     /// # Errors
     /// The service sent something that is not base64.

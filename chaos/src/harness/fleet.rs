@@ -16,22 +16,22 @@ use node_config::NodeConfig;
 use node_process::{NodeProcess, launched};
 
 const HUB: &str = "fleet.example.com";
-/// Long enough for a machine that is also compiling.
+/// The timeout for a node to start. It is long enough for a machine that is also compiling.
 const START_TIMEOUT: Patience = Patience::seconds(180);
 
 /// A retention size that keeps all events of a short run.
 pub const EVERYTHING: u64 = 4 << 30;
 
-/// The shape and settings of a fleet.
+/// The size and settings of a [`Fleet`], a test cluster of individually started nodes.
 #[derive(Debug, Clone)]
 pub struct FleetPlan {
     /// Folder for keys, configurations, logs and data; its contents are deleted.
     pub folder: PathBuf,
-    /// Loopback address of node 1; node n has the n-th one from here.
+    /// Loopback address of node 1; the other nodes have the addresses after it, in order of id.
     pub first_address: Ipv4Addr,
     /// The number of initial nodes, whose ids start at 1.
     pub founders: u64,
-    /// The highest id that a node will ever have: certificates cover its address.
+    /// The highest node id that will be used. The server certificate covers the addresses of all nodes up to it.
     pub most: u64,
     pub partitions: u16,
     /// The device event kinds to emit (`hub.events`).
@@ -93,7 +93,7 @@ pub struct Place {
 #[derive(Debug)]
 pub struct Fleet {
     plan: FleetPlan,
-    /// The binary of operators, and of nodes unless another release was installed.
+    /// The release used for CLI commands, and for nodes that have no entry in `releases`.
     release: Release,
     /// Per-node overrides of `release`.
     releases: BTreeMap<u64, Release>,
@@ -112,7 +112,7 @@ pub struct Fleet {
     places: BTreeMap<u64, Place>,
     /// The zones of the nodes that name one.
     zones: BTreeMap<u64, String>,
-    /// Claims the addresses for as long as the fleet lives.
+    /// A file lock that reserves the addresses for as long as the fleet lives.
     _claim: File,
 }
 
@@ -172,11 +172,11 @@ impl Fleet {
         })
     }
 
-    /// Starts node `id` on the data that it has, if any. `peers` is the list in its configuration;
-    /// a founder's holds the founders.
+    /// Starts node `id` with its existing data, if any. `peers` is the peer list in its configuration. For one of the
+    /// initial nodes, it lists all initial nodes.
     ///
     /// # Errors
-    /// It runs already, or cannot be started.
+    /// The node is already running, or cannot be started.
     pub fn start(&mut self, id: u64, peers: impl IntoIterator<Item = u64>) -> anyhow::Result<()> {
         if self.running.contains_key(&id) {
             bail!("node {id} is already running");
@@ -218,7 +218,7 @@ impl Fleet {
         ready.with_context(|| format!("node {id}:\n{}", self.log(id)))
     }
 
-    /// Writes certificate and configuration of node `id`, as [`Fleet::start`] does; returns the latter's path.
+    /// Writes the certificate and configuration file of node `id`, and returns the configuration file's path.
     ///
     /// # Errors
     /// The files cannot be written.
@@ -315,7 +315,7 @@ impl Fleet {
     /// Deletes the data of node `id`, which must not run.
     ///
     /// # Errors
-    /// It runs, or the folder cannot be deleted.
+    /// The node is running, or the folder cannot be deleted.
     pub fn erase(&self, id: u64) -> anyhow::Result<()> {
         if self.running.contains_key(&id) {
             bail!("cannot erase node {id} while it is running");
@@ -326,7 +326,7 @@ impl Fleet {
     /// Returns the exit status of node `id`, or `None` while it runs.
     ///
     /// # Errors
-    /// It was not started.
+    /// The node was not started.
     pub fn ended(&mut self, id: u64) -> anyhow::Result<Option<ExitStatus>> {
         let node = self.running.get_mut(&id);
         let ended = node
@@ -365,7 +365,7 @@ impl Fleet {
         self.owner.replace(HUB, &self.address(id).to_string())
     }
 
-    /// From now on operators use this connection string, and so do back ends for requests about the cluster.
+    /// Uses this connection string for all later CLI commands and `/admin/cluster` requests.
     pub(crate) fn use_cluster_key(&mut self, connection_string: &str) {
         self.cluster_key = Some(connection_string.to_owned());
     }
@@ -400,7 +400,7 @@ impl Fleet {
         }
     }
 
-    /// The trust anchors of devices.
+    /// Returns the CA certificates that devices trust.
     ///
     /// # Errors
     /// The certificate cannot be read.
@@ -449,7 +449,7 @@ fn data_of(folder: &Path, id: u64) -> PathBuf {
     folder.join(format!("node-{id}"))
 }
 
-/// Runs `roost pki`, by `launcher` if it is not empty, and returns what it printed.
+/// Runs `roost pki` with the command prefix `launcher`, which may be empty, and returns its output.
 fn pki(
     launcher: &[String],
     binary: &Path,
@@ -473,7 +473,7 @@ fn pki(
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Waits until no other fleet has these addresses.
+/// Reserves the addresses with a file lock, waiting until no other fleet holds it.
 fn claim(first_address: Ipv4Addr) -> anyhow::Result<File> {
     let path = std::env::temp_dir().join(format!("roost-fleet-{first_address}.lock"));
     // Another user may own the file, and locking needs no write permission.

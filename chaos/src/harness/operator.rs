@@ -17,7 +17,7 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// The same operator with other credentials, such as the cluster key.
+    /// Returns this operator with different credentials, such as the cluster key.
     pub fn with_connection_string(self, connection_string: &str) -> Self {
         Self {
             connection_string: connection_string.to_owned(),
@@ -25,7 +25,7 @@ impl Operator {
         }
     }
 
-    /// `roost cluster join`
+    /// Runs `roost cluster join`.
     ///
     /// # Errors
     /// The command fails; the error contains its output.
@@ -37,7 +37,7 @@ impl Operator {
         Ok(())
     }
 
-    /// `roost cluster remove`
+    /// Runs `roost cluster remove`.
     ///
     /// # Errors
     /// As for [`Operator::join`].
@@ -55,7 +55,7 @@ impl Operator {
         self.run(&["cluster", "status"]).await
     }
 
-    /// `roost cluster verify`
+    /// Runs `roost cluster verify` and returns its output.
     ///
     /// # Errors
     /// As for [`Operator::join`]. The command fails if replicas differ.
@@ -82,7 +82,7 @@ impl Operator {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
-    /// Returns the variables that direct a command to the hub.
+    /// Returns the environment variables that direct a command to the hub.
     pub(crate) fn environment(&self) -> [(&'static str, &OsStr); 2] {
         [
             (
@@ -103,7 +103,7 @@ impl Operator {
         command
     }
 
-    /// Runs a command as it is given, with this standard input, and returns the bytes of its output.
+    /// Runs a command with exactly these arguments and this standard input, and returns its raw output.
     ///
     /// # Errors
     /// As for [`Operator::join`].

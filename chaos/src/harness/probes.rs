@@ -11,7 +11,7 @@ use super::{Patience, http, now, until};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client of a node's plain listener: readiness and metrics.
+/// A client of a node's unencrypted HTTP listener, which serves readiness and metrics.
 #[derive(Debug, Clone)]
 pub struct Probes {
     http: reqwest::Client,
@@ -27,7 +27,7 @@ pub struct Readiness {
 }
 
 impl Probes {
-    /// The listener at `address`.
+    /// Creates a client for the listener at `address`.
     ///
     /// # Errors
     /// No HTTP client can be made.
@@ -37,7 +37,7 @@ impl Probes {
         Ok(Self { http, base })
     }
 
-    /// Whether the node serves.
+    /// Returns the node's readiness status.
     ///
     /// # Errors
     /// The request fails.
@@ -46,10 +46,10 @@ impl Probes {
         Ok(self.http.get(url).send().await?.json().await?)
     }
 
-    /// By how many seconds the node's clock is ahead of this machine's; negative for behind.
+    /// Returns how many seconds the node's clock is ahead of this machine's, or a negative number if it is behind.
     ///
     /// # Errors
-    /// The request fails, or the response has no valid date.
+    /// The request fails, or the response has no valid `Date` header.
     pub async fn clock_ahead(&self) -> anyhow::Result<i64> {
         let response = self
             .http
@@ -65,7 +65,7 @@ impl Probes {
         Ok(reported.unix_timestamp() - local)
     }
 
-    /// Waits until the node serves.
+    /// Waits until the node is ready.
     ///
     /// # Errors
     /// The wait times out.
@@ -106,7 +106,7 @@ fn sum_series(exposition: &str, selector: &str) -> Result<f64, std::num::ParseFl
         .try_fold(0.0, |sum, (_, value)| Ok(sum + value.parse::<f64>()?))
 }
 
-/// The name of a series, and its labels as they are written.
+/// Splits a series into its name and its unparsed `label="value"` pairs.
 fn split_series(series: &str) -> (&str, Vec<&str>) {
     let (name, labels) = series.split_once('{').unwrap_or((series, ""));
     (

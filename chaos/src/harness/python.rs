@@ -3,8 +3,8 @@ use std::process::Command;
 
 use anyhow::{Context, bail};
 
-/// The Python interpreter that has the SDKs: `ROOST_PYTHON`, or that of the environment which the project's
-/// script makes once. Blocks the thread.
+/// Returns the Python interpreter that has the SDKs: `ROOST_PYTHON` if it is set, or else the one in the virtual
+/// environment that `scripts/python-env.sh` creates on first use. Blocks the thread.
 ///
 /// # Errors
 /// The environment cannot be made.

@@ -22,7 +22,7 @@ static UNPACKING: Mutex<()> = Mutex::new(());
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Release {
     pub binary: PathBuf,
-    /// Whether new settings may be configured. An earlier release would reject them.
+    /// Whether this is the release under test. An earlier release would reject newly added settings.
     pub(super) is_current: bool,
 }
 
@@ -38,11 +38,12 @@ impl Release {
         })
     }
 
-    /// The release of this commit. Its binary is `COMMIT/roost-x86_64.xz` in the folder that `ROOST_RELEASED` names, by
-    /// default `../shared/released`, and is unpacked into the project's cache. Blocks the thread.
+    /// Returns the release built from `commit`. Its binary is `COMMIT/roost-x86_64.xz` in the folder that
+    /// `ROOST_RELEASED` names, by default `../shared/released`, and is unpacked into the project's cache. Blocks the
+    /// thread.
     ///
     /// # Errors
-    /// It is not there, or cannot be unpacked.
+    /// The archive is missing, or cannot be unpacked.
     pub fn released(commit: &str) -> anyhow::Result<Self> {
         let folder = std::env::var_os(RELEASED).map_or(RELEASED_BY_DEFAULT.into(), PathBuf::from);
         let archive = folder.join(commit).join("roost-x86_64.xz");
@@ -67,7 +68,7 @@ impl Release {
         })
     }
 
-    /// Returns whether it is this minor release, such as `0.1`.
+    /// Returns whether the binary's major and minor version equal `release`, such as `0.1`.
     pub(crate) async fn is(&self, release: &str) -> anyhow::Result<bool> {
         let version = tokio::process::Command::new(&self.binary)
             .arg("--version")
@@ -100,7 +101,7 @@ impl Release {
 fn unpack(archive: &Path, binary: &Path) -> anyhow::Result<()> {
     let packed = binary.with_extension(format!("{}.xz", std::process::id()));
     std::io::copy(&mut File::open(archive)?, &mut File::create(&packed)?)?;
-    // xz writes the file: one that this process had open for writing might be busy when it is started.
+    // Let xz create the file. If this process had it open for writing, executing it could fail with ETXTBSY.
     let status = Command::new("xz")
         .args(["--decompress", "--force"])
         .arg(&packed)

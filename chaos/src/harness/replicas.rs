@@ -15,24 +15,23 @@ const CHECKSUM_TIMEOUT: Duration = Duration::from_secs(600);
 #[serde(rename_all = "camelCase")]
 struct Checksums {
     partition: u16,
-    /// The entry of the log as of which the rows were read.
+    /// The log index at which the replicas read their rows.
     applied_index: u64,
     /// The checksum of each node; `None` if it did not respond.
     replicas: BTreeMap<u64, Option<String>>,
 }
 
-/// All replicas of a hub, compared.
+/// The result of comparing all replicas of a hub.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Replicas {
-    /// How many were read.
+    /// The number of replicas that returned a checksum.
     pub compared: u64,
     /// Replicas that differ or were missing, as text.
     pub broken: Vec<String>,
 }
 
 impl ServiceClient {
-    /// Has every replica of every partition read all its rows, and compares those of each partition as of
-    /// the same entry of its log.
+    /// Compares the replicas of each partition, using checksums of all their rows at the same log index.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

@@ -21,7 +21,7 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
-/// Tokens are made per request, as the SDKs do.
+/// The token lifetime. As in the SDKs, each request gets a new token.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Events per page; the service's maximum.
@@ -57,7 +57,7 @@ impl fmt::Display for ServiceRefusal {
 impl std::error::Error for ServiceRefusal {}
 
 impl ServiceClient {
-    /// The hub's owner at `node`.
+    /// Creates a client of `node` that uses the hub's owner policy.
     ///
     /// # Errors
     /// The connection string or the certificate cannot be read.
@@ -98,12 +98,12 @@ impl ServiceClient {
         })
     }
 
-    /// A request for `path`, which begins with a slash, without credentials.
+    /// Builds a request without credentials. `path` must begin with a slash.
     pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
         self.http.request(method, format!("{}{path}", self.base))
     }
 
-    /// A request with a fresh token.
+    /// Builds a request that is authorized with a new token.
     pub fn authorized(&self, method: Method, path: &str) -> RequestBuilder {
         let operator = self
             .operator
@@ -115,7 +115,7 @@ impl ServiceClient {
         self.request(method, path).header("Authorization", token)
     }
 
-    /// A token of this policy for the resource with these path segments; none: the whole hub.
+    /// Signs a token for the resource with these path segments. An empty slice means the entire hub.
     pub fn token(&self, resource: &[&str], expires: Timestamp) -> String {
         let resource = encode_resource(&self.hub, resource);
         roost_model::sign(&resource, &self.key, expires, Some(&self.policy))
@@ -167,7 +167,7 @@ impl ServiceClient {
         }
     }
 
-    /// A device's credential from its identity document.
+    /// Extracts a device's credential from its identity document.
     fn credential(&self, device: &DeviceId, document: &Value) -> anyhow::Result<DeviceCredential> {
         let key = document["authentication"]["symmetricKey"]["primaryKey"].as_str();
         let key = SymmetricKey::from_base64(key.context("the response has no primary key")?)?;
@@ -213,7 +213,7 @@ impl ServiceClient {
         Ok(page.events.into_iter().next())
     }
 
-    /// Every event that a partition holds now, from `first` on.
+    /// Returns all events currently in a partition, starting at sequence number `first`.
     ///
     /// # Errors
     /// As for [`ServiceClient::call`].

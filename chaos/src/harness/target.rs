@@ -1,4 +1,5 @@
-//! Real servers as endpoints of routes. `chaos/targets` runs them, and reads them with clients of their own.
+//! Real servers that act as routing endpoints. The Python program in `chaos/targets` runs each server, and reads the
+//! delivered messages back with a client that is independent of the hub.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,7 +18,7 @@ use super::python;
 const QUICK: &str = "webhook,webhook-batches,folder,postgresql,influxdb,kafka,nats,mosquitto";
 const SLOW: &str = "minio,azurite,rabbitmq,service-bus";
 
-/// A running server. It ends, with its data, when this is dropped.
+/// A running server. Dropping this value stops the server and deletes its data.
 #[derive(Debug)]
 pub struct Target {
     pub name: String,
@@ -34,20 +35,21 @@ pub struct TargetFacts {
     pub kind: String,
     /// The endpoint definition, without a name.
     pub endpoint: Value,
-    /// Whether it holds each message once, however often it is sent.
+    /// Whether the server stores a message only once, even if it is sent repeatedly.
     pub once: bool,
-    /// Whether it refuses a message of more than 50,000 bytes.
+    /// Whether the server refuses a message of more than 50,000 bytes.
     pub refuses_large: bool,
     pub faults: Vec<TargetFault>,
 }
 
-/// A wrong setting, with the `lastKnownError` and a part of the reason that it must give.
+/// An incorrect endpoint setting, with the `lastKnownError` and a substring of the reason that the hub must report.
 #[derive(Debug, Deserialize)]
 pub struct TargetFault {
     pub change: BTreeMap<String, Value>,
     pub error: String,
     pub reason: String,
-    /// The large messages that are dead-lettered anyway, because the server has reported its limit.
+    /// The number of oversized messages that the hub dead-letters despite the incorrect setting, because the server has
+    /// reported its size limit.
     #[serde(default, rename = "setAside")]
     pub set_aside: u64,
 }
@@ -56,7 +58,7 @@ pub struct TargetFault {
 #[derive(Debug, Deserialize)]
 pub struct Arrival {
     pub device: String,
-    /// JSON.
+    /// The message body, as JSON text.
     pub body: String,
     pub properties: BTreeMap<String, String>,
 }
@@ -71,7 +73,7 @@ impl Target {
         Self::start_chosen_among(|_| true, host, pki).await
     }
 
-    /// As [`Target::start_chosen`], but only those with certain names.
+    /// Like [`Target::start_chosen`], but starts only the servers whose names satisfy `is_wanted`.
     ///
     /// # Errors
     /// A server is missing or does not start.
@@ -99,10 +101,10 @@ impl Target {
         Ok(started)
     }
 
-    /// Starts a server regardless of `ROOST_TARGETS`. The inner error is the program that is missing.
+    /// Starts a server regardless of `ROOST_TARGETS`. The inner error names a required program that is not installed.
     ///
     /// # Errors
-    /// It does not start.
+    /// The server does not start.
     pub async fn start(name: &str, host: &str, pki: &Path) -> anyhow::Result<Result<Self, String>> {
         let mut process = Command::new(python()?)
             .arg("-B")
@@ -131,7 +133,7 @@ impl Target {
         }))
     }
 
-    /// Adds it to a routing document as the endpoint `name`, with a route of that name. Returns the endpoint.
+    /// Adds the server to a routing document as the endpoint `name`, with a route of that name. Returns the endpoint.
     pub fn add_to<'d>(
         &self,
         document: &'d mut Value,
@@ -147,7 +149,7 @@ impl Target {
         push(&mut document["endpoints"][&self.facts.kind], endpoint)
     }
 
-    /// Kills it, or pauses one that keeps its messages in memory.
+    /// Kills the server, or only pauses it if it keeps its messages in memory.
     ///
     /// # Errors
     /// The helper process has exited.
@@ -161,15 +163,15 @@ impl Target {
         self.send_command("up").await
     }
 
-    /// Everything that has arrived, in the target's order.
+    /// Returns all messages that the server has received, in the order in which it stores them.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The messages cannot be read.
     pub async fn read(&mut self) -> anyhow::Result<Vec<Arrival>> {
         self.send_command("read").await
     }
 
-    /// Calls a method of its class in `chaos/targets`, as in `sql SELECT 1`.
+    /// Calls a method of the server's Python class in `chaos/targets`, as in `sql SELECT 1`.
     ///
     /// # Errors
     /// The method fails.
@@ -180,7 +182,7 @@ impl Target {
     /// Stops the server and waits for it to exit.
     ///
     /// # Errors
-    /// Its program cannot be waited for.
+    /// Waiting for the helper process fails.
     pub async fn stop(mut self) -> anyhow::Result<()> {
         drop(self.input);
         Ok(self.process.wait().await.map(drop)?)

@@ -9,7 +9,7 @@ use rustls_pki_types::pem::PemObject;
 
 use super::DeviceCredential;
 
-/// The trust anchors of devices: the certificates of one PEM text.
+/// The CA certificates that devices trust, parsed from PEM.
 #[derive(Debug, Clone)]
 pub struct Trust {
     config: Arc<ClientConfig>,

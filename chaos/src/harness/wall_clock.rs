@@ -2,7 +2,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use roost_model::Timestamp;
 
-/// The time of day of this machine; tokens need it.
+/// Returns this machine's wall-clock time, which is needed to set the expiry of tokens.
 #[expect(
     clippy::disallowed_methods,
     reason = "a client on the outside has no cluster clock"

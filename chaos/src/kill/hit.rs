@@ -3,11 +3,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The record of one round of the nemesis.
+/// The record of one round, in which a node (the victim) is killed and restarted.
 #[derive(Debug, Clone)]
 pub(super) struct Hit {
     pub(super) victim: u64,
-    /// Partitions that the victim led.
+    /// The number of partitions that the killed node led.
     pub(super) led: usize,
     pub(super) killed: Instant,
     /// When every partition had a leader among the survivors.

@@ -66,7 +66,7 @@ impl Nemesis {
         })
     }
 
-    /// A node other than `victim`.
+    /// Returns a client of any node other than `victim`.
     fn observer(&self, victim: u64) -> anyhow::Result<ServiceClient> {
         let nodes = &self.cluster.file().nodes;
         let survivor = nodes.iter().position(|node| node.id != victim);

@@ -4,19 +4,19 @@ use crate::load::{Journal, Stalls};
 
 use super::hit::Hit;
 
-/// One round as the devices saw it.
+/// The effect on devices of one round, in which a node (the victim) is killed and restarted.
 #[derive(Debug, Clone)]
 pub struct Round {
     pub victim: u64,
-    /// Partitions that the victim led.
+    /// The number of partitions that the killed node led.
     pub led: usize,
-    /// From the kill to the restart, at surviving nodes.
+    /// The acknowledgement waits of devices at surviving nodes, between the kill and the restart.
     pub after_kill: Stalls,
-    /// From the restart until the victim had its share of the partitions back, at surviving nodes.
+    /// The same devices' waits from the restart until the victim led its share of the partitions again.
     pub after_restart: Stalls,
     /// Connections to surviving nodes that broke, with their reasons.
     pub dropped: Vec<String>,
-    /// From the restart until the cluster recovered.
+    /// The time from the restart until the cluster recovered.
     pub recovery: Duration,
 }
 
@@ -37,7 +37,7 @@ impl Round {
         }
     }
 
-    /// The longest pause of the round.
+    /// Returns the longest wait for an acknowledgement during the round.
     pub fn longest_stall(&self) -> Duration {
         self.after_kill.longest.max(self.after_restart.longest)
     }

@@ -4,12 +4,12 @@ use super::stored::{Run, Stored};
 /// The result of comparing the event stream with the acknowledgements.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Messages that were acknowledged.
+    /// The number of acknowledged messages.
     pub acked: u64,
-    /// Events that are stored.
+    /// The number of stored events.
     pub stored: u64,
-    /// Messages that were stored twice, as they may be: the first sending was never acknowledged, and
-    /// the device sent again on its next connection.
+    /// The number of messages that were stored twice. This is allowed if the first attempt was never acknowledged and
+    /// the device resent the message on its next connection.
     pub sent_again: u64,
     /// A description of each violation.
     pub broken: Vec<String>,

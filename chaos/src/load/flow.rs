@@ -3,7 +3,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Shorter waits are harmless and too numerous to record.
+/// The shortest wait that is recorded. Shorter waits are harmless and too numerous to record.
 pub(super) const MIN_RECORDED_WAIT: Duration = Duration::from_millis(50);
 
 /// A period in which a device awaited an acknowledgement or could not send.
@@ -33,9 +33,10 @@ pub(crate) struct Flow {
 struct State {
     /// The number of devices that await an acknowledgement.
     waiting: usize,
-    /// The last acknowledgement, or when the first of these began to wait, if that was later.
+    /// The start of the current gap: the time of the last acknowledgement or, if later, the time at which `waiting`
+    /// became nonzero.
     since: Instant,
-    /// Ordered by end time.
+    /// The periods without acknowledgements, ordered by end time.
     gaps: Vec<Wait>,
 }
 
@@ -74,7 +75,7 @@ impl Flow {
         }
     }
 
-    /// The longest time without writes that ended between two moments.
+    /// Returns the longest period without acknowledgements that ended between `begin` and `end`.
     pub(crate) fn longest_gap(&self, begin: Instant, end: Instant) -> Duration {
         let state = self.state.lock();
         Wait::longest(&state.gaps, begin, end)

@@ -13,15 +13,15 @@ use super::flow::{Flow, MIN_RECORDED_WAIT, Wait};
 pub(crate) struct Journal {
     pub(crate) device: DeviceId,
     pub(crate) connections: Vec<Connection>,
-    /// Ordered by end time.
+    /// The long waits for an acknowledgement, ordered by end time.
     pub(crate) waits: Vec<Wait>,
     pub(crate) begin: Instant,
-    /// Acknowledgements in each second since then.
+    /// The number of acknowledgements in each second since `begin`.
     pub(crate) by_second: Vec<u32>,
     acked: u64,
     /// When the current wait for an acknowledgement began.
     waits_since: Option<Instant>,
-    /// Shared with the devices of its partition, if that is known; else its own.
+    /// The write availability tracker. If the device's partition is known, all its devices share one tracker.
     pub(crate) flow: Arc<Flow>,
     /// Whether the device is registered with `flow` as awaiting an acknowledgement.
     awaits_ack: bool,
@@ -33,13 +33,13 @@ pub(crate) struct Connection {
     /// The node at the other end.
     pub(crate) node: u64,
     pub(crate) since: Instant,
-    /// Number of the first message that was sent on it.
+    /// The sequence number of the first message sent on this connection.
     pub(crate) first: u64,
-    /// How many were sent, one after the other.
+    /// The number of messages sent on this connection. They are numbered consecutively.
     pub(crate) sent: u64,
-    /// How many of them were acknowledged on it.
+    /// The number of messages acknowledged on this connection.
     pub(crate) acked: u64,
-    /// When and why it broke, if it did.
+    /// When and why the connection broke, if it did.
     pub(crate) broken: Option<(Instant, String)>,
 }
 
@@ -58,7 +58,7 @@ impl Journal {
         }
     }
 
-    /// Messages that were acknowledged.
+    /// Returns the number of acknowledged messages.
     pub(crate) fn acked(&self) -> u64 {
         self.acked
     }
@@ -75,7 +75,7 @@ impl Journal {
         });
     }
 
-    /// Notes the next message and returns its number and its connection's.
+    /// Records that the next message is being sent. Returns the message number and the connection index.
     pub(crate) fn sends(&mut self) -> Option<(u64, usize)> {
         let number = self.connections.len().checked_sub(1)?;
         let connection = &mut self.connections[number];
@@ -112,7 +112,7 @@ impl Journal {
         self.flow.acknowledged(now, self.awaits_ack);
     }
 
-    /// Whether something was sent that is not acknowledged.
+    /// Returns whether any sent message is still unacknowledged.
     pub(super) fn awaits_ack(&self) -> bool {
         self.awaits_ack
     }
@@ -126,12 +126,12 @@ impl Journal {
         }
     }
 
-    /// The longest wait that ended between two moments.
+    /// Returns the longest wait that ended between `begin` and `end`.
     pub(crate) fn longest_wait(&self, begin: Instant, end: Instant) -> Duration {
         Wait::longest(&self.waits, begin, end)
     }
 
-    /// The node that the device was connected to at a moment, or last before it.
+    /// Returns the node of the last connection that was opened at or before `moment`.
     pub(crate) fn node_at(&self, moment: Instant) -> Option<u64> {
         let count = self
             .connections
@@ -139,7 +139,7 @@ impl Journal {
         Some(self.connections[..count].last()?.node)
     }
 
-    /// Connections to other nodes than `victim` that broke between two moments, as text.
+    /// Describes the connections to nodes other than `victim` that broke between `begin` and `end`.
     pub(crate) fn dropped(&self, victim: Option<u64>, begin: Instant, end: Instant) -> Vec<String> {
         let others = self.connections.iter().filter(|c| Some(c.node) != victim);
         let breaks = others.filter_map(|connection| connection.broken.as_ref());

@@ -13,7 +13,7 @@ use super::journal::Journal;
 use super::pace::Ticker;
 use crate::harness::{DeviceCredential, Trust};
 
-/// Bytes of a message.
+/// The message size in bytes.
 const PAYLOAD: usize = 256;
 /// Pause between attempts to reach a node that is down.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
@@ -24,12 +24,12 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     acked: AtomicU64,
-    /// The node that it is connected to, or was last; 0 before that.
+    /// The node that the device most recently connected to, or 0 before its first connection.
     node: AtomicU64,
 }
 
 impl Progress {
-    /// Messages that were acknowledged so far.
+    /// Returns the number of messages acknowledged so far.
     pub(super) fn acked(&self) -> u64 {
         self.acked.load(Ordering::Acquire)
     }
@@ -49,10 +49,10 @@ struct Route {
 /// One device that publishes until stopped.
 #[derive(Debug)]
 pub(crate) struct Publisher {
-    /// The home node comes first, and the others are fallbacks. After losing a fallback, a device retries its home
-    /// first, so that devices do not accumulate on one node.
+    /// The nodes that the device may connect to. The first is its home node, and the others are fallbacks. After losing
+    /// a fallback, a device retries its home first, so that devices do not accumulate on one node.
     routes: Vec<Route>,
-    /// The route that is used now.
+    /// The index of the current route, modulo the length of `routes`.
     node_index: usize,
     topic: String,
     window: usize,
@@ -102,7 +102,7 @@ impl Publisher {
         }
     }
 
-    /// The node that it connects to first.
+    /// Returns the node that the device connects to first.
     pub(super) fn home(&self) -> u64 {
         self.routes.first().map_or(0, |route| route.node)
     }
@@ -210,7 +210,7 @@ impl Publisher {
     }
 }
 
-/// The acknowledgement that comes next.
+/// Waits for the oldest pending acknowledgement.
 async fn oldest(waiting: &mut VecDeque<Ack>) -> Result<(), ClientError> {
     match waiting.front_mut() {
         Some(ack) => ack.await,
@@ -218,7 +218,7 @@ async fn oldest(waiting: &mut VecDeque<Ack>) -> Result<(), ClientError> {
     }
 }
 
-/// `{number} {connection}`, filled up with spaces.
+/// Returns `{number} {connection}`, padded with spaces to the message size.
 fn payload(number: u64, connection: usize) -> String {
     format!("{:<PAYLOAD$}", format!("{number} {connection}"))
 }

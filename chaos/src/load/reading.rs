@@ -19,8 +19,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum consecutive failures once all nodes should be up.
 const MAX_ATTEMPTS: u32 = 20;
 
-/// Reads every event of a hub while more are stored, so that nothing needs to be kept until the end, neither
-/// here nor by the hub.
+/// Reads a hub's events while the run is still producing them, so that neither this process nor the hub has to retain
+/// all events until the end.
 #[derive(Debug)]
 pub(crate) struct Reading {
     readers: JoinSet<anyhow::Result<Read>>,
@@ -53,7 +53,7 @@ impl Reading {
         Self { readers, over }
     }
 
-    /// Reads everything that a hub holds by now, at one node.
+    /// Reads all events that the hub currently holds, through one node.
     ///
     /// # Errors
     /// As for [`Reading::finish`].
@@ -67,14 +67,14 @@ impl Reading {
     /// Reads the remaining events and returns the result.
     ///
     /// # Errors
-    /// It cannot be read, or events are missing that were stored before others.
+    /// The event stream cannot be read, or its sequence numbers have a gap.
     pub(crate) async fn finish(mut self) -> anyhow::Result<Read> {
         self.over.send_replace(true);
         let mut all = Read::default();
         while let Some(read) = self.readers.join_next().await {
             let read = read??;
             all.telemetry.join(read.telemetry);
-            // A device lives in one partition.
+            // Each device belongs to one partition, so no entry is overwritten.
             all.hub_events.extend(read.hub_events);
         }
         Ok(all)

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::Journal;
 
-/// How long devices waited for acknowledgements: the longest wait of each. Less than 50 ms counts as none.
+/// A summary of each device's longest wait for an acknowledgement. Waits under 50 ms count as zero.
 #[derive(Debug, Clone, Default)]
 pub struct Stalls {
     pub longest: Duration,
@@ -18,7 +18,7 @@ impl Stalls {
     /// Longest wait that a device at a surviving node may see.
     pub const LIMIT: Duration = Duration::from_secs(1);
 
-    /// The waits that ended between two moments.
+    /// Summarizes the waits that ended between `begin` and `end`.
     pub(crate) fn between(begin: Instant, end: Instant, journals: &[&Journal]) -> Self {
         let mut all: Vec<(Duration, &Journal)> = journals
             .iter()

@@ -2,14 +2,14 @@ use std::collections::BTreeMap;
 
 use crate::harness::Event;
 
-/// The telemetry in the event stream: for each device which connection stored which numbers, in the
-/// order of storage. A correct run needs one range per connection.
+/// The telemetry found in the event stream, as ranges of message numbers per device, in storage order. If nothing was
+/// lost or reordered, each connection has at most one range.
 #[derive(Debug, Default)]
 pub(crate) struct Stored {
     devices: BTreeMap<String, Vec<Run>>,
     /// The total number of events.
     pub(crate) events: u64,
-    /// Events that none of these devices can have sent, as text.
+    /// Descriptions of events whose payload is not in the publishers' format.
     pub(crate) unexpected: Vec<String>,
 }
 

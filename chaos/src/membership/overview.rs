@@ -19,7 +19,7 @@ impl Overview {
     }
 
     /// Checks that every member lists the same members, every partition has three replicas, which vote
-    /// and agree on a leader, and no member leads or holds two more than another.
+    /// and agree on a leader, and the leader and replica counts per member differ by at most one.
     ///
     /// # Errors
     /// The conditions that are not met yet, as text.
@@ -59,7 +59,7 @@ impl Overview {
         Ok(())
     }
 
-    /// The last entry of each partition that is known to be applied somewhere.
+    /// Returns, for each partition, the highest log index that any replica has applied.
     pub(crate) fn applied(&self) -> BTreeMap<u16, u64> {
         let all = self.partitions().into_iter();
         all.map(|(partition, reporters)| {
@@ -105,7 +105,7 @@ impl Overview {
         partitions
     }
 
-    /// For each partition that node `id` holds, the end of its log.
+    /// Returns the last log index of each replica on node `id`.
     pub(super) fn ends_at(&self, id: u64) -> BTreeMap<u16, u64> {
         let all = self.partitions();
         let held = all.iter().filter_map(|(partition, reporters)| {

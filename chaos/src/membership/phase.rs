@@ -20,11 +20,11 @@ pub(super) struct Span {
 #[derive(Debug, Clone)]
 pub struct Phase {
     pub name: &'static str,
-    /// The time until the cluster was settled and every device was served.
+    /// The time until replicas and leaders were balanced and every device was receiving acknowledgements.
     pub duration: Duration,
-    /// Pauses of devices at other nodes than the one that was hit.
+    /// The acknowledgement waits of devices at unaffected nodes.
     pub stalls: Stalls,
-    /// Connections to those nodes that broke, with their reasons.
+    /// The connections to unaffected nodes that broke, with their reasons.
     pub dropped: Vec<String>,
     pub note: String,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 /// How large the cluster and its load are.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// Devices, spread evenly over the founders.
+    /// The number of devices, spread evenly over the initial nodes.
     pub devices: usize,
     /// Maximum unacknowledged messages per device.
     pub window: usize,

@@ -35,7 +35,7 @@ impl Report {
         broken
     }
 
-    /// The broken promises that do not depend on speed: lost or reordered messages, and dropped connections.
+    /// Describes the violations that do not depend on timing: lost or reordered messages, and dropped connections.
     pub fn safety_violations(&self) -> Vec<String> {
         let mut broken = self.findings.broken.clone();
         for phase in &self.phases {

@@ -14,12 +14,13 @@ use super::{FOUNDERS, MAX_NODE_ID, Plan};
 
 /// A timeout generous enough for a machine that is also compiling.
 const WAIT_TIMEOUT: Patience = Patience::seconds(180);
-/// The readiness texts of a founder that is alone, and of a further node before it is admitted.
+/// The reasons for not being ready that are reported by an initial node that runs alone, and by a new node that has not
+/// joined yet.
 const UNFORMED: &str = "waiting for the cluster to be formed";
 const NOT_JOINED: &str = "waiting for `roost cluster join";
 /// Exit status of a node that the cluster refuses.
 const REFUSED: Option<i32> = Some(1);
-/// Counts the snapshots that a node's replicas installed.
+/// The metric that counts the snapshots that a node's replicas installed.
 const SNAPSHOTS: &str = "roost_raft_snapshots_installed_total";
 
 /// A cluster under load, and the steps completed so far.
@@ -83,9 +84,9 @@ impl Scenario {
             .await
     }
 
-    /// The removed node is refused again, whatever its data, without disturbing the others.
+    /// Restarts the removed node with and without its old data. The cluster must refuse it and hold no election.
     pub(super) async fn the_removed_node_starts_again(&mut self) -> anyhow::Result<()> {
-        // Leaderships are still handed back when everything else has settled.
+        // Transfers to the preferred leaders may still be in progress, and they would change the terms.
         until("leaders as planned", WAIT_TIMEOUT, async || {
             let overview = self.overview().await;
             overview.map_err(|error| format!("{error:#}"))?.as_planned()
@@ -109,7 +110,7 @@ impl Scenario {
             .await
     }
 
-    /// Node 2 is killed and its data is gone; node 5 joins, then node 2 is removed.
+    /// Kills node 2 and erases its data, adds node 5, and then removes node 2.
     pub(super) async fn a_dead_node_is_replaced(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
         self.fleet.kill(2)?;
@@ -149,7 +150,7 @@ impl Scenario {
         self.load.until_acked(min_acked).await?;
         let operator = self.fleet.operator(1);
         println!("{}", operator.status().await?);
-        // While devices send: replicas are compared as of an entry that is still to come.
+        // Verify while devices are still sending, when replicas have to be compared at a future log index.
         println!("{}", operator.verify().await?);
         let journals = self.load.finish().await;
         operator.verify().await?;
@@ -158,7 +159,7 @@ impl Scenario {
     }
 
     async fn join_node(&mut self, id: u64) -> anyhow::Result<()> {
-        // A joining node's peers are the current members; a founder that left is not among them.
+        // A joining node's peers are the current members; an initial node that was removed is not among them.
         self.fleet.start(id, self.members.clone())?;
         wait_for_unready_reason(&self.fleet, id, NOT_JOINED).await?;
         let address = self.fleet.peer_address(id);
@@ -232,7 +233,7 @@ impl Scenario {
         Ok(format!("node {id} installed {count} snapshots"))
     }
 
-    /// Waits until every device is served, and notes the phase.
+    /// Waits until every device receives acknowledgements, and records the phase.
     async fn finish_phase(
         &mut self,
         name: &'static str,

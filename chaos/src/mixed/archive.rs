@@ -13,7 +13,7 @@ use crate::harness::{Fleet, python, roost_binary};
 pub(super) struct Archive(Child);
 
 impl Archive {
-    /// Returns once the base is stored.
+    /// Starts the continuous backup, and returns once its initial full backup is stored.
     pub(super) async fn start(fleet: &Fleet) -> anyhow::Result<Self> {
         let mut script = Command::new(tokio::task::spawn_blocking(python).await??)
             .args(["-B", concat!(env!("CARGO_MANIFEST_DIR"), "/archive")])

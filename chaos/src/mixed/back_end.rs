@@ -22,7 +22,7 @@ pub(super) struct Reply {
     pub(super) status: u16,
     /// The ETag, without quotes.
     pub(super) etag: String,
-    /// Null when there is none.
+    /// The JSON body, or null if there is none.
     pub(super) body: Value,
 }
 
@@ -89,7 +89,7 @@ impl<A> Outcome<A> {
 }
 
 impl Reply {
-    /// The versions in a twin's document.
+    /// Returns the versions of the twin in the response body.
     pub(super) fn seen(&self) -> TwinVersions {
         let number = |value: &Value| value.as_u64().unwrap_or_default();
         let properties = &self.body["properties"];
@@ -113,7 +113,7 @@ pub(super) fn if_match(
         .header("If-Match", format!("\"{tag}\""))
 }
 
-/// Path of a device's twin. The ids of these devices need no escapes.
+/// Returns the URL path of a device's twin. The workload's device ids need no percent-encoding.
 pub(super) fn twin_path(device: &DeviceId) -> String {
     format!("/twins/{device}")
 }

@@ -46,7 +46,8 @@ impl Evidence {
 }
 
 impl Work {
-    /// Waits until the workloads have produced `minimum` and `min_acked` telemetry messages are acknowledged.
+    /// Waits until the workloads have reached the operation counts in `minimum` and `min_acked` telemetry messages are
+    /// acknowledged.
     pub(crate) async fn until_covered(
         &self,
         minimum: &Evidence,
@@ -72,7 +73,7 @@ impl Work {
     }
 }
 
-/// A lower bound of the evidence that the final audit will find.
+/// Returns a lower bound on the operation counts that the final audit will find.
 fn progress(crew: &Clients) -> Evidence {
     let shared = Evidence {
         jobs: crew.jobs.acked(),

@@ -19,7 +19,7 @@ use super::workload::{access, desired, entry, job, message, method, read, swap, 
 use crate::harness::{Fleet, Patience, ServiceClient, Trust, until};
 use crate::uploads::Uploads;
 
-/// Unconditional writers of one device's desired properties; there are as many conditional ones.
+/// The number of unconditional writers of desired properties per device, and also the number of conditional writers.
 const WRITERS: usize = 2;
 const REPORT: Duration = Duration::from_millis(100);
 const WRITE: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ const DRAIN_TIMEOUT: Patience = Patience::seconds(180);
 #[derive(Debug)]
 pub(super) struct Clients {
     pub(super) ledgers: Vec<Arc<Ledger>>,
-    /// The ledgers of the devices that use the Python SDK.
+    /// The operation records of the devices that use the Python SDK.
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
     pub(super) jobs: Arc<Journal<String, ()>>,
@@ -311,7 +311,7 @@ impl Clients {
         }
     }
 
-    /// Each node's response to the same request.
+    /// Sends the same GET request to every node and returns the responses.
     pub(super) async fn get_from_all(&self, path: &str) -> anyhow::Result<Vec<Value>> {
         let mut responses = Vec::new();
         for node in self.nodes.iter() {

@@ -1,4 +1,4 @@
-//! A device that reports properties, follows the desired ones, takes messages and runs methods.
+//! A device that reports properties, tracks desired properties, receives messages and runs methods.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl Device {
         }
     }
 
-    /// Works until it is time to disconnect.
+    /// Runs the device until the workload has drained.
     pub(super) async fn run(mut self, mut ticker: Ticker, mut stage: watch::Receiver<Stage>) {
         loop {
             let connected = tokio::select! {
@@ -74,7 +74,7 @@ impl Device {
                 client.disconnect().await;
                 return;
             };
-            // Received messages were acknowledged, and will not come again.
+            // Record the buffered messages: the client has acknowledged them, so they will not be redelivered.
             client.abort();
             while let Some(message) = client.next_message().await {
                 if let Some(Topic::Message) = Topic::parse(&message.topic) {

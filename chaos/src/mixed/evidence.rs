@@ -3,11 +3,11 @@ use std::fmt;
 /// Counts of the operations that the invariants checked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// Changes of twins in the event stream.
+    /// Twin changes in the event stream.
     pub changes: u64,
-    /// Acknowledged writes that were found there.
+    /// Acknowledged writes that were found in the event stream.
     pub writes: u64,
-    /// Writes without an acknowledgement that were found there.
+    /// Writes without an acknowledgement that were found in the event stream.
     pub unknown_done: u64,
     /// Versions that a client observed.
     pub versions: u64,
@@ -21,7 +21,7 @@ pub struct Evidence {
     pub feedback: u64,
     /// Redeliveries of messages.
     pub redelivered: u64,
-    /// Messages that came twice on one connection.
+    /// Messages that were delivered twice on one connection.
     pub repeated: u64,
     /// Methods that devices have run.
     pub runs: u64,
@@ -29,15 +29,15 @@ pub struct Evidence {
     pub entries: u64,
     /// Sessions that a newer one has replaced.
     pub takeovers: u64,
-    /// Devices that were disabled, counted each time.
+    /// The number of times that a device was disabled.
     pub revocations: u64,
-    /// Acknowledged messages of SDKs.
+    /// Acknowledged messages from SDK devices.
     pub sdk_messages: u64,
     /// Jobs that have run to their end.
     pub jobs: u64,
     /// Acknowledged uploads of files.
     pub uploads: u64,
-    /// Replicas of partitions that were compared in the end.
+    /// Partition replicas that were compared at the end of the run.
     pub replicas: u64,
     /// Connections that completed through a tunnel.
     pub tunnelled: u64,

@@ -14,13 +14,13 @@ pub(super) struct Change {
     pub(super) reported: Option<Section>,
 }
 
-/// A change of one section, and the section after it.
+/// A change to one twin section (desired or reported properties), and the resulting content.
 #[derive(Debug)]
 pub(super) struct Section {
     pub(super) version: u64,
     /// The written properties; null for removed ones.
     pub(super) patch: Map<String, Value>,
-    /// All properties after it.
+    /// All of the section's properties after the change.
     pub(super) after: Map<String, Value>,
 }
 

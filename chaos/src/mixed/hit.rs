@@ -5,14 +5,14 @@ use tokio::time::Instant;
 
 use crate::load::{Journal, Stalls};
 
-/// A connection may break a moment after the node at its other end was killed.
+/// How long after a node's restart its connections may still break, because a client may notice the kill late.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The record of one round.
+/// The record of one round, in which a node (the victim) is killed and restarted.
 #[derive(Debug, Clone)]
 pub struct Hit {
     pub victim: u64,
-    /// Partitions that the victim led.
+    /// The number of partitions that the victim led.
     pub led: usize,
     pub(super) killed: Instant,
     /// When every partition had a leader among the survivors.

@@ -36,13 +36,14 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Facts<'a> {
     pub(super) ledger: &'a Ledger,
     pub(super) history: &'a History,
-    /// Its twin at the end of the run, as read from each node.
+    /// The device's twin at the end of the run, as read from each node.
     pub(super) twins: &'a [Value],
     /// Feedback about messages to all devices.
     pub(super) batches: &'a [Batch],
-    /// Its registry entry at the end of the run, as read from each node.
+    /// The device's registry entry at the end of the run, as read from each node.
     pub(super) entries: &'a [Value],
-    /// The stored events of the takeover identity, of the revocation identity (the guest), and of the device itself.
+    /// The stored telemetry of three identities: the one that tests session takeover, the one that is repeatedly
+    /// disabled (the guest), and the device itself.
     pub(super) takeover_sessions: &'a [Run],
     pub(super) guest_sessions: &'a [Run],
     pub(super) telemetry: &'a [Run],
@@ -80,8 +81,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Returns whether a session invalidated at `moment` stayed open too long. A node under a fault may learn of it
-    /// late.
+    /// Returns whether a session invalidated at `moment` stayed open too long. A node under a fault may learn of the
+    /// invalidation late, so its sessions are exempt.
     fn outlives(&self, session: &Session, moment: Instant) -> bool {
         let bound = moment + DISCONNECT_TIMEOUT;
         let exempt = self.exemptions.iter().any(|exemption| {

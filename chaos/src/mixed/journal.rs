@@ -71,7 +71,7 @@ impl<Q, A> Journal<Q, A> {
         self.acked.fetch_add(u64::from(acked), Ordering::Release);
     }
 
-    /// How many were acknowledged so far.
+    /// Returns the number of attempts acknowledged so far.
     pub(super) fn acked(&self) -> u64 {
         self.acked.load(Ordering::Acquire)
     }
@@ -123,7 +123,7 @@ impl<Q, A> Attempt<Q, A> {
         matches!(self.outcome, Outcome::Refused(_))
     }
 
-    /// Why it was not acknowledged, if it was not.
+    /// Returns the failure reason, or `None` if the attempt was acknowledged.
     pub(super) fn why(&self) -> Option<&str> {
         match &self.outcome {
             Outcome::Acked(_) => None,

@@ -29,7 +29,7 @@ pub(super) struct Ledger {
     pub(super) entries: Vec<Journal<EntryCall, u64>>,
     /// Sessions of the identity that tests session takeover.
     pub(super) takeover_sessions: Sessions,
-    /// Changes of a guest's status, and the guest's sessions.
+    /// The status changes and sessions of the guest, an identity that is alternately disabled and enabled.
     pub(super) access: Journal<Access, ()>,
     pub(super) guest_sessions: Sessions,
     /// Telemetry of an SDK device, by message number.
@@ -56,7 +56,7 @@ pub(super) enum Access {
 /// One write of desired properties.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mark {
-    /// A property that belongs to its writer.
+    /// The name of a property that only this writer sets.
     pub(super) key: String,
     /// Counts the writer's attempts from 1.
     pub(super) number: u64,
@@ -66,7 +66,7 @@ pub(super) struct Mark {
 #[derive(Debug, Clone)]
 pub(super) struct Swap {
     pub(super) mark: Mark,
-    /// The ETag of its precondition.
+    /// The ETag sent in `If-Match`.
     pub(super) etag: String,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct Sent {
 #[derive(Debug, Clone)]
 pub(super) struct Delivery {
     pub(super) id: String,
-    /// Index of the connection that it came on.
+    /// Index of the connection on which the message arrived.
     pub(super) connection: usize,
 }
 
@@ -105,7 +105,7 @@ pub(super) struct Connection {
     pub(super) read: Option<(u64, Value)>,
     /// Notifications of desired properties in the order of their arrival: version and body.
     pub(super) notices: Vec<(u64, Value)>,
-    /// When and why it broke, if it did.
+    /// When and why the connection broke, if it did.
     pub(super) broken: Option<(Instant, String)>,
 }
 
@@ -141,7 +141,7 @@ impl Ledger {
         format!("{}-guest", self.device)
     }
 
-    /// Attempts by kind.
+    /// Returns the attempt counts for each kind of operation.
     pub(super) fn tallies(&self) -> [(&'static str, Tally); 9] {
         let all =
             |tallies: &mut dyn Iterator<Item = Tally>| tallies.fold(Tally::default(), Tally::and);
@@ -183,7 +183,7 @@ impl Ledger {
 }
 
 impl Sent {
-    /// Begins a connection; returns its index.
+    /// Records a new connection and returns its index.
     pub(super) fn connected(&mut self, node: u64) -> usize {
         self.connections.push(Connection {
             node,

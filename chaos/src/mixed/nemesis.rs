@@ -17,7 +17,7 @@ pub(super) struct Nemesis {
     pub(super) fleet: Fleet,
     /// Whether to kill the next node before leaders are rebalanced.
     hasty: bool,
-    /// Victims so far, the last one at the end.
+    /// The nodes killed so far, in order.
     victims: Vec<u64>,
 }
 
@@ -30,8 +30,8 @@ impl Nemesis {
         }
     }
 
-    /// Kills the busiest leader, preferring the least recently killed on a tie. Restarts it once all workloads resume,
-    /// then waits for balanced leaders (unless `hasty`) and more progress.
+    /// Kills the node that leads the most partitions, preferring the least recently killed on a tie. Restarts it once
+    /// all workloads resume, then waits for balanced leaders (unless `hasty`) and more progress.
     pub(super) async fn round(&mut self, work: &Work) -> anyhow::Result<Hit> {
         let status = self.fleet.service(1)?;
         let status = status

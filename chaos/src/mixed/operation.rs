@@ -13,12 +13,12 @@ pub(crate) struct Operation {
     pub(crate) started_at: Instant,
     pub(crate) ended: Instant,
     pub(crate) outcome: &'static str,
-    /// Why it was not acknowledged; empty if it was.
+    /// The failure reason, or empty if the attempt was acknowledged.
     pub(crate) why: String,
 }
 
 impl Ledger {
-    /// Everything that was attempted, and every connection that broke.
+    /// Returns an operation for every attempt and for every broken connection.
     pub(super) fn operations(&self) -> Vec<Operation> {
         let device = self.device.as_str();
         let mut all = Vec::new();

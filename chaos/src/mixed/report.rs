@@ -16,11 +16,11 @@ pub struct Report {
     /// The duration of the workload.
     pub duration: Duration,
     pub hits: Vec<Hit>,
-    /// Attempts by kind of work.
+    /// The attempt counts for each kind of operation.
     pub tallies: Vec<(&'static str, Tally)>,
-    /// The extent of the invariants' checks.
+    /// Counts of the operations that the invariants checked.
     pub evidence: Evidence,
-    /// Telemetry in the background.
+    /// The audit result for the devices that only send telemetry.
     pub telemetry: Findings,
     /// Peak throughput in acknowledged messages per second, if measured.
     pub peak: Option<f64>,
@@ -87,7 +87,7 @@ impl Report {
         }
     }
 
-    /// Adds broken promises that were found elsewhere.
+    /// Adds violations that were found elsewhere.
     pub(crate) fn add_violations(&mut self, broken: impl IntoIterator<Item = String>) {
         self.broken.extend(broken);
     }
@@ -97,7 +97,7 @@ impl Report {
         &self.broken
     }
 
-    /// Attempts of one kind.
+    /// Returns the attempt counts for one kind of operation.
     pub fn tally(&self, name: &str) -> Tally {
         let mut tallies = self.tallies.iter();
         let found = tallies.find(|(found, _)| *found == name);

@@ -1,4 +1,4 @@
-//! Devices of the Python SDK, as they come from PyPI, in a process of their own.
+//! Devices that use the unmodified Python SDK from PyPI, in a separate process.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -41,7 +41,7 @@ struct Line {
     device: String,
     sends: Option<u64>,
     sent: Option<u64>,
-    /// Empty when the message was acknowledged.
+    /// The failure reason, or empty if the message was acknowledged.
     #[serde(default)]
     why: String,
     message: Option<String>,
@@ -68,7 +68,7 @@ impl SdkDevices {
         for (number, node) in (0..count).zip((1..=nodes).cycle()) {
             let device: DeviceId = format!("sdk-{number}").parse()?;
             let credential = owner.create_device(&device).await?;
-            // The gateway changes where the SDK connects to, but not its packets.
+            // `GatewayHostName` changes the address that the SDK connects to, but not the packets that it sends.
             let gateway = fleet.mqtt_address(node).ip();
             let text = credential.connection_string();
             strings.push(format!("{text};GatewayHostName={gateway}"));
@@ -101,7 +101,7 @@ impl SdkDevices {
         self.ledgers.values().cloned().collect()
     }
 
-    /// Records the process's output until it is time to disconnect.
+    /// Records the process's output until the workload has drained.
     pub(super) async fn run(mut self, mut stage: watch::Receiver<Stage>) {
         let mut working = stage.clone();
         let mut is_draining = false;

@@ -21,10 +21,10 @@ pub(super) struct Sessions {
 pub(super) struct Session {
     /// The node at the other end.
     pub(super) node: u64,
-    /// When the device asked for it, and when it was granted.
+    /// When the device started connecting, and when the hub accepted the connection.
     pub(super) requested_at: Instant,
     pub(super) since: Instant,
-    /// One message after the other: when it was sent, and when it was acknowledged, if it was.
+    /// The send time of each message, and its acknowledgement time if there is one.
     pub(super) messages: Vec<(Instant, Option<Instant>)>,
     /// `None` while the session is open.
     pub(super) ended_at: Option<Instant>,
@@ -78,7 +78,7 @@ impl Sessions {
         self.all.lock()[index].ended_at = Some(Instant::now());
     }
 
-    /// Messages that were acknowledged so far.
+    /// Returns the number of messages acknowledged so far.
     pub(super) fn acked(&self) -> u64 {
         self.acked.load(Ordering::Acquire)
     }

@@ -1,4 +1,4 @@
-/// Parses the topic of a message to a device.
+/// The parsed topic of a message to a device.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Topic<'a> {
     /// The response to a request about the twin; `version` is that of the reported properties.

@@ -1,5 +1,5 @@
-//! Connections through `roost tunnel` and `roost agent`. A killed node may cut one, but never shortens one unnoticed or
-//! changes its bytes, and both commands recover automatically.
+//! Connections through `roost tunnel` and `roost agent`. Killing a node may reset a connection, but must never truncate
+//! it silently or change its bytes. Both commands must recover automatically.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -18,16 +18,17 @@ use crate::harness::{Fleet, Patience, until};
 
 const DEVICE: &str = "mixed-tunnel";
 const CONNECTION_INTERVAL: Duration = Duration::from_millis(100);
-/// Each connection sends this many numbers, with a pause after each, so that kills find it open.
+/// Each connection sends this many numbers, with a pause after each, so that it is likely to be open when a node is
+/// killed.
 const NUMBERS: u64 = 20;
 const NUMBER_INTERVAL: Duration = Duration::from_millis(10);
-/// Longer than every timeout of the two commands together.
+/// The time after which a connection counts as hung. It exceeds the sum of both commands' timeouts.
 const HANG_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// An agent, and a tunnel through each node.
 #[derive(Debug)]
 pub(super) struct Tunnels {
-    /// One for each tunnel.
+    /// The results of each tunnel.
     tallies: Vec<Arc<Mutex<Tally>>>,
     _tasks: JoinSet<()>,
     _processes: Vec<Child>,

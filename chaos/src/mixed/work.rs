@@ -16,11 +16,11 @@ use super::workload::{job, upload};
 use crate::harness::{Fleet, Patience};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
-/// How long work may take to begin.
+/// The timeout for all clients to make their first progress.
 const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// Maximum unacknowledged messages per telemetry-only device.
 const WINDOW: usize = 16;
-/// Messages per second per such device until the peak is measured.
+/// Messages per second per telemetry-only device until the peak is measured.
 const FIRST_RATE: u32 = 1;
 
 /// The number of clients and their rate.
@@ -55,7 +55,7 @@ pub(crate) struct Done {
     pub(crate) report: Report,
     /// The journals of the devices that only send telemetry.
     pub(crate) journals: Vec<Journal>,
-    /// Everything else that was attempted, in the order in which it was begun.
+    /// The operations of all other clients, ordered by start time.
     pub(crate) operations: Vec<Operation>,
 }
 
@@ -68,7 +68,8 @@ impl Work {
         Self::start_pinned(fleet, workload_size, 0).await
     }
 
-    /// Like [`Work::start`], but the first `pinned` publishers wait for their home node instead of failing over.
+    /// Like [`Work::start`], but the first `pinned` publishers wait for their first node to return instead of failing
+    /// over.
     pub(super) async fn start_pinned(
         fleet: &Fleet,
         workload_size: WorkloadSize,
@@ -170,7 +171,7 @@ impl Work {
 }
 
 impl Clients {
-    /// Checks the invariants of its own devices. Returns the events of other devices.
+    /// Checks the invariants for these clients' devices. Returns the events of other devices.
     async fn check_invariants(&self, mut read: Read, report: &mut Report) -> anyhow::Result<Read> {
         let batches = self.feedback.batches();
         for ledger in &self.ledgers {
@@ -206,7 +207,7 @@ impl Clients {
     }
 }
 
-/// Devices that only send telemetry, assigned to the nodes round-robin.
+/// Creates the devices that only send telemetry, assigned to the nodes round-robin.
 async fn publishers(
     fleet: &Fleet,
     workload_size: WorkloadSize,

@@ -13,12 +13,12 @@ use crate::load::{Journal, Stalls};
 #[derive(Debug, Clone)]
 pub struct Glimpse {
     pub fault: Fault,
-    /// How long devices at nodes that were not hit waited for acknowledgements; all devices when every node
-    /// was hit.
+    /// How long devices at nodes that were not hit waited for acknowledgements. A rolling restart hits every node, so
+    /// in that case this covers all devices.
     pub others: Stalls,
     /// The waits of devices at nodes that were hit.
     pub hit: Stalls,
-    /// The longest write outage of a partition that these devices observed.
+    /// The longest write outage of a partition that the devices counted in `others` observed.
     pub gap: Duration,
     /// Connections to other nodes that broke, with their reasons.
     pub dropped: Vec<String>,
@@ -60,12 +60,12 @@ impl Availability {
         missed
     }
 
-    /// The longest wait under a kind of fault, if there was one.
+    /// Returns the longest wait at unaffected nodes during this kind of fault, or `None` if it was never injected.
     pub fn longest(&self, fault: Fault) -> Option<Duration> {
         self.of(fault).map(|one| one.others.longest).max()
     }
 
-    /// How long a partition took no writes under a kind of fault, at most.
+    /// Returns the longest write outage of any partition during this kind of fault.
     pub fn gap(&self, fault: Fault) -> Duration {
         let gaps = self.of(fault).map(|one| one.gap);
         gaps.max().unwrap_or_default()
@@ -75,7 +75,7 @@ impl Availability {
         self.glimpses.iter().filter(move |one| one.fault == fault)
     }
 
-    /// Connections to nodes that were not hit that broke.
+    /// Describes the connections that broke although their node was not hit.
     pub fn dropped(&self) -> Vec<String> {
         let all = self.glimpses.iter();
         all.flat_map(|one| {
@@ -106,7 +106,8 @@ fn glimpse(strike: &Strike, journals: &[Journal]) -> Glimpse {
         });
         elsewhere.map(|(node, _, why)| format!("{} at node {node}: {why}", journal.device))
     });
-    // All of a partition's active devices may be connected to a paused node.
+    // Cap the partition's gap at the device's own wait: the gap may only mean that all of the partition's active
+    // devices were connected to a paused node.
     let gaps = others.iter().map(|journal| {
         let own = journal.longest_wait(strike.started_at, strike.healed);
         let shared = journal.flow.longest_gap(strike.started_at, strike.healed);

@@ -7,7 +7,7 @@ impl SplitMix {
         Self(seed)
     }
 
-    /// The next number below `limit`; 0 if there is none.
+    /// Returns a random number in `0..limit`, or 0 if `limit` is 0.
     pub(super) fn below(&mut self, limit: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;

@@ -83,7 +83,7 @@ impl Fault {
         Self::WakeUp,
     ];
 
-    /// Its name in commands and reports.
+    /// Returns the fault's name as used on the command line and in reports.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
@@ -109,7 +109,7 @@ impl Fault {
         }
     }
 
-    /// Whether it sets the clocks of nodes.
+    /// Returns whether the fault changes a node's clock.
     pub(super) const fn sets_clocks(self) -> bool {
         matches!(self, Self::ClockShift | Self::WakeUp)
     }

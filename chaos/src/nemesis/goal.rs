@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Fault;
 
-/// The faults that devices at other nodes should hardly notice, and the longest that one of them may wait.
+/// The faults that devices at other nodes should hardly notice, each with the longest wait allowed for such a device.
 const GOALS: [(Fault, Duration); 5] = [
     (Fault::SlowDisk, Duration::from_secs(15)),
     (Fault::Kill, Duration::from_millis(500)),
@@ -13,7 +13,7 @@ const GOALS: [(Fault, Duration); 5] = [
     (Fault::RollingRestart, Duration::from_millis(500)),
 ];
 
-/// The consequence of a wait that is longer than the goal.
+/// How the run treats a wait that is longer than the goal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goals {
     /// The run fails if a wait exceeds this multiple of the goal: 1 on an idle machine, more on a busy one.

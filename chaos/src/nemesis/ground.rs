@@ -1,4 +1,5 @@
-//! The nodes' environment: networks, disks and clocks that can be broken, as far as this machine permits.
+//! The nodes' environment: networks, disks and clocks that can be broken, as far as this machine permits. Each node
+//! runs at a numbered *place*, a simulated machine that has one of each.
 
 mod burden;
 mod disks;
@@ -29,7 +30,7 @@ pub(super) struct Environment {
     pub(super) clocks: Result<Clocks, String>,
     folder: PathBuf,
     tag: u8,
-    /// Claims the tag.
+    /// A file lock that reserves `tag`, the number that distinguishes concurrent runs.
     _claim: File,
 }
 
@@ -72,8 +73,8 @@ impl Environment {
         Ok(())
     }
 
-    /// Makes a disk of `size` bytes for each of `places` places, if this machine permits it. The folder must be
-    /// there.
+    /// Makes a disk of `size` bytes for each of `places` places, if this machine permits it. The run's folder must
+    /// exist.
     ///
     /// # Errors
     /// Creation fails although the machine supports it.
@@ -85,7 +86,7 @@ impl Environment {
         Ok(())
     }
 
-    /// Makes a clock for each of `places` places, if there is a library for it. The folder must be there.
+    /// Makes a clock for each of `places` places, if `libfaketime` is installed. The run's folder must exist.
     ///
     /// # Errors
     /// Creation fails although the library is installed.
@@ -130,19 +131,19 @@ impl Environment {
         }
     }
 
-    /// The network, or why there is none.
+    /// Returns the network, or the reason why it is unavailable.
     pub(super) fn network(&self) -> Result<&Network, String> {
         let why = |why: &String| format!("no network namespaces here: {why}");
         self.network.as_ref().map_err(why)
     }
 
-    /// The disks, or why there are none.
+    /// Returns the disks, or the reason why they are unavailable.
     pub(super) fn disks(&self) -> Result<&Disks, String> {
         let why = |why: &String| format!("per-node disks are unavailable: {why}");
         self.disks.as_ref().map_err(why)
     }
 
-    /// The clocks, or why there are none.
+    /// Returns the clocks, or the reason why they are unavailable.
     pub(super) fn clocks(&self) -> Result<&Clocks, String> {
         let why = |why: &String| format!("per-node clocks are unavailable: {why}");
         self.clocks.as_ref().map_err(why)

@@ -1,4 +1,4 @@
-//! Everything that was done and attempted, a line of JSON each, by milliseconds since the run began.
+//! Writes every fault and client operation as one line of JSON. Times are in milliseconds since the run began.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -13,7 +13,7 @@ use super::strike::Strike;
 use crate::load::Journal;
 use crate::mixed::Operation;
 
-/// The file of one run. Faults are written as they happen, and client operations at the end.
+/// The history file of one run. Faults are written as they happen, and client operations at the end.
 #[derive(Debug)]
 pub(super) struct History {
     file: BufWriter<File>,
@@ -24,7 +24,7 @@ impl History {
     /// Creates an empty history file.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// The file cannot be created.
     pub(super) fn create(path: &Path, begin: Instant) -> anyhow::Result<Self> {
         let file = File::create(path).with_context(|| format!("cannot make {}", path.display()))?;
         let file = BufWriter::new(file);
@@ -56,7 +56,7 @@ impl History {
         Ok(self.file.flush()?)
     }
 
-    /// An attempt of a device or of one of its back ends.
+    /// Records an operation attempted by a device or by one of its back ends.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -72,7 +72,7 @@ impl History {
         self.line(&line)
     }
 
-    /// Telemetry of one device: every connection, with what was sent and acknowledged on it, and every wait.
+    /// Records one device's telemetry: each connection with its sent and acknowledged counts, and each long wait.
     ///
     /// # Errors
     /// The file cannot be written.

@@ -27,7 +27,7 @@ pub(super) struct Hit {
 }
 
 impl Hit {
-    /// A fault that this machine does not permit.
+    /// Returns the result for a fault that this machine does not support.
     pub(super) fn skipped(why: impl Into<String>) -> Self {
         let now = Instant::now();
         Self {

@@ -1,12 +1,12 @@
-//! A hub with an IP address of its own, on three of six nodes: the address fails over, and the hub moves.
+//! Tests floating IP failover and hub moves, with a hub that is placed on three of six nodes.
 //!
 //! ```text
 //!  devices, a prober and an ARP sniffer ── bridge ─┬─ [namespace: node and address daemon] × 6
 //!                                                  └─ [namespace: a conflicting host]
 //! ```
 //!
-//! All devices dial the hub's address. Each [`Step`] is measured from the outside, and in the end every acknowledged
-//! message must be stored.
+//! All devices connect to the hub's floating IP. The node that currently has that address is called its *holder*. Each
+//! [`Step`] is measured from the outside, and in the end every acknowledged message must be stored.
 
 mod clients;
 mod failover;
@@ -31,12 +31,12 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Devices in the registry that never connect.
     pub registered: usize,
-    /// Devices that send, and how many messages a second each.
+    /// The number of devices that send telemetry, each at `rate` messages per second.
     pub publishers: usize,
     pub rate: u32,
-    /// Bytes of events that the hub has before anything is done.
+    /// The total size in bytes of the events that are stored before the first step.
     pub event_bytes: u64,
-    /// For `roost hub move --rate`.
+    /// The copy rate passed to `roost hub move --rate`.
     pub move_rate: String,
     /// Whether missed timing goals fail the run. The goals assume an idle machine.
     pub holds_goals: bool,
@@ -85,7 +85,7 @@ pub enum Step {
     MoveWithKills,
 }
 
-/// Runs the steps in their order. None where the machine permits no network namespaces.
+/// Runs the steps in order. Returns `None` if this machine does not permit network namespaces.
 ///
 /// # Errors
 /// The cluster cannot be set up, or does not recover from a step.

@@ -22,14 +22,14 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// Fail the run unless these faults take effect, even if this machine does not support them.
     pub required: Vec<Fault>,
-    /// The consequence of devices that wait for too long.
+    /// Whether waits that exceed the goals fail the run or are only reported.
     pub goals: Goals,
-    /// No fault is begun after this time.
+    /// The time after which faults are no longer repeated.
     pub time: Duration,
     /// How long a fault stays active after the unaffected nodes have recovered.
     pub hold: Duration,
     pub logs: Logs,
-    /// Bytes of each node's disk.
+    /// The size of each node's disk in bytes.
     pub disk: u64,
     /// Seed for the choice of fault targets.
     pub seed: u64,
@@ -50,7 +50,7 @@ impl Plan {
 }
 
 impl Default for Plan {
-    /// Every fault once, on three nodes.
+    /// Returns a plan that injects every fault once, on three nodes.
     fn default() -> Self {
         let folder = std::env::temp_dir().join("roost-chaos-nemesis");
         Self {

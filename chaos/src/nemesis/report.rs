@@ -43,7 +43,7 @@ impl Report {
             Some(done) => (done.journals, done.operations, Some(done.report)),
             None => (Vec::new(), Vec::new(), None),
         };
-        // Without the devices' journals it would seem that nobody has waited.
+        // Without the devices' journals every wait would appear as zero, so report no availability in that case.
         let measured = if work.is_some() { &strikes[..] } else { &[] };
         Self {
             availability: Availability::new(measured, &journals),
@@ -102,7 +102,7 @@ impl Report {
     /// Writes `report.md` and `timeline.svg` into a folder.
     ///
     /// # Errors
-    /// They cannot be written.
+    /// A file cannot be written.
     pub fn write(&self, folder: &Path) -> anyhow::Result<()> {
         let write = |name: &str, text: String| {
             let path = folder.join(name);

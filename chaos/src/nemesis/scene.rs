@@ -34,7 +34,7 @@ pub(super) struct Testbed {
 }
 
 impl Testbed {
-    /// Nodes 1 to `nodes` run in the places of these numbers.
+    /// Creates a testbed for nodes 1 to `nodes`, where node `n` runs in place `n`.
     pub(super) fn new(
         fleet: Fleet,
         ground: Environment,
@@ -63,13 +63,13 @@ impl Testbed {
         self.nodes.keys().copied().collect()
     }
 
-    /// The node in a place.
+    /// Returns the id of the node at `place`.
     pub(super) fn id(&self, place: u64) -> anyhow::Result<u64> {
         let id = self.nodes.get(&place).copied();
         id.with_context(|| format!("no node at place {place}"))
     }
 
-    /// Places by how many partitions their nodes lead, the most first.
+    /// Returns each place with the number of partitions that its node leads, in descending order of that number.
     pub(super) async fn by_leaders(&mut self) -> anyhow::Result<Vec<(u64, usize)>> {
         let status = self.observer(&[])?.cluster().await?;
         let led: BTreeMap<u64, usize> = status.leaders().into_iter().collect();
@@ -82,7 +82,7 @@ impl Testbed {
         Ok(places)
     }
 
-    /// The place whose node leads the most partitions.
+    /// Returns the place whose node leads the most partitions, and how many it leads.
     pub(super) async fn busiest(&mut self) -> anyhow::Result<(u64, usize)> {
         let places = self.by_leaders().await?;
         places.first().copied().context("the cluster has no nodes")
@@ -96,7 +96,7 @@ impl Testbed {
         self.fleet.service(*id)
     }
 
-    /// The nodes in all other places.
+    /// Returns the ids of all nodes except the one at `place`.
     pub(super) fn others(&self, place: u64) -> Vec<u64> {
         let others = self.nodes.iter().filter(|(other, _)| **other != place);
         others.map(|(_, id)| *id).collect()
@@ -138,7 +138,7 @@ impl Testbed {
         self.hold
     }
 
-    /// Ends the node in a place with SIGTERM, and waits for it.
+    /// Stops the node at `place` with SIGTERM, and waits for it to exit.
     pub(super) async fn stop(&mut self, place: u64) -> anyhow::Result<()> {
         let id = self.id(place)?;
         self.fleet.signal(id, Signal::TERM)?;
@@ -175,7 +175,7 @@ impl Testbed {
         Ok(format!("it exited with {status}: {reason}"))
     }
 
-    /// Starts the node in a place on the data that it has.
+    /// Starts the node at `place` with its existing data.
     pub(super) fn start(&mut self, place: u64) -> anyhow::Result<()> {
         let id = self.id(place)?;
         let peers: Vec<u64> = self.nodes.values().copied().collect();
@@ -186,7 +186,7 @@ impl Testbed {
     /// result.
     ///
     /// # Errors
-    /// It does neither. It is replaced then, too.
+    /// The node neither becomes ready nor exits. It is replaced in that case too.
     pub(super) async fn revive(&mut self, place: u64) -> anyhow::Result<String> {
         let id = self.id(place)?;
         self.start(place)?;
@@ -212,7 +212,7 @@ impl Testbed {
         Ok(format!("{what}; node {new} replaced it"))
     }
 
-    /// Has the node in a place work for a while, and replaces it then. Returns what happened, as text.
+    /// Lets the node at `place` run for a while, and then replaces it. Returns what happened, as text.
     pub(super) async fn retire(&mut self, place: u64) -> anyhow::Result<String> {
         self.wait_for_clients(&[place]).await?;
         self.hold().await;
@@ -229,7 +229,7 @@ impl Testbed {
         Ok(format!("{what}; node {new} replaced it"))
     }
 
-    /// A new node, with a new id and no data, takes the place of one that does not run.
+    /// Replaces the stopped node at `place` with a new, empty node, and returns the new id.
     pub(super) async fn replace(&mut self, place: u64) -> anyhow::Result<u64> {
         let old = self.id(place)?;
         let new = self.next_id;
@@ -277,7 +277,8 @@ impl Testbed {
     }
 }
 
-/// Whether a node serves, or has ended; `Err` while it does neither.
+/// Returns `true` if the node is ready and `false` if it has exited. The outer `Err` means that neither has happened
+/// yet.
 async fn serves(
     ended: Result<anyhow::Result<ExitStatus>, &'static str>,
     probes: &Probes,
@@ -292,7 +293,7 @@ async fn serves(
     }
 }
 
-/// How a node has ended; `Err` while it runs.
+/// Returns a node's exit status. The outer `Err` means that the node is still running.
 fn ended(fleet: &mut Fleet, id: u64) -> Result<anyhow::Result<ExitStatus>, &'static str> {
     match fleet.ended(id) {
         Ok(Some(status)) => Ok(Ok(status)),

@@ -4,10 +4,10 @@ use std::process::Command;
 
 use anyhow::{Context, bail};
 
-/// Runs a command to its end and returns what it printed.
+/// Runs a command to completion and returns its standard output.
 ///
 /// # Errors
-/// It cannot be started, or fails; the error contains its stderr.
+/// The command cannot be started, or fails; the error contains its stderr.
 pub(super) fn run(args: &[&str]) -> anyhow::Result<String> {
     let (program, arguments) = args.split_first().context("an empty command")?;
     let output = Command::new(program)

@@ -14,7 +14,7 @@ const GRACE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub struct Strike {
     pub fault: Fault,
-    /// The places of the nodes that it hit.
+    /// The numbers of the simulated machines (places) that the fault affected.
     pub places: Vec<u64>,
     pub(super) started_at: Instant,
     pub(super) ended: Instant,

@@ -23,12 +23,12 @@ pub struct Report {
 pub struct Delivery {
     pub target: String,
     pub arrived: usize,
-    /// Arrivals of an event that had arrived before.
+    /// The number of duplicate deliveries.
     pub repeats: usize,
     pub broken: Vec<String>,
 }
 
-/// A message's number, and its connection's.
+/// A message body: the message number `n` and the connection index `c`.
 #[derive(Deserialize)]
 struct Body {
     n: u64,

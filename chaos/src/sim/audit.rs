@@ -1,4 +1,4 @@
-//! Reads everything that a hub of a healed cluster keeps.
+//! Reads a hub's final events and message queues, after all faults have been removed.
 
 mod routed;
 
@@ -29,17 +29,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct Audit {
     /// Telemetry by position, including events removed by retention.
     pub(super) events: BTreeMap<EventPosition, StoredEvent>,
-    /// Numbers of the messages that wait for a device.
+    /// The ids of the cloud-to-device messages that are still queued.
     pub(super) waiting: BTreeSet<u64>,
-    /// Numbers of the dead-lettered messages.
+    /// The ids of the dead-lettered messages.
     pub(super) dead_letters: BTreeSet<u64>,
     /// Periods in which some node's time was wrong.
     pub(super) uncertain_periods: UncertainPeriods,
     /// For how long the hub keeps events.
     pub(super) retention: Duration,
-    /// The hub was deleted: `events` has those that were seen before, and anything may be missing.
+    /// Whether the hub was deleted. If so, `events` holds only the events seen before that, and any data may be
+    /// missing.
     pub(super) is_deleted: bool,
-    /// None for a hub without a route.
+    /// The final state of the hub's route, or `None` if it has no route.
     pub(super) routed: Option<Routed>,
 }
 
@@ -57,7 +58,7 @@ impl Audit {
 /// A slot that receives the audit when it completes.
 pub(super) type PendingAudit = Arc<Mutex<Option<Audit>>>;
 
-/// Reads everything of a hub through this node, and retries until that succeeds.
+/// Starts reading a hub's state through `node`, retrying until that succeeds.
 pub(super) fn begin(node: &SimNode, hub: UnitId) -> PendingAudit {
     let result = PendingAudit::default();
     if let Some(services) = node.services_of(hub) {
@@ -106,7 +107,7 @@ async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
     for device in 0..DEVICES + GUESTS {
         let identity = Identity::device(DeviceId::parse(&format!("d{device}"))?);
         match read_queue(hub, &identity, &mut audit).await {
-            // Guest devices may have been deleted.
+            // The workload deletes some devices (the guests) to test revocation.
             Err(error) if error.code() == ErrorCode::DeviceNotFound => {}
             read => read?,
         }

@@ -14,12 +14,12 @@ use super::random::Random;
 const BEGINNING: u64 = 1_750_000_000_000;
 /// Maximum drift of the uptime clock, in parts per million.
 const LARGEST_DRIFT: u64 = 50;
-/// How long a machine has been up at most when the world begins, in milliseconds.
+/// The maximum uptime of a machine at the start of a simulation, in milliseconds.
 const LONGEST_UPTIME: u64 = 100 * 24 * 60 * 60 * 1000;
 /// Milliseconds until NTP corrects the clock of a resumed virtual machine.
 const CORRECTION: u64 = 3_000;
 
-/// The world's time in milliseconds since it began. Cheap to clone.
+/// The true simulated time, in milliseconds since the simulation began. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WorldTime(Arc<AtomicU64>);
 
@@ -30,28 +30,29 @@ pub(super) struct NodeClock {
     machine: Arc<Mutex<Machine>>,
 }
 
-/// The errors of a machine's clocks.
+/// How a machine's clocks deviate from the true time.
 #[derive(Debug)]
 struct Machine {
     /// The injected wall clock offset in milliseconds.
     ahead: i64,
-    /// Milliseconds by which a paused virtual machine's wall clock is behind, and until when.
+    /// Milliseconds by which a paused virtual machine's wall clock is behind, and the simulated time at which it is
+    /// corrected.
     missed: (u64, u64),
     /// The drift of the uptime clock in parts per million.
     drift: i64,
-    /// The uptime in milliseconds, excluding drift, and the world's time of that moment.
+    /// A reference point: an uptime in milliseconds, excluding drift, and the simulated time at which it applied.
     up: (u64, u64),
 }
 
 // === impl WorldTime ===
 
 impl WorldTime {
-    /// Milliseconds since the beginning.
+    /// Returns the milliseconds since the simulation began.
     pub(super) fn now(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// The true date.
+    /// Returns the true wall-clock time, without any clock error.
     pub(super) fn date(&self) -> Timestamp {
         date(self.now())
     }
@@ -62,7 +63,7 @@ impl WorldTime {
     }
 }
 
-/// The true date at a moment of the world.
+/// Converts milliseconds since the simulation began to a wall-clock timestamp.
 pub(super) fn date(moment: u64) -> Timestamp {
     Timestamp(BEGINNING + moment)
 }
@@ -89,12 +90,12 @@ impl NodeClock {
         self.machine.lock().ahead = milliseconds;
     }
 
-    /// By how many milliseconds the wall clock is ahead.
+    /// Returns how many milliseconds the wall clock is ahead of the true time.
     pub(super) fn ahead(&self) -> i64 {
         self.machine.lock().ahead_at(self.world.now())
     }
 
-    /// The true date.
+    /// Returns the true wall-clock time, without any clock error.
     pub(super) fn right(&self) -> Timestamp {
         self.world.date()
     }

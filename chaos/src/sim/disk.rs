@@ -1,4 +1,4 @@
-//! A node's disk: how long its fsyncs take, whether they work, and what a crash leaves.
+//! A node's disk: how long its fsyncs take, whether they work, and which data survives a crash.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -15,7 +15,7 @@ use super::random::Random;
 
 /// Bytes that a disk writes atomically.
 const PAGE: u64 = 4096;
-/// How long an fsync takes on a good disk at most, in milliseconds.
+/// The maximum duration of an fsync on a healthy disk, in milliseconds.
 const DEFAULT_SYNC_MILLIS: u64 = 2;
 const REFUSED: &str = "the simulated disk refused";
 
@@ -46,9 +46,9 @@ struct LogFile {
     folder: PathBuf,
     name: OsString,
     file: File,
-    /// How much of it has been synced.
+    /// The number of bytes that have been synced.
     synced: u64,
-    /// How often it was synced by then.
+    /// The drive's fsync count when `synced` was last updated.
     syncs: u64,
     /// A write has failed: unsynced data is partly present.
     refused: bool,
@@ -61,9 +61,9 @@ pub(super) enum Loss {
     Nothing,
     /// All that was not synced is lost.
     Unsynced,
-    /// A write was in progress, and some of its first bytes are there.
+    /// A write was in progress, and only a prefix of it reached the disk.
     TornWrite,
-    /// A write was in progress. The file is as long as if all were there, and some pages of it are empty.
+    /// A write was in progress. The file has its full length, but some of the written pages contain only zeros.
     MissingPages,
     /// Like [`Loss::Unsynced`], and one synced bit is flipped.
     FlippedBit,
@@ -152,7 +152,7 @@ impl Disk {
         self.full
     }
 
-    /// Whether something is lost that had been synced.
+    /// Returns whether synced data has been lost.
     pub(super) fn is_damaged(&self) -> bool {
         self.damaged
     }
@@ -188,7 +188,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Draws the latency of disk operations other than log writes.
+    /// Returns a random latency for disk operations other than log writes.
     pub(super) fn pace(&mut self) -> Duration {
         match self.longest_sync {
             DEFAULT_SYNC_MILLIS => Duration::ZERO,
@@ -223,7 +223,7 @@ impl Disk {
         }
     }
 
-    /// Records how much is durable. Some fsyncs happen synchronously.
+    /// Updates the log's synced length if an fsync has happened. Some fsyncs happen synchronously, outside `work`.
     pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
         if let Some(log) = &mut self.log
             && std::mem::replace(&mut log.syncs, drive.syncs()) != drive.syncs()
@@ -306,6 +306,6 @@ fn newest_log(folder: &Path) -> anyhow::Result<PathBuf> {
         let extension = path.extension();
         extension.is_some_and(|extension| extension == "log")
     });
-    // They are numbered, with leading zeros.
+    // The file names are zero-padded numbers, so the greatest name is the newest.
     logs.max().context("the log database has no log")
 }

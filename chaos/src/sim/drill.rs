@@ -8,7 +8,8 @@ use super::random::Random;
 use super::timekeeping::TOLERANCE;
 use super::world::World;
 
-/// Nodes poll each other's clocks once a second, and need two samples when a link is new.
+/// The timeout for all nodes to detect an offset. Nodes poll each other's clocks once a second, and need two samples
+/// when a link is new.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the clock stays wrong: a node that used it would drop events and messages meanwhile.
 const SKEW_DURATION: Duration = Duration::from_secs(2);
@@ -52,7 +53,8 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     Ok(violations)
 }
 
-/// Whether every node has measured that this one's clock is ahead by this many milliseconds, and no other one's.
+/// Returns whether every node measures an offset of `ahead` milliseconds for node `wrong`, and no offset for the
+/// others.
 fn all_report_offset(world: &World, wrong: NodeId, ahead: i64) -> bool {
     let members = || world.nodes.values().filter(|node| world.stays(node.id()));
     members().all(|node| {

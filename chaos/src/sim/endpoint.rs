@@ -1,4 +1,5 @@
-//! The endpoint of a world's route. It fails, throttles and refuses on demand, and records its verdicts.
+//! A simulated routing endpoint. It fails, throttles and refuses on demand, and records which messages it accepted or
+//! refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,21 +21,21 @@ const ROUND_TRIP: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Behaviour {
-    /// It accepts all but [invalid](is_invalid) messages.
+    /// The endpoint accepts all but [invalid](is_invalid) messages.
     #[default]
     Works,
-    /// It accepts invalid ones, too.
+    /// The endpoint accepts invalid messages too.
     TakesAll,
     Down,
     Silent,
-    /// It works, but each connection breaks before the response.
+    /// The endpoint processes messages, but each connection breaks before the response.
     LosesAnswers,
-    /// It accepts the first two messages of each batch.
+    /// The endpoint accepts only the first two messages of each batch.
     Throttles,
     RefusesAll,
 }
 
-/// Clones are the same endpoint.
+/// A handle to the simulated endpoint. Clones share its state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SimEndpoint {
     behaviour: Arc<Mutex<Behaviour>>,
@@ -44,13 +45,13 @@ pub(super) struct SimEndpoint {
 /// The messages that have reached the endpoint, by the numbers in their bodies.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Received {
-    /// With the id of each, in the order of their arrival; repeats included.
+    /// The accepted messages with their stream positions, in order of arrival and including duplicates.
     pub(super) taken: Vec<(EventPosition, u64)>,
-    /// Refused at least once.
+    /// The messages that were refused at least once.
     pub(super) refused: BTreeSet<u64>,
 }
 
-/// Whether the endpoint refuses a message while it works.
+/// Returns whether even a working endpoint refuses the message with this number.
 pub(super) fn is_invalid(number: u64) -> bool {
     number % 37 == 5
 }
@@ -70,7 +71,7 @@ impl SimEndpoint {
         *self.behaviour.lock() = behaviour;
     }
 
-    /// `index` is the message's place in its batch.
+    /// Decides whether to accept a message. `index` is its position in the batch.
     fn judge(&self, behaviour: Behaviour, index: usize, message: &RoutedMessage) -> Verdict {
         let Some(number) = message.text().and_then(|text| text.parse().ok()) else {
             return Verdict::Unfit("the body is not a number".into());

@@ -14,15 +14,15 @@ pub(super) struct StoredEvent {
     pub(super) number: u64,
     /// The timestamp that the hub assigned.
     pub(super) enqueued_at: Timestamp,
-    /// Whether that is the date of the event before it, of whatever kind.
+    /// Whether `enqueued_at` equals the timestamp of the preceding event, which need not be telemetry.
     pub(super) shares_date: bool,
-    /// The world's time at which it was found deleted, in milliseconds.
+    /// The simulated time at which the event was found to be deleted, in milliseconds.
     pub(super) gone_at: Option<u64>,
 }
 
 impl StoredEvent {
-    /// Only this workload stores telemetry.
-    /// `before` is the date of the event before it.
+    /// Parses a telemetry record. All telemetry comes from the workload, so the body is always a number. `before` is
+    /// the timestamp of the preceding event.
     pub(super) fn read(
         place: EventPosition,
         enqueued_at: Timestamp,

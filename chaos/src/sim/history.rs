@@ -1,4 +1,4 @@
-//! The history of a run, in one order: calls, their outcomes, and faults.
+//! The totally ordered history of a run: calls, their outcomes, and faults.
 //!
 //! Two runs of a seed must print the same history, byte for byte.
 
@@ -13,13 +13,13 @@ use roost_model::{NodeId, UnitId};
 use super::clock::WorldTime;
 pub use call::{Access, Call, End, Outcome, Register, Value};
 
-/// The history of one hub; that of the first hub also has the cluster's operations. Cheap to clone.
+/// The history of one hub. The first hub's history also includes cluster-wide operations. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct History {
     time: WorldTime,
     /// Whether every line is printed at once.
     echo: bool,
-    /// Begins every printed line; names the hub, unless it is the first one.
+    /// The prefix of every printed line. It names the hub, and is empty for the first hub.
     prefix: Arc<str>,
     inner: Arc<Mutex<Inner>>,
 }
@@ -34,7 +34,7 @@ struct Inner {
 /// A client's call and its outcome.
 #[derive(Debug, Clone)]
 pub struct Operation {
-    /// The node whose client it was.
+    /// The node at which the client made the call.
     pub node: NodeId,
     pub call: Call,
     /// The logical time of the request.
@@ -69,7 +69,7 @@ impl History {
         }
     }
 
-    /// An empty history for a further hub of the same world.
+    /// Returns an empty history for another hub in the same simulation.
     pub(super) fn for_hub(&self, hub: UnitId) -> History {
         History {
             prefix: format!("[hub {hub}] ").into(),

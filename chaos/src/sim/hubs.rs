@@ -1,5 +1,5 @@
-//! The hubs of a world, each with its clients: the first one, and in some worlds a second one that is created and
-//! deleted.
+//! The hubs of a simulated cluster (a world), each with its clients. Every world has a first hub, and some have a
+//! second one that is created and deleted.
 //!
 //! Operators at all nodes work towards a common [`Goal`]. A command of unknown outcome may take effect at any later
 //! time, so hubs are discovered in the nodes' meta states and not taken from the responses.
@@ -27,18 +27,18 @@ use super::{invariant, plan};
 const WITH_SECOND_HUB: u64 = 20;
 /// The interval between scans of the meta states, in milliseconds.
 const DISCOVER_EVERY: u64 = 10;
-/// The longest life of a hub that is created after healing and is to be deleted, in milliseconds.
+/// The maximum time in milliseconds until the scheduled deletion of a hub that is created after the faults have ended.
 const SHORT_LIFE: u64 = 500;
 
-/// The life of the second hub.
+/// When the second hub is created and deleted.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Schedule {
     pub(super) partitions: u16,
-    /// Milliseconds from the forming of the cluster until operators ask for it.
+    /// Milliseconds from cluster formation until the operators start creating the hub.
     pub(super) created_after: u64,
     /// Milliseconds from its creation until operators delete it.
     pub(super) deleted_after: Option<u64>,
-    /// Whether a hub of its name is created again after a deletion.
+    /// Whether a hub with the same name is created again after a deletion.
     pub(super) recreated: bool,
 }
 
@@ -53,7 +53,7 @@ pub(super) struct SimHubs {
     /// The world's time of the next deletion.
     delete_at: Option<(u64, UnitId)>,
     goal: Arc<Mutex<Goal>>,
-    /// The processes that have an operator.
+    /// The node processes in which an operator task has been started.
     operated: BTreeMap<NodeId, Incarnation>,
     /// Violations that were found in meta states.
     pub(super) violations: BTreeSet<String>,
@@ -66,7 +66,7 @@ pub(super) struct SimHub {
     pub(super) partitions: u16,
     pub(super) retention: Duration,
     pub(super) workload: Workload,
-    /// The world's time from which operators delete it.
+    /// The simulated time at which the operators started deleting the hub.
     deleted_at: Option<u64>,
 }
 
@@ -139,8 +139,8 @@ impl SimHubs {
         self.all().filter(|hub| !hub.is_deleted())
     }
 
-    /// Follows the schedule and registers devices, but starts no other clients. Returns whether every hub that can be
-    /// there by now has its devices.
+    /// Follows the schedule and registers devices, but starts no other clients. Returns whether the devices are
+    /// registered in every hub that can exist by now.
     pub(super) fn set_up(&mut self, world: &World) -> bool {
         self.follow_schedule(world);
         let mut is_set_up = !self.goal.lock().create || world.upgrade.is_on();
@@ -158,7 +158,7 @@ impl SimHubs {
         }
     }
 
-    /// Brings a pending deletion forward, so that a healed world does not wait for it.
+    /// Brings a pending deletion forward, so that the run does not have to wait for it after the faults have ended.
     pub(super) fn shorten_schedule(&mut self, world: &World) {
         if let Some((at, _)) = &mut self.delete_at {
             *at = world.time.now();
@@ -175,12 +175,12 @@ impl SimHubs {
         !is_pending && self.living().all(|hub| hub.workload.is_set_up())
     }
 
-    /// Clients of all hubs that have not ended.
+    /// Returns the number of clients that are still running, across all hubs.
     pub(super) fn clients(&self) -> u64 {
         self.all().map(|hub| hub.workload.clients()).sum()
     }
 
-    /// Has the operators delete a hub, and create it again if the schedule says so.
+    /// Instructs the operators to delete a hub, and to create it again if the schedule says so.
     pub(super) fn delete(&mut self, world: &World, id: UnitId) {
         if let (Some(hub), Some((schedule, _))) = (self.hubs.get_mut(&id), &self.second) {
             hub.deleted_at = Some(world.time.now());
@@ -191,7 +191,7 @@ impl SimHubs {
         }
     }
 
-    /// Everything that running nodes still have of deleted hubs, as text.
+    /// Describes any state of deleted hubs that remains on running nodes.
     pub(super) fn leftovers(&self, world: &World) -> Vec<String> {
         let mut found = Vec::new();
         for hub in self.all().filter(|hub| hub.is_deleted()) {
@@ -277,13 +277,13 @@ impl SimHubs {
 // === impl SimHub ===
 
 impl SimHub {
-    /// Whether it is deleted, or operators are deleting it.
+    /// Returns whether the hub has been deleted or is being deleted.
     pub(super) fn is_deleted(&self) -> bool {
         self.deleted_at.is_some()
     }
 
-    /// The operations of its clients. A refusal during the deletion counts as an unknown outcome: it also ends calls
-    /// whose writes were done.
+    /// Returns the operations of the hub's clients. A refusal during the hub's deletion counts as an unknown outcome,
+    /// because the deletion also fails calls whose writes were already applied.
     pub(super) fn operations(&self) -> Vec<Operation> {
         let mut operations = self.workload.history().operations();
         for operation in &mut operations {
@@ -297,7 +297,7 @@ impl SimHub {
         operations
     }
 
-    /// Adds the hub to the texts of violations.
+    /// Appends the hub's id to each violation message.
     pub(super) fn label(&self, violations: Vec<String>) -> impl Iterator<Item = String> {
         violations
             .into_iter()

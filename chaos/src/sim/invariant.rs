@@ -1,4 +1,4 @@
-//! The invariants of a run, one promise per file. Each checks a hub's history against the healed cluster's final state,
+//! The invariants of a run, one per file. Each checks a hub's history against the recovered cluster's final state,
 //! and returns the violations.
 
 mod credentials;
@@ -65,7 +65,7 @@ const CHECKS: &[(&str, Check)] = &[
 ];
 
 const ISOLATION: &str = "no hub sees anything of another";
-/// Promises that the world checks while it runs.
+/// The names of the invariants that are checked while the simulation runs.
 const TIME: &str = "cluster time is correct while most clocks are";
 const ORDER_OF_DATES: &str = "dates of events never go back";
 
@@ -77,7 +77,7 @@ pub(super) fn is_feedback_complete(operations: &[Operation], audit: &Audit) -> b
         .is_none()
 }
 
-/// Every violation of a promise to the clients of one hub.
+/// Checks all client-visible invariants of one hub and returns the violations.
 pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) -> Vec<String> {
     let found = CHECKS
         .iter()
@@ -89,7 +89,7 @@ pub(super) fn check_hub(hub: UnitId, operations: &[Operation], audit: &Audit) ->
     violations
 }
 
-/// Every violation of a promise about the cluster's time.
+/// Returns the violations of the invariants about cluster time and event timestamps.
 pub(super) fn check_time(world: &World) -> Vec<String> {
     let mut violations = Vec::new();
     let describe = |promise, what: &String| format!("{promise}: {what}");

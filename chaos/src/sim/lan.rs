@@ -13,13 +13,14 @@ use roost_model::NodeId;
 
 use super::node::SimNode;
 
-/// The address of the first hub, in worlds in which it has one.
+/// The floating IP of the first hub, in the simulations that give it one.
 pub(super) const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 61));
-/// Maximum overlap of two holders in milliseconds: one lease on a clock that is 5 % slow.
+/// The longest time in milliseconds that two nodes may hold the address at once: one lease period, measured on a clock
+/// that is 5 % slow.
 const LONGEST_OVERLAP: u64 = ADDRESS_RIGHT.as_millis() as u64 * 100 / 95 + 1;
 const PROBING: Duration = Duration::from_millis(150);
 
-/// Cheap to clone.
+/// A handle to the simulated LAN. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SimLan(Arc<Mutex<Link>>);
 
@@ -28,9 +29,9 @@ struct Link {
     /// Whether probes get no response, as when nodes are partitioned from each other but not from clients.
     drops_probes: bool,
     holdings: BTreeMap<NodeId, Holding>,
-    /// How often the address was set.
+    /// The number of times that a node has taken the address. It numbers each [`Holding`].
     takeovers: u64,
-    /// Milliseconds for which two holdings have answered at once, by their numbers.
+    /// For each pair of holding numbers, the milliseconds during which both nodes answered for the address.
     overlaps: BTreeMap<(u64, u64), u64>,
 }
 
@@ -102,7 +103,7 @@ impl SimLan {
             .collect()
     }
 
-    /// In milliseconds.
+    /// Returns the longest time in milliseconds for which two machines answered for the address at once.
     pub(super) fn longest_overlap(&self) -> u64 {
         self.0.lock().overlaps.values().copied().max().unwrap_or(0)
     }

@@ -20,17 +20,17 @@ const MAX_INTERVAL: u64 = 3_000;
 /// How long a fault lasts, in milliseconds.
 const SHORTEST: u64 = 50;
 const LONGEST: u64 = 5_000;
-/// Maximum duration of a clock fault; longer because it goes unnoticed.
+/// Maximum duration of a clock fault. It is longer than for other faults, because a wrong clock goes unnoticed.
 const MAX_SKEW_DURATION: u64 = 20_000;
-/// The same for a hung disk, so that most hangs outlast the stall timeout.
+/// Maximum duration of a hung disk, chosen so that most hangs outlast the stall timeout.
 const LONGEST_HANG: u64 = 25_000;
-/// How far a clock is off, in milliseconds: from a second up to ten years, ...
+/// The range of the clock skew in milliseconds: from one second to ten years.
 const MIN_SKEW: u64 = 1_000;
 const MAX_SKEW: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
-/// ... and as far as the previous release tolerates.
+/// The maximum skew during an upgrade, limited to what the previous release tolerates.
 const MAX_SKEW_DURING_UPGRADE: u64 = 30_000;
 
-/// Draws faults, installs them, and takes them away when their time is over.
+/// Injects randomly chosen faults, and removes each after a random duration.
 #[derive(Debug)]
 pub(super) struct Nemesis {
     random: Random,
@@ -79,7 +79,7 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Takes every fault away.
+    /// Removes all faults.
     pub(super) fn heal(&mut self, world: &mut World) -> anyhow::Result<()> {
         self.active.clear();
         world.heal()
@@ -115,7 +115,7 @@ impl Nemesis {
     /// Draws a fault that terminates processes.
     fn draw_termination(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         let runs = world.nodes.get(&node).is_some_and(|node| node.is_running());
-        // An upgrade needs restarts.
+        // Restart more often during an upgrade, because a node changes its release only when it restarts.
         let restarts = if world.upgrade.is_on() { 20 } else { 5 };
         let power_cut = [Loss::Unsynced, Loss::TornWrite, Loss::MissingPages];
         let fault = match self.random.between(0, 45 + restarts) {
@@ -190,7 +190,7 @@ impl Nemesis {
     }
 
     fn draw_wrong_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
-        // While a node of the first release is there, every node uses its own clock.
+        // While any node runs the first release, every node uses its own clock.
         let largest = if world.upgrade.is_on() {
             MAX_SKEW_DURING_UPGRADE
         } else {
@@ -209,7 +209,7 @@ impl Nemesis {
         is_allowed.then_some(Fault::WrongClock { node, ahead })
     }
 
-    /// A node that leads some partition, as it sees it itself.
+    /// Returns a node that considers itself the leader of a randomly chosen partition.
     fn leader(&mut self, world: &World) -> Option<NodeId> {
         let partition = PartitionId(self.random.between(0, u64::from(PARTITIONS) - 1) as u16);
         let leads = |services: &super::node::Services| {

@@ -1,8 +1,8 @@
 //! A simulated network whose paths can be delayed or blocked.
 //!
-//! The bytes of a connection arrive in order, as with TCP; connections overtake each other. On a
-//! blocked path bytes wait, as they do while TCP retransmits them, and neither end gets an error. A node that is gone
-//! breaks its connections, or falls silent when its power was cut.
+//! The bytes of a connection arrive in order, as with TCP, but there is no ordering between connections. On a
+//! blocked path bytes wait, as they do while TCP retransmits them, and neither end gets an error. When a node exits,
+//! its connections are reset. After a power cut they silently stop delivering instead.
 
 mod wire;
 
@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::wire::Wire;
 use super::random::Random;
 
-/// Connections that wait to be accepted; more are refused.
+/// The maximum number of connections waiting to be accepted; more are refused.
 const BACKLOG: usize = 256;
 /// The maximum delay on a healthy path, in milliseconds.
 const DEFAULT_DELAY_MILLIS: u64 = 3;
@@ -51,7 +51,7 @@ struct Paths {
     random: Random,
     /// Paths that deliver nothing.
     blocked: BTreeSet<(NodeId, NodeId)>,
-    /// Longest delay where it is not the usual one, in milliseconds.
+    /// The maximum delay of each slowed path, in milliseconds.
     slow: BTreeMap<(NodeId, NodeId), u64>,
 }
 
@@ -83,7 +83,7 @@ impl SimNetwork {
         }
     }
 
-    /// Lets a node listen.
+    /// Registers a listener for `node` and returns the node's transport.
     pub(super) fn bind(&self, node: NodeId) -> SimTransport {
         let (sender, receiver) = mpsc::channel(BACKLOG);
         self.state.lock().listeners.insert(node, sender);
@@ -104,7 +104,7 @@ impl SimNetwork {
         }
     }
 
-    /// Lets bytes of one node to another take up to `longest` milliseconds. `None` restores the default.
+    /// Delays data from one node to another by up to `longest` milliseconds. `None` restores the default.
     pub(super) fn slow_down(&self, from: NodeId, to: NodeId, longest: Option<u64>) {
         let mut state = self.state.lock();
         match longest {
@@ -120,15 +120,14 @@ impl SimNetwork {
         disturbed.any(|(from, to)| *from == node || *to == node)
     }
 
-    /// Opens every path, at its usual speed.
+    /// Unblocks every path and restores the default delay.
     pub(super) fn heal(&self) {
         let mut state = self.state.lock();
         state.paths.blocked.clear();
         state.paths.slow.clear();
     }
 
-    /// Connections that one node has made to another break, at both ends; those of the other direction
-    /// stay.
+    /// Resets both ends of the connections that `from` opened to `to`. Connections opened by `to` are unaffected.
     pub(super) fn reset_connection(&self, from: NodeId, to: NodeId) {
         let state = self.state.lock();
         let wires = state.wires.iter().filter(|wire| wire.leads(from, to));
@@ -185,7 +184,7 @@ impl Paths {
 // === impl State ===
 
 impl State {
-    /// Answers a dial, or keeps it while the path is blocked: the dialer times out by itself.
+    /// Completes a connection attempt, or keeps it pending while the path is blocked. The dialer has its own timeout.
     fn connect(&mut self, dial: Dial) {
         let from = dial.from;
         let to = dial.to;

@@ -29,9 +29,9 @@ use super::random::Random;
 
 /// The block cache size. Simulations store little data.
 const CACHE_BYTES: usize = 4 << 20;
-/// The folder of the image that a rollback puts back.
+/// The folder of the disk image that a rollback restores.
 const IMAGE: &str = "image";
-/// The folder of uploaded files. A crash loses nothing of it.
+/// The folder of uploaded files. A crash does not affect it.
 const FILES: &str = "files";
 const STEP: Duration = Duration::from_millis(1);
 
@@ -49,7 +49,7 @@ pub(super) struct SimNode {
     pause: Option<PauseKind>,
     /// Milliseconds for which the process has been paused.
     paused_for: u64,
-    /// Milliseconds that its timers have to make up for.
+    /// Milliseconds by which the process's timers jump forward after a pause.
     missed: u64,
 }
 
@@ -58,7 +58,7 @@ pub(super) struct SimNode {
 pub(super) enum PauseKind {
     /// The process was stopped: its timers are due as soon as it resumes.
     Process,
-    /// The machine sleeps: timers do not count the time, uptime and wall clock do.
+    /// The machine is suspended: timers stop, but the uptime and the wall clock keep running.
     Machine,
     /// A virtual machine was paused: it resumes with its clocks behind.
     VirtualMachine,
@@ -88,7 +88,7 @@ pub(super) struct Services {
 
 /// The state of a node's process, from start to exit.
 struct RunningProcess {
-    // Dropped first: tasks hold on to all the rest.
+    // Dropped first, because its tasks hold references to the other fields.
     runtime: Runtime,
     services: Arc<OnceLock<Services>>,
     /// Why the start failed.
@@ -142,17 +142,17 @@ impl SimNode {
         self.id
     }
 
-    /// Whether there is a process.
+    /// Returns whether the node's process exists, even if it is paused.
     pub(super) fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Its services, once its layers have started.
+    /// Returns the node's services, or `None` unless it is running and has finished starting.
     pub(super) fn services(&self) -> Option<&Services> {
         self.running.as_ref()?.services.get()
     }
 
-    /// The services of one hub, while the node knows that hub.
+    /// Returns the services of one hub, or `None` if the node is not running that hub.
     pub(super) fn services_of(&self, hub: UnitId) -> Option<Services> {
         let services = self.services()?;
         Some(Services {
@@ -161,7 +161,7 @@ impl SimNode {
         })
     }
 
-    /// Its replicas of a hub's partitions.
+    /// Returns the node's replicas of a hub's partitions.
     pub(super) fn replicas(&self, hub: UnitId) -> Vec<PartitionHandle> {
         let hub = self
             .services()
@@ -169,7 +169,7 @@ impl SimNode {
         hub.map(|hub| hub.partitions()).unwrap_or_default()
     }
 
-    /// Its databases, while it runs.
+    /// Returns the node's databases, or `None` if it is not running.
     pub(super) fn storage(&self) -> Option<&Storage> {
         Some(&self.running.as_ref()?.storage)
     }
@@ -178,7 +178,7 @@ impl SimNode {
         &self.clock
     }
 
-    /// The highest level that its release knows.
+    /// Returns the highest level (format version) that the node's release supports.
     pub(super) fn level(&self) -> Level {
         self.plan.config.newest_level
     }
@@ -197,7 +197,7 @@ impl SimNode {
         self.disk.is_damaged()
     }
 
-    /// Starts the process on what is on disk.
+    /// Starts the process with the data that is on disk.
     pub(super) fn start(&mut self) -> anyhow::Result<()> {
         let config = StorageConfig {
             dir: self.current_folder(),
@@ -305,7 +305,7 @@ impl SimNode {
         self.copies
     }
 
-    /// Whether its kernel is paused, too.
+    /// Returns whether the entire machine is paused, not just the process.
     pub(super) fn is_machine_paused(&self) -> bool {
         matches!(
             self.pause,
@@ -332,7 +332,7 @@ impl SimNode {
         }
     }
 
-    /// Ends its service in the history: the invariant `upgrade` no longer counts it.
+    /// Ends the node's `Call::Serve` operation, so that the `upgrade` invariant no longer counts it as running.
     pub(super) fn end_service(&mut self) {
         let service = self
             .running
@@ -343,14 +343,14 @@ impl SimNode {
         }
     }
 
-    /// Whether it was asked to end gracefully and has not ended yet.
+    /// Returns whether a graceful stop is in progress.
     pub(super) fn is_ending(&self) -> bool {
         self.running
             .as_ref()
             .is_some_and(|running| running.ending.is_some())
     }
 
-    /// Why the process ends by itself, if it does.
+    /// Returns why the process should now exit, or `None` if it keeps running.
     pub(super) fn exit_reason(&self) -> Option<String> {
         let running = self.running.as_ref()?;
         if let Some(error) = running.start_error.get() {
@@ -395,12 +395,13 @@ impl SimNode {
         drive.abandon();
         drop(runtime);
         drop((services, drive, storage));
-        // The database's own threads may still be using it; the parent folder is removed at the end.
+        // The database's own threads may still be using the old folder, so ignore errors; the parent folder is removed
+        // at the end.
         let _ = fs::remove_dir_all(&before);
         Ok(())
     }
 
-    /// Takes an image of its disk while it runs.
+    /// Takes an image of the running node's disk.
     pub(super) fn take_image(&self) -> anyhow::Result<()> {
         let storage = self
             .storage()
@@ -408,7 +409,7 @@ impl SimNode {
         Ok(storage.copy_files(&self.folder.join(IMAGE))?)
     }
 
-    /// Cuts the power, and puts the image in the place of the disk.
+    /// Cuts the power, and replaces the disk's contents with the image.
     pub(super) fn roll_back(&mut self) -> anyhow::Result<()> {
         self.crash(Loss::Unsynced)?;
         self.copies += 1;
@@ -422,7 +423,7 @@ impl SimNode {
         }
     }
 
-    /// The folder of its databases at the moment.
+    /// Returns the current folder of the node's databases.
     pub(super) fn current_folder(&self) -> PathBuf {
         self.folder.join(self.copies.to_string())
     }

@@ -28,11 +28,11 @@ pub(super) fn join(at: &SimNode, new: NodeId) {
     let cluster = services.system.cluster().clone();
     let address = plan::address(new.get()).to_string();
     let command = MetaCommand::Join { node: new, address };
-    // A command that is repeated is refused, which is as good as done.
+    // A repeated command is refused, which counts as success because the node has already joined.
     at.spawn(async move { while cluster.propose_meta(command.clone()).await.is_err() {} });
 }
 
-/// Removes a node as soon as there are enough others, and they can do without it.
+/// Removes a node as soon as there are enough other nodes, retrying until the cluster allows the removal.
 pub(super) fn leave(at: &SimNode, old: NodeId) {
     let Some(services) = at.services() else {
         return;
@@ -65,7 +65,7 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
     let node = at.id();
     let history = history.clone();
     at.spawn(async move {
-        // A cluster that is formed of new nodes raises its level by itself.
+        // Wait first: a cluster formed only of nodes with the new release raises its level (format version) by itself.
         tokio::time::sleep(RETRY_INTERVAL).await;
         while cluster.meta().borrow().level < Level::NEWEST {
             let open = history.begin(node, Call::FinishUpgrade);
@@ -80,7 +80,7 @@ pub(super) fn finish_upgrade(at: &SimNode, history: &History) {
 }
 
 /// Lets the process hold the first hub's address. While `is_wanted`, moves that address and the hub at random, and
-/// aborts some moves. Most of that is refused, as operators at all nodes race.
+/// aborts some moves. Most of these commands are refused, because operators at all nodes race.
 pub(super) fn keep_moving(
     at: &SimNode,
     lan: &SimLan,

@@ -1,5 +1,5 @@
-//! Plain MQTT subscribers while nodes crash. A connected one misses and repeats nothing; a kept session and a shared
-//! subscription miss nothing, also when their own node crashes.
+//! Tests plain MQTT subscribers while nodes crash. A subscriber that stays connected receives every message exactly
+//! once. A persistent (kept) session and a shared subscription miss no message, even if their own node crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -63,7 +63,7 @@ async fn connect(broker: &Broker, user: &str, client_id: &str, is_kept: bool) ->
     broker.connect(request).await.unwrap()
 }
 
-/// Publishes growing numbers until it is to stop, and notes those that are acknowledged.
+/// Publishes increasing numbers until `stops` is set, and records those that are acknowledged.
 async fn publish(broker: Broker, name: &'static str, sent: Messages, stops: Arc<AtomicBool>) {
     let mut connection = connect(&broker, name, "c", false).await;
     let topic = format!("load/{name}");
@@ -106,7 +106,7 @@ fn start_broker(world: &World, node: u64) -> Broker {
     Broker::start(edge, CancellationToken::new())
 }
 
-/// Connects a subscriber at a node. A resumed session has its filter already.
+/// Connects a subscriber at a node. A resumed session does not need to subscribe again.
 fn subscribe(
     world: &mut World,
     node: u64,
@@ -219,7 +219,7 @@ fn packet_id(number: u16) -> NonZeroU16 {
     NonZeroU16::new(number).unwrap()
 }
 
-/// Publishes a number with QoS 2 and that packet identifier, and receives it.
+/// Publishes a QoS 2 message with `number` as both its payload and packet identifier, and receives it back.
 async fn echo(connection: &mut Connection, number: u16) {
     let publish = Publish {
         topic: "load/echo".to_owned(),
@@ -237,7 +237,8 @@ async fn echo(connection: &mut Connection, number: u16) {
     );
 }
 
-/// Takes message 1 past PUBREL in both directions, and leaves message 2 before it.
+/// Advances the QoS 2 handshakes of message 1 past PUBREL in both directions, and stops those of message 2 before
+/// PUBREL.
 async fn begin_handshakes(broker: Broker) {
     let mut connection = connect(&broker, APP, "kept", true).await;
     let options = SubscriptionOptions {

@@ -18,37 +18,37 @@ use super::random::Random;
 
 /// The first hub's name.
 pub(super) const HUB: &str = "sim.roost.internal";
-/// The name of the hub that some worlds create, delete and create again.
+/// The name of the hub that some worlds (simulation runs) create, delete and create again.
 pub(super) const SECOND_HUB: &str = "second.roost.internal";
-/// Nodes of a world.
+/// The initial number of nodes.
 pub(super) const NODES: u64 = 3;
-/// Partitions of its first hub.
+/// The number of partitions of the first hub.
 pub(super) const PARTITIONS: u16 = 2;
 const PORT: u16 = 7400;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Exceeds any clock error, so nothing expires.
+/// A retention period that exceeds any clock error, so nothing expires.
 pub(super) const FOREVER: Duration = Duration::from_secs(1_000 * 365 * 24 * 60 * 60);
 
-/// The lasting conditions of a world, beside the faults that come and go.
+/// The conditions that hold for an entire run, as opposed to temporary faults.
 #[derive(Debug, Clone)]
 pub(super) struct Conditions {
     /// How long the first hub keeps events.
     pub(super) retention: Duration,
     /// Whether several clocks may be wrong at once.
     pub(super) clocks_together: bool,
-    /// The level of the release that nodes begin with.
+    /// The level (format version) of the release that the nodes run initially.
     pub(super) initial_level: Level,
-    /// Whether the first hub has an address, which operators move, as they do the hub itself.
+    /// Whether the first hub has a floating IP, and operators keep moving both that address and the hub.
     pub(super) moves: bool,
     /// Whether probes for that address get no response.
     pub(super) drops_probes: bool,
     /// Whether the first hub routes its telemetry to the world's endpoint.
     pub(super) routes: bool,
-    /// Whether nodes name zones: 1 and 2 the first, 3 and 4 the second, and so on.
+    /// Whether nodes have zones: nodes 1 and 2 are in the first zone, 3 and 4 in the second, and so on.
     pub(super) zones: bool,
 }
 
-/// The founders of a cluster, as the configuration of each names them.
+/// Returns the peer list entries for the nodes with these ids.
 fn peers(ids: &[u64]) -> Vec<PeerConfig> {
     let peer = |id: &u64| PeerConfig {
         id: *id,
@@ -57,9 +57,9 @@ fn peers(ids: &[u64]) -> Vec<PeerConfig> {
     ids.iter().map(peer).collect()
 }
 
-/// A node's configuration in the world of a seed, whose cluster is formed by the founders.
+/// Generates a node's configuration from `seed`. `founders` lists the cluster's initial nodes.
 pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<NodePlan> {
-    // The same for all nodes.
+    // This stream does not depend on the node id, so all nodes get the same timings.
     let mut random = Random::new(seed, "plan");
     let hub = HubName::parse(HUB)?;
     let unused = PathBuf::new;
@@ -78,7 +78,7 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
                 key: unused(),
             },
             raft: raft(&mut random),
-            // Waiting would hide mistakes.
+            // Delaying retention after a time jump would hide bugs in clock handling.
             clock_settle: Duration::ZERO,
             newest_level: Level::NEWEST,
             trusts_disks: true,
@@ -93,7 +93,7 @@ pub(super) fn draw(seed: u64, node_id: u64, founders: &[u64]) -> anyhow::Result<
     })
 }
 
-/// The second hub. It keeps its events for ever, whatever the retention of the first one is.
+/// Returns the definition of the second hub. It keeps its events forever, regardless of the first hub's retention.
 pub(super) fn second_hub(partitions: u16) -> anyhow::Result<NewUnit> {
     let configuration = configuration(HubName::parse(SECOND_HUB)?);
     Ok(NewUnit {
@@ -187,7 +187,7 @@ fn configuration(hub: HubName) -> HubConfiguration {
     }
 }
 
-/// In most worlds logs are purged early, so that replicas need snapshots.
+/// Draws Raft timings. In most worlds logs are purged early, so that replicas need snapshots.
 fn raft(random: &mut Random) -> RaftTimings {
     let defaults = RaftTimings::default();
     if random.chance(20) {
@@ -197,7 +197,8 @@ fn raft(random: &mut Random) -> RaftTimings {
         flush_interval: Duration::from_millis(random.between(300, 5_000)),
         snapshot_after: random.between(1, 200),
         log_entries_kept: random.between(0, 200),
-        // All or nothing: how much is in files depends on threads that are not simulated.
+        // Use only the extremes, to stay deterministic: the size of the log files depends on threads that are not
+        // simulated.
         log_bytes_for_absent: if random.chance(50) { u64::MAX } else { 0 },
         ..defaults
     }

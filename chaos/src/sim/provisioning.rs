@@ -1,5 +1,5 @@
-//! A device changes hubs, and after each write of that operation a node crashes or stalls. In the end there is one
-//! enabled identity in one hub, its twin is whole, and the device's poll is answered.
+//! Reassigns a device to another hub, and crashes or stalls a node after each write of that operation. In the end
+//! exactly one hub must have an enabled identity with a complete twin, and the device's status poll must be answered.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,8 @@ use super::world::World;
 
 const SCOPE: &str = "0sim";
 const DEVICE: &str = "pump";
-/// The writes of a change of hubs: six of the registration's row, two of the old identity, its lock, and two of the new one.
+/// The number of writes in a reassignment: six to the registration, two to the old identity, one to its lock, and two
+/// to the new identity.
 const WRITES: usize = 11;
 
 /// An allocation webhook that returns the stored hub name.
@@ -37,7 +38,8 @@ const WRITES: usize = 11;
 struct Allocator(Mutex<&'static str>);
 
 struct Scenario {
-    /// By node, with the provisioning service of its process. Dropped first: they hold the nodes' databases open.
+    /// Each node's client interface, including its provisioning service. Dropped first, because these hold the nodes'
+    /// databases open.
     edges: Vec<(NodeId, Edge)>,
     world: World,
     second: UnitId,
@@ -119,7 +121,7 @@ async fn enroll(edge: Edge) {
 }
 
 impl Scenario {
-    /// The device is assigned to the first hub.
+    /// Creates a cluster with two hubs, and assigns the device to the first one.
     fn new(name: &str) -> Scenario {
         let mut world = formed(1, name);
         let schedule = Schedule {
@@ -225,7 +227,7 @@ impl Scenario {
         versions
     }
 
-    /// Begins a move at a node and runs until its `count`th write. Returns the node that has applied that first.
+    /// Begins a move at a node and runs until its `count`th write. Returns the node that applied that write first.
     fn move_until(&mut self, node: NodeId, hub: &'static str, count: usize) -> NodeId {
         let mut seen: BTreeSet<_> = self
             .versions()
@@ -268,7 +270,8 @@ impl Scenario {
         leader(&self.world).unwrap()
     }
 
-    /// Waits for the end of the operation: by the device's polls, or else by reads that resume nothing.
+    /// Waits for the reassignment to finish and checks the result. If `is_polled`, the device polls for it. Otherwise a
+    /// back end reads the registration, which does not resume an interrupted operation.
     fn assert_assigned(&mut self, node: NodeId, hub: &'static str, is_polled: bool) {
         let identities = self.run(node, async move |edge| {
             let service = Administration::new(edge.pinned(), Permissions::ALL);
@@ -321,7 +324,7 @@ fn a_change_of_hubs_ends_whole_when_a_leader_crashes_after_any_write() {
     let mut scenario = Scenario::new("provisioning-crash");
     for count in 1..=WRITES {
         for (hub, is_polled) in [(SECOND_HUB, true), (HUB, false)] {
-            // The leader of the registration runs the operation, so that most crashes end that too.
+            // Run the operation on the leader of the registration's partition, so that most crashes also interrupt it.
             let runner = scenario.leader_of_registration();
             let leader = scenario.move_until(runner, hub, count);
             scenario.edges.retain(|(node, _)| *node != leader);

@@ -1,4 +1,4 @@
-//! Random numbers that follow from a run's seed.
+//! Random numbers derived from a run's seed.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -10,7 +10,7 @@ pub(super) struct Random(StdRng);
 // === impl Random ===
 
 impl Random {
-    /// The stream of a purpose in the run of a seed.
+    /// Creates the random stream for this combination of `seed` and `purpose`.
     pub(super) fn new(seed: u64, purpose: &str) -> Random {
         // FNV-1a: must be the same on every machine and in every version.
         let mut hash = 0xcbf2_9ce4_8422_2325_u64 ^ seed;
@@ -20,12 +20,12 @@ impl Random {
         Random(StdRng::seed_from_u64(hash))
     }
 
-    /// A number from `low` up to and including `high`.
+    /// Returns a random number in `low..=high`.
     pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0.random_range(low..=high)
     }
 
-    /// True with a probability of `percent` in a hundred.
+    /// Returns `true` with the given probability in percent.
     pub(super) fn chance(&mut self, percent: u64) -> bool {
         self.between(0, 99) < percent
     }

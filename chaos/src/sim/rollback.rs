@@ -1,7 +1,9 @@
-//! A machine is rolled back, and forms a majority with a node that was away. The third node has applied entries that
-//! this majority then replaces: it must leave, and the two must continue with equal replicas.
+//! Rolls a node back to an earlier disk image, and lets it form a majority with a node that was down. The third node
+//! has applied entries that this majority then replaces. It must leave the cluster, and the other two must continue
+//! with equal replicas.
 //!
-//! Writes acknowledged between the image and the rollback are lost by design, so this comes after a run's audit.
+//! Writes acknowledged between the image and the rollback are lost by design, so this scenario runs after the other
+//! invariants have been checked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +25,8 @@ use super::random::Random;
 use super::world::World;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Either history gets up to this many entries in each partition, so that either can be the longer one.
+/// The maximum number of entries per partition in each of the two diverging logs. The number is random, so that either
+/// can be the longer one.
 const MAX_ENTRIES: u64 = 12;
 
 /// The positions of the entries of one [`write`] in a partition's log.
@@ -41,7 +44,7 @@ impl Written {
     }
 }
 
-/// Whether the cluster has three nodes, all of which stay.
+/// Returns whether the cluster has exactly three nodes, none of which is being removed.
 pub(super) fn is_possible(world: &World) -> bool {
     world.nodes.len() as u64 == NODES && world.nodes.keys().all(|node| world.stays(*node))
 }
@@ -49,7 +52,7 @@ pub(super) fn is_possible(world: &World) -> bool {
 /// Runs the rollback scenario and returns the violations.
 ///
 /// # Errors
-/// A step times out, or as [`World::step`].
+/// A step of the scenario times out, or [`World::step`] fails.
 pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<String>> {
     let mut nodes = Vec::from_iter(world.nodes.keys().copied());
     nodes.rotate_left(random.between(0, NODES - 1) as usize);
@@ -114,9 +117,9 @@ fn node(world: &mut World, id: NodeId) -> anyhow::Result<&mut SimNode> {
     world.nodes.get_mut(&id).context("the node has left")
 }
 
-/// A partition of the first hub in which a node has applied some of `written`, and which it leads or would show to
-/// readers. A replica that crashed before it stored that those entries are committed has not applied them: it serves
-/// what both histories share.
+/// Finds a partition of the first hub that node `id` leads or serves reads from, although it has applied some of the
+/// replaced entries in `written`. A replica that crashed before recording those entries as committed has not applied
+/// them, so it serves only the prefix that both logs share.
 fn served_divergent_partition(
     world: &World,
     id: NodeId,
@@ -155,7 +158,7 @@ fn write(
 ) -> anyhow::Result<BTreeMap<PartitionId, Written>> {
     let mut written = BTreeMap::new();
     let nobody = Identity::device(DeviceId::parse("nobody")?);
-    // Equal commands in equal terms would make the two histories one.
+    // Make the commands unique: with equal commands in equal terms, the two logs would not diverge.
     let epoch = ConnectionEpoch(world.history().time().now());
     for partition in (0..PARTITIONS).map(PartitionId) {
         let entries = random.between(2, MAX_ENTRIES);

@@ -1,10 +1,10 @@
-//! The folder of simulated disks: in memory if the machine permits, and removed with its process.
+//! The temporary folder for simulated disks. It is in memory if possible, and is removed on drop.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A file system in memory makes simulated disks fast, and nothing on it outlives the machine.
+/// A file system in memory makes simulated disks fast, and leaves nothing behind after a reboot.
 const MEMORY: &str = "/dev/shm";
 const NAME: &str = "roost-sim-";
 const LOCK: &str = "lock";
@@ -56,7 +56,7 @@ impl Drop for Room {
     }
 }
 
-/// Removes abandoned folders.
+/// Removes the simulation folders whose lock is no longer held.
 fn remove_abandoned(parent: &Path) -> io::Result<()> {
     for entry in fs::read_dir(parent)? {
         let entry = entry?;

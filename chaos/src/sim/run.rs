@@ -26,7 +26,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for clients to stop: covers the longest call deadline and a session's timeout.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Timeout for all feedback to arrive: covers a clock that was ahead and a held lock.
+/// Timeout for all feedback to arrive: it allows for feedback that is delayed by a clock that was ahead, or by an
+/// unexpired lock.
 const FEEDBACK_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval for feedback, in milliseconds.
 const FEEDBACK_POLL_MILLIS: u64 = 500;
@@ -41,7 +42,7 @@ const ROLLBACK_PERCENT: u64 = 30;
 pub struct Plan {
     /// Determines every random choice of the run.
     pub seed: u64,
-    /// Where the simulated disks lie; its contents are deleted.
+    /// The folder for the simulated disks; its contents are deleted.
     pub folder: PathBuf,
     /// Duration of the load and fault injection.
     pub duration: Duration,
@@ -53,7 +54,7 @@ pub struct Plan {
 #[derive(Debug, Clone)]
 pub struct Report {
     pub seed: u64,
-    /// Promises that were broken.
+    /// A description of each invariant violation.
     pub violations: Vec<String>,
     /// Milliseconds of simulated time.
     pub simulated: u64,
@@ -79,7 +80,7 @@ pub fn run(plan: &Plan) -> anyhow::Result<Report> {
     })
 }
 
-/// Adds broken promises to `violations`; fails where going on would be useless.
+/// Runs all phases and adds invariant violations to `violations`. Returns an error if the run cannot usefully continue.
 fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> anyhow::Result<()> {
     world.history().note(&world.conditions);
     world.start_all()?;
@@ -130,7 +131,7 @@ fn inject_faults(
     Ok(violations)
 }
 
-/// Waits until every hub that is due exists, and every node has served every device of each.
+/// Waits until every scheduled hub exists, and every node has served every device in every hub.
 pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::Result<()> {
     hubs.shorten_schedule(world);
     let mut probes = BTreeMap::new();
@@ -224,7 +225,7 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
     Ok(violations)
 }
 
-/// Reads everything that a hub keeps, and waits for the feedback that is due.
+/// Reads a hub's final state, and waits for outstanding message feedback.
 fn audit_hub(world: &mut World, hub: &SimHub) -> anyhow::Result<Audit> {
     let mut audit = Audit::default();
     if !hub.is_deleted() {
@@ -244,7 +245,7 @@ fn audit_hub(world: &mut World, hub: &SimHub) -> anyhow::Result<Audit> {
     audit.uncertain_periods = world.timekeeping.uncertain_periods().clone();
     audit.retention = hub.retention;
     audit.is_deleted = hub.is_deleted();
-    // The invariant `feedback` names the messages whose feedback does not come.
+    // A timeout is not an error here, because the `feedback` invariant reports any missing feedback.
     let begin = world.time.now();
     world.run_until(FEEDBACK_TIMEOUT, |world| {
         (world.time.now() - begin).is_multiple_of(FEEDBACK_POLL_MILLIS)

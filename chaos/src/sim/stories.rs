@@ -76,7 +76,7 @@ fn is_led(world: &World, partition: PartitionId) -> bool {
     })
 }
 
-/// How often a node that runs was started.
+/// Returns how many times a node has been started, or `None` if it is not running.
 fn start_count(world: &World, node: NodeId) -> Option<u64> {
     let services = world.nodes[&node].services()?;
     Some(services.system.cluster().incarnation().get())
@@ -110,8 +110,8 @@ fn a_departing_replica_votes_after_a_restart_until_it_is_removed() {
         .map(NodeId)
         .partition(|node| plans[moving].contains(node));
 
-    // Crash a replica that stays. Then restart the departing one, which knows the plan from startup, and after it the
-    // other replica that stays.
+    // Crash a replica that stays. Then restart the departing one, which sees the new placement as soon as it starts,
+    // and after it the other replica that stays.
     world.crash(stay[1], Loss::Unsynced).unwrap();
     world.nodes.get_mut(&leave[0]).unwrap().stop();
     assert!(
@@ -166,7 +166,7 @@ fn a_node_whose_log_cannot_be_written_ends_and_serves_again() {
     );
 }
 
-/// The first device of every world.
+/// Returns the identity of the workload's first device.
 fn device() -> Identity {
     Identity::device(DeviceId::parse("d0").unwrap())
 }
@@ -183,7 +183,8 @@ fn options(identity: Identity, credential: Credential) -> AttachOptions {
     }
 }
 
-/// The node that leads a device's partition, and one that does not and remembers subscriptions.
+/// Returns the leader of the first device's partition, and another node for the device to connect to (its edge). The
+/// edge has an odd id, because the workload uses persistent sessions only at those nodes.
 fn leader_and_edge(world: &World) -> (NodeId, NodeId) {
     let partition = partition_of(&device().device, PARTITIONS);
     let leads = |node: &&SimNode| {
@@ -195,8 +196,8 @@ fn leader_and_edge(world: &World) -> (NodeId, NodeId) {
     (leader, edges.find(|node| *node != leader).unwrap())
 }
 
-/// A world in which a device is connected to a node that does not lead its partition. Returns the node that leads it,
-/// and the one that it is connected to.
+/// Creates a world in which a device is connected to a node that does not lead its partition. Returns the world, the
+/// partition's leader, the device's node and its session.
 fn connected(seed: u64, name: &str) -> (World, NodeId, NodeId, Session) {
     let (mut world, workload) = world_with_devices(seed, name);
     let (leader, edge) = leader_and_edge(&world);
@@ -217,7 +218,7 @@ fn a_session_survives_a_reset_of_the_link_from_leader_to_edge() {
     // Wait for the edge's initial confirmation of the session.
     advance_time(&mut world, 1_000);
     world.network.reset_connection(leader, edge);
-    // Longer than the session grace period.
+    // Wait for longer than the session grace period.
     advance_time(&mut world, 40_000);
     assert_eq!(session.closed().now_or_never(), None, "it expired");
     let session_epoch = session_epoch(&world, leader, session.identity());
@@ -266,7 +267,7 @@ fn meta(world: &World, node: u64) -> Arc<MetaState> {
     cluster(world, node).meta().borrow().clone()
 }
 
-/// Runs a command at a node to its end.
+/// Runs an async command on a node, advancing the simulation until it completes.
 fn command<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     world: &mut World,
     node: u64,
@@ -286,7 +287,7 @@ pub(super) fn advance_time(world: &mut World, milliseconds: u64) {
     );
 }
 
-/// The epoch of the session of an identity, as its leader has it.
+/// Returns the epoch of an identity's session, as stored in the replica on `leader`.
 fn session_epoch(world: &World, leader: NodeId, identity: &Identity) -> Option<ConnectionEpoch> {
     let partition = partition_of(&identity.device, PARTITIONS);
     let services = world.nodes[&leader].services()?;

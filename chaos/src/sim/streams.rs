@@ -21,7 +21,7 @@ struct Stream {
     partition: PartitionId,
     /// The next sequence number to read.
     next: SequenceNumber,
-    /// Telemetry only.
+    /// The telemetry events. Other kinds of event are not recorded.
     events: Vec<StoredEvent>,
     /// The number of leading `events` that have expired.
     expired: usize,

@@ -1,7 +1,8 @@
 //! Checks that nodes agree with the true time whenever they are required to.
 //!
-//! They must while fewer than half of the clocks are wrong or unreachable. Otherwise a node's wrong time starts an
-//! uncertain period, which lasts until all nodes are correct again. Invariants that depend on time skip such periods.
+//! They are required to while fewer than half of the clocks are wrong or unreachable. Otherwise a node's wrong time
+//! starts an uncertain period, which lasts until all nodes are correct again. Invariants that depend on time skip such
+//! periods.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,7 +18,7 @@ use super::plan::NODES;
 
 /// By how many milliseconds the cluster's time may be off.
 pub(super) const TOLERANCE: u64 = 1_000;
-/// A clock that is off by more milliseconds is wrong.
+/// A clock counts as wrong if it is off by more than this many milliseconds.
 const MAX_SKEW_MILLIS: u64 = 300;
 /// Milliseconds that other nodes may take to notice a clock change.
 const PROPAGATION_MILLIS: u64 = 5_000;
@@ -26,12 +27,12 @@ const PROPAGATION_MILLIS: u64 = 5_000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct UncertainPeriods(Vec<Range<u64>>);
 
-/// Checks the nodes' time against the world's.
+/// Checks the nodes' time against the true simulated time.
 #[derive(Debug, Default)]
 pub(super) struct Timekeeping {
     uncertain_periods: UncertainPeriods,
     violations: Vec<String>,
-    /// Until when a clock counts as wrong.
+    /// The simulated time until which each node's clock counts as wrong.
     wrong_until: BTreeMap<NodeId, u64>,
     /// Until when nodes may adopt a wrong time because no time source was reachable.
     no_source_until: u64,
@@ -41,7 +42,7 @@ pub(super) struct Timekeeping {
     is_reported: bool,
     /// When all running nodes last had the correct time.
     last_correct_at: u64,
-    /// By how many milliseconds a node's time has been off at most.
+    /// The largest error in any node's time so far, in milliseconds.
     largest_error: u64,
 }
 
@@ -57,9 +58,9 @@ pub(super) struct WorldView<'a> {
 /// Why a node's time may be wrong, and in which direction.
 #[derive(Debug, Clone, Copy)]
 enum Exemption {
-    /// It may be ahead or behind.
+    /// The time may be ahead or behind.
     Any(&'static str),
-    /// It may be behind. A node that is ahead would drop data that it must keep.
+    /// The time may only be behind. A node that is ahead would drop data that it must keep.
     Behind(&'static str),
 }
 
@@ -81,7 +82,7 @@ impl UncertainPeriods {
 // === impl Timekeeping ===
 
 impl Timekeeping {
-    /// Looks at the time of every node.
+    /// Compares every node's time with the true time, and records uncertain periods and violations.
     pub(super) fn check_nodes(&mut self, world: &WorldView<'_>) {
         let now = world.now;
         let reason = self.reason(world, now);
@@ -146,7 +147,7 @@ impl Timekeeping {
         &self.uncertain_periods
     }
 
-    /// By how much a node's time has been off at most.
+    /// Returns the largest error in any node's time so far.
     pub(super) fn largest_error(&self) -> Duration {
         Duration::from_millis(self.largest_error)
     }
@@ -203,8 +204,8 @@ impl Exemption {
     }
 }
 
-/// By how many milliseconds a node's time is ahead of the world's. None for one that does not run, or does not know the
-/// time yet.
+/// Returns how many milliseconds a node's time is ahead of the true time, or `None` if the node is not running or does
+/// not know the time yet.
 fn ahead(node: &SimNode) -> Option<(NodeId, i64)> {
     let services = node.services().filter(|services| has_time(services))?;
     let time = services.system.cluster().clock().now().as_millis() as i64;

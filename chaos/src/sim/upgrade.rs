@@ -4,12 +4,13 @@ use roost_model::Level;
 
 use super::random::Random;
 
-/// Percent of the restarts of an old node that upgrade it.
+/// The chance in percent that restarting a node with the previous release upgrades it.
 const UPGRADE_PERCENT: u64 = 60;
-/// Percent of the restarts of an upgraded node that roll it back.
+/// The chance in percent that restarting an upgraded node rolls it back.
 const ROLLBACK_PERCENT: u64 = 20;
 
-/// Draws the release of each node's next process.
+/// Randomly chooses the release that a node runs after each start. A release is identified by its level, the newest
+/// format version that it supports.
 #[derive(Debug)]
 pub(super) struct Upgrade {
     random: Random,
@@ -17,7 +18,7 @@ pub(super) struct Upgrade {
     old: Level,
     /// The previous release is still installed somewhere, or may be again.
     is_on: bool,
-    /// Whether nodes are being replaced already.
+    /// Whether restarts may change a node's release yet.
     has_begun: bool,
     /// The highest level that the cluster has been seen to use.
     reached: Level,
@@ -57,13 +58,13 @@ impl Upgrade {
         self.reached = self.reached.max(level);
     }
 
-    /// The level of a new node.
+    /// Chooses the level of a newly added node.
     pub(super) fn first(&mut self) -> Level {
         let is_old = self.is_on() && (!self.has_begun || self.random.chance(50));
         if is_old { self.old } else { Level::NEWEST }
     }
 
-    /// The level of the next process of a node whose last one had level `before`.
+    /// Chooses the level of a restarting node whose previous process had level `before`.
     pub(super) fn next(&mut self, before: Level) -> Level {
         if !self.is_on() {
             return Level::NEWEST;

@@ -1,7 +1,7 @@
 //! The clients that use a simulated hub during fault injection.
 //!
-//! Every client lives at a node and ends with its process; the next process has new ones. Requests and responses are
-//! recorded in the history.
+//! Every client runs inside a node's process and ends with it. A restarted node gets new clients. Requests and
+//! responses are recorded in the history.
 
 mod access;
 mod certificates;
@@ -43,11 +43,12 @@ use crate::uploads::Uploads;
 pub(super) use messages::number;
 pub(super) use probe::Probes;
 
-/// Devices of a world that are always registered.
+/// The number of devices that are always registered.
 pub(super) const DEVICES: u64 = 6;
-/// Devices that are repeatedly disabled, deleted and registered. Their numbers follow the permanent ones.
+/// The number of guests: devices that are repeatedly disabled, deleted and registered. Their numbers follow the
+/// permanent ones.
 pub(super) const GUESTS: u64 = 2;
-/// Each hub numbers its values in a range of this length.
+/// The size of the range from which each hub's clients take the unique values that they write.
 const VALUES_PER_HUB: u64 = 100_000_000;
 const RETRY: Duration = Duration::from_millis(100);
 /// Later than any simulated clock can reach.
@@ -61,7 +62,7 @@ pub(super) struct Workload {
     followed: BTreeMap<NodeId, Incarnation>,
     /// The processes that were asked to register the devices.
     registering: BTreeMap<NodeId, Incarnation>,
-    /// Whether the world has further hubs, or will have.
+    /// Whether the cluster has, or will have, other hubs.
     has_neighbours: bool,
 }
 
@@ -78,7 +79,7 @@ struct Shared {
     stopping: watch::Sender<bool>,
     /// The source of values that are unique across clients.
     next_value: AtomicU64,
-    /// Clients so far, and those that have ended.
+    /// The numbers of clients that have started and that have ended.
     clients: AtomicU64,
     ended: AtomicU64,
 }
@@ -212,14 +213,14 @@ impl Workload {
         Probes::new(Arc::clone(&self.shared))
     }
 
-    /// Has a node read feedback for as long as it lives.
+    /// Starts a client that reads feedback until the node's process exits.
     pub(super) fn read_all_feedback(&self, node: &SimNode) {
         if let Some(services) = &node.services_of(self.shared.hub) {
             node.spawn(messages::read_feedback(self.client(services), true));
         }
     }
 
-    /// Clients that have not ended.
+    /// Returns the number of clients that are still running.
     pub(super) fn clients(&self) -> u64 {
         let shared = &self.shared;
         shared.clients.load(Ordering::Relaxed) - shared.ended.load(Ordering::Relaxed)
@@ -235,7 +236,7 @@ impl Workload {
         node.spawn(registers::watch(self.client(services)));
         node.spawn(fence::run(self.client(services)));
         node.spawn(access::run(self.client(services)));
-        // A certificate would also fit the next hub of the same name.
+        // Use certificates only in the first hub: they would also be valid in a recreated hub with the same name.
         if self.shared.hub == FIRST_UNIT {
             node.spawn(certificates::run(self.client(services)));
         }
@@ -261,7 +262,7 @@ impl Workload {
     }
 }
 
-/// The processes that serve a hub and are not in `known` yet, to which they are added.
+/// Returns the node processes that serve a hub and are not in `known` yet, and adds them to `known`.
 pub(super) fn new_processes<'a>(
     world: &'a World,
     hub: UnitId,
@@ -299,7 +300,7 @@ async fn register(client: &Client, name: &str) -> Option<Device> {
     let device = Device::new(client.shared.hub, name).ok()?;
     let hub = client.services.system.hub();
     while !client.is_stopping() {
-        // A late attempt lets in a guest that was deleted meanwhile, so the history must have it.
+        // Record the call in the history, because a late attempt can recreate a guest that was deleted meanwhile.
         let open = client.begin(Call::Admit {
             device: device.name.clone(),
             access: Access::Granted,
@@ -342,16 +343,16 @@ impl Client {
         *self.shared.stopping.borrow() || self.services.system.unit().is_deleted()
     }
 
-    /// The world's time. Clients' clocks are right.
+    /// Returns the true simulated time. Clock faults do not affect clients.
     fn now(&self) -> Timestamp {
         self.shared.history.time().date()
     }
 
-    /// Resolves when clients are to end.
+    /// Resolves when the clients are asked to stop.
     fn stopped(&self) -> impl Future<Output = ()> + use<> {
         let mut stopping = self.shared.stopping.subscribe();
         async move {
-            // The sender is there for as long as there are clients.
+            // This cannot fail: the sender outlives every client.
             let _ = stopping.wait_for(|stopping| *stopping).await;
         }
     }
@@ -377,7 +378,7 @@ impl Client {
         self.random.pick(&devices).clone()
     }
 
-    /// Does nothing for up to `longest` milliseconds.
+    /// Sleeps for a random time of up to `longest` milliseconds.
     async fn idle(&mut self, longest: u64) {
         let time = self.random.between(0, longest);
         tokio::time::sleep(Duration::from_millis(time)).await;
@@ -393,7 +394,7 @@ impl Drop for Client {
 // === impl Device ===
 
 impl Device {
-    /// A device whose key follows from its hub and its name.
+    /// Creates a device whose key is derived from its hub and its name.
     fn new(hub: UnitId, name: &str) -> anyhow::Result<Device> {
         Ok(Device {
             host: host_of(hub),
@@ -403,7 +404,7 @@ impl Device {
         })
     }
 
-    /// Its registry entry.
+    /// Returns the device's registry entry.
     fn draft(&self) -> IdentityDraft {
         let keys = SymmetricKeys {
             primary: self.key.clone(),

@@ -46,11 +46,11 @@ pub(super) struct World {
     is_moving: Arc<AtomicBool>,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
     pub(super) history: History,
-    /// The nodes that form the cluster.
+    /// The cluster's initial nodes.
     founders: Vec<u64>,
     /// Processes that ended by themselves, and when they start again.
     ended: BTreeMap<NodeId, u64>,
-    /// Processes that end in the middle of a write, and when.
+    /// The pending mid-write crashes, each with its time, node and kind of data loss.
     scheduled_crashes: Vec<(u64, NodeId, Loss)>,
     /// Nodes that have joined, or will join, after the cluster was formed.
     newcomers: BTreeSet<NodeId>,
@@ -272,7 +272,7 @@ impl World {
         })
     }
 
-    /// Whether no move is in progress, and the address, if there is one, is at its holder and nowhere else.
+    /// Whether no move is in progress, and only the assigned node answers for the floating IP, if there is one.
     pub(super) fn is_move_complete(&self) -> bool {
         let nodes = self.nodes.values().filter(|node| self.stays(node.id()));
         nodes.filter_map(SimNode::services).all(|services| {
@@ -283,7 +283,7 @@ impl World {
         })
     }
 
-    /// Whether every node that stays is at the newest level.
+    /// Returns whether every node that is not being removed reports the newest level (format version).
     pub(super) fn is_upgraded(&self) -> bool {
         let mut nodes = self.nodes.values().filter(|node| self.stays(node.id()));
         nodes.all(|node| {
@@ -313,7 +313,7 @@ impl World {
     }
 
     fn crash_now(&mut self, node: NodeId, loss: Loss) -> anyhow::Result<()> {
-        // The caller starts it again, not the supervisor.
+        // Cancel any automatic restart, because the caller restarts this node.
         self.ended.remove(&node);
         match self.nodes.get_mut(&node) {
             Some(node) => node.crash(loss),
@@ -324,7 +324,7 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        // Processes first: they have files open.
+        // Drop the nodes first, because they have files open.
         self.nodes.clear();
         if let Err(error) = fs::remove_dir_all(&self.folder) {
             tracing::warn!(%error, "cannot remove the simulated world's folder");

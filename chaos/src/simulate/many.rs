@@ -1,5 +1,5 @@
-//! Many seeds, each in a process of its own: some counters in libraries are global, a run that spins
-//! can be ended, and one that aborts does not affect the others.
+//! Runs many seeds, each in a separate process. This isolates the dependencies' global counters, allows a stuck run to
+//! be killed, and keeps a run that aborts from affecting the others.
 
 use std::fs::{self, File};
 use std::num::NonZero;
@@ -13,10 +13,11 @@ use roost_chaos::sim::Room;
 
 use super::Arguments;
 
-/// The limit of a run in real time; a run takes less than a second.
+/// The real-time limit for one run. A run normally takes less than a second.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(5);
-/// Has glibc's allocator keep freed memory in the thread's cache and return none to the system: a run is short.
+/// Settings that make glibc's allocator cache freed memory instead of returning it to the system, which is fine for a
+/// short run.
 const ALLOCATOR: &str = "glibc.malloc.tcache_count=4096:glibc.malloc.mxfast=0:glibc.malloc.top_pad=16777216:\
                          glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=1073741824";
 
@@ -24,7 +25,7 @@ struct Run {
     seed: u64,
     process: Child,
     started: Instant,
-    /// Its disks and its history.
+    /// The folder with the run's simulated disks and history.
     folder: PathBuf,
 }
 
@@ -104,7 +105,7 @@ impl Run {
         })
     }
 
-    /// None while it runs; else how it ended.
+    /// Returns the run's result, or `None` while it is still running. Kills a run that has timed out.
     fn ended(&mut self) -> anyhow::Result<Option<Result<(), String>>> {
         if let Some(status) = self.process.try_wait()? {
             return Ok(Some(check_status(status)));

@@ -1,4 +1,4 @@
-//! A second hub, and routes of both hubs to real endpoints, for releases that have them.
+//! Adds a second hub and routes both hubs' telemetry to real endpoints, if the earlier release supports that.
 
 use anyhow::{Context, anyhow, ensure};
 use base64::Engine as _;
@@ -12,7 +12,7 @@ use crate::load::{Journal, Load, Publisher};
 use crate::routes::{Delivery, audit};
 
 const SECOND_HUB: &str = "second.example.com";
-/// Devices of the second hub, and the messages that each sends in a second.
+/// The number of devices in the second hub, and the messages per second that each one sends.
 const DEVICES: u64 = 3;
 const RATE: u32 = 10;
 /// The second hub's load runs until this many messages are acknowledged.
@@ -34,10 +34,10 @@ struct RoutedHub {
 }
 
 impl Routed {
-    /// Creates a second hub with devices of its own, and routes the telemetry of both hubs to files, and that
-    /// of the second one to a NATS stream, which must recognize the repeats of either release.
+    /// Creates a second hub with devices of its own, and routes the telemetry of both hubs to files. The second hub
+    /// also routes to a NATS stream, which must detect duplicates whichever release sent them.
     pub(super) async fn start(fleet: &mut Fleet) -> anyhow::Result<Self> {
-        // A new cluster is ready a moment before it has reached its release's level.
+        // Retry, because a new cluster is ready shortly before it reaches the format version that this command needs.
         let operator = fleet.operator(1);
         let key = until("a cluster key", WAIT_TIMEOUT, || {
             operator.run(&["cluster", "key"])
@@ -173,7 +173,8 @@ impl RoutedHub {
     }
 }
 
-/// The first hub's devices send their two numbers as plain text, which an endpoint gets in base64.
+/// Converts a message body to the JSON that the audit expects. The first hub's devices send the message number and
+/// connection index as plain text, which an endpoint gets in base64.
 fn with_json_body(arrival: Arrival) -> anyhow::Result<Arrival> {
     let encoded: String = serde_json::from_str(&arrival.body)?;
     let text = String::from_utf8(STANDARD.decode(encoded)?)?;

@@ -22,7 +22,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const BUSY: &str = "were never at the same entry";
 /// The metric that counts snapshots sent by a node.
 const SNAPSHOTS_SENT: &str = "roost_raft_snapshots_sent_total";
-/// How often a node is killed until its snapshots come from the intended node.
+/// The maximum number of times that a node is killed to make it receive snapshots from the intended node.
 const SNAPSHOT_ATTEMPTS: usize = 3;
 /// The load runs until it has reached these counts, however slow the nodes are.
 const MIN_TWIN_CHANGES_PER_DEVICE: u64 = 70;
@@ -32,20 +32,20 @@ const MIN_ACKED_PER_PUBLISHER: u64 = 170;
 /// How much is checked between the steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Checks {
-    /// After each step the leaders are even again and all replicas are equal.
+    /// After each step the leaders are balanced again and all replicas are equal.
     Thorough,
     /// After each step all nodes are ready and all clients make progress. Replicas are compared at the end.
     Quick,
 }
 
-/// A cluster of two releases, and the steps completed so far.
+/// A cluster whose nodes switch between two releases, and the steps completed so far.
 #[derive(Debug)]
 pub(super) struct Scenario {
     fleet: Fleet,
     checks: Checks,
     workload_size: WorkloadSize,
     work: Work,
-    /// None if the earlier release has no routes.
+    /// The routing workload, or `None` if the earlier release has no routes.
     routed: Option<Routed>,
     earlier: Release,
     current: Release,
@@ -71,7 +71,8 @@ impl Scenario {
         let mut fleet = fleet.prepare().await?;
         let has_routes = !plan.earlier.is("0.1").await?;
         let mut launcher = vec!["env".to_owned(), "ROOST_ROUTING__FOLDER=routed".to_owned()];
-        // The second hub's NATS server is on loopback. Only endpoints that 0.2 has stored may reach that by default.
+        // The second hub's NATS server is on loopback. By default, only endpoints that were stored by release 0.2 may
+        // reach loopback addresses.
         if !plan.earlier.is("0.2").await? {
             launcher.push("ROOST_ROUTING__DENIED_NETWORKS=[\"169.254.0.0/16\"]".to_owned());
         }
@@ -115,13 +116,13 @@ impl Scenario {
         Ok(())
     }
 
-    /// A node stops and starts with the new release.
+    /// Restarts a node with the new release.
     pub(super) async fn upgrade_node(&mut self, node: u64) -> anyhow::Result<()> {
         let release = self.current.clone();
         self.switch_release(node, &release, "is upgraded").await
     }
 
-    /// A node stops and starts with the earlier release.
+    /// Restarts a node with the earlier release.
     pub(super) async fn roll_back(&mut self, node: u64) -> anyhow::Result<()> {
         let release = self.earlier.clone();
         self.switch_release(node, &release, "goes back").await
@@ -142,7 +143,7 @@ impl Scenario {
         let snapshots_sent = async |fleet: &Fleet| fleet.probes(from)?.metric(SNAPSHOTS_SENT).await;
         self.wait_until_settled().await?;
         let before = snapshots_sent(&self.fleet).await?;
-        // An election before the node is back may leave the snapshots to the third node.
+        // If there is an election before the node is back, the third node may send the snapshots instead.
         for _ in 0..SNAPSHOT_ATTEMPTS {
             self.restart_after_purge(node, from).await?;
             // A node is ready before all its replicas have caught up.
@@ -154,7 +155,7 @@ impl Scenario {
         bail!("node {from} sent no snapshot to node {node} in {SNAPSHOT_ATTEMPTS} attempts")
     }
 
-    /// A leader is killed, and starts again when a partition that node `from` leads has purged what it lacks.
+    /// Kills `node`, and restarts it once a partition led by node `from` has purged entries that `node` lacks.
     async fn restart_after_purge(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let leads =
             |status: &ClusterStatus| status.partitions.iter().any(|one| one.leader == Some(node));
@@ -171,8 +172,8 @@ impl Scenario {
         self.finish_step(what, &[node], begin).await
     }
 
-    /// The last entry of each partition at any node but the dead one. That node shares no later entry with them,
-    /// whereas what it reported itself was outdated when it died.
+    /// Returns each partition's highest log index among the surviving nodes. The dead node cannot share any later entry
+    /// with them. Its own last report is not used, because that was already outdated when it died.
     async fn log_ends(&self, dead: u64) -> anyhow::Result<BTreeMap<u16, u64>> {
         let mut ends = BTreeMap::new();
         for other in (1..=NODES).filter(|id| *id != dead) {
@@ -250,7 +251,7 @@ impl Scenario {
         self.finish_step(what, &[], begin).await
     }
 
-    /// `roost cluster upgrade` is refused as long as any node runs the earlier release.
+    /// Checks that `roost cluster upgrade` is refused as long as any node runs the earlier release.
     async fn expect_finish_refused(&mut self, via: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
         let operator = self.fleet.operator(via);
@@ -267,7 +268,7 @@ impl Scenario {
         .await
     }
 
-    /// `roost cluster upgrade` is done when all nodes run the new release.
+    /// Runs `roost cluster upgrade` and waits until every node reports a higher level (format version).
     async fn finish_upgrade(&mut self) -> anyhow::Result<()> {
         let begin = Instant::now();
         let before = self.fleet.service(1)?.cluster().await?.level;
@@ -282,7 +283,8 @@ impl Scenario {
         self.finish_step(what, &[], begin).await
     }
 
-    /// The earlier release refuses the data of a finished upgrade. The node then restarts with the new release.
+    /// Checks that the earlier release refuses to start once the upgrade is finished. The node then restarts with the
+    /// new release.
     async fn expect_rollback_refused(&mut self, node: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
         self.stop_node(node).await?;
@@ -350,8 +352,8 @@ impl Scenario {
         until("the node to exit", WAIT_TIMEOUT, poll).await?
     }
 
-    /// `roost cluster verify` compares replicas at the same entry of their log. A busy machine may not get them there
-    /// at the first attempt.
+    /// Runs `roost cluster verify`, which compares replicas at the same log entry. Retries, because on a busy machine
+    /// the replicas may not reach the same entry at the first attempt.
     async fn replicas_are_equal(&self) -> anyhow::Result<()> {
         let operator = self.fleet.operator(1);
         until(
@@ -365,7 +367,7 @@ impl Scenario {
         .await?
     }
 
-    /// Waits until all replicas and routes keep up and the leaders are even.
+    /// Waits until all replicas and routes have caught up and the leaders are balanced.
     async fn wait_until_settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = (1..=NODES).collect();
         settled(&self.fleet, &nodes, &self.work, WAIT_TIMEOUT).await?;
@@ -382,7 +384,7 @@ impl Scenario {
         self.work.wait_for_progress(WAIT_TIMEOUT).await
     }
 
-    /// Runs the checks and records the step. Connections to the nodes that it hit may have broken.
+    /// Runs the checks and records the step. Connections to the nodes in `hit` are allowed to have broken.
     async fn finish_step(
         &mut self,
         what: String,
@@ -420,7 +422,8 @@ impl Scenario {
     }
 }
 
-/// Whether node `leader` leads a partition, and the responding node has nothing of its log up to its former end.
+/// Returns whether node `leader` leads partition `id`, and the responding node has purged that partition's log past the
+/// index in `ends`.
 fn is_purged(status: &ClusterStatus, id: u16, leader: u64, ends: &BTreeMap<u16, u64>) -> bool {
     let mut partitions = status.partitions.iter();
     let found = partitions.find(|partition| partition.id == id);

@@ -10,7 +10,7 @@ use tokio::sync::SemaphorePermit;
 use super::shared::{Offer, Shared, SlotState};
 use crate::fleet::protocol::Temporary;
 
-/// Longer than any run.
+/// The token lifetime, which exceeds any run.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
 /// One in this many connections never uses the temporary credential.
 const BYSTANDER_INTERVAL: usize = 10;
@@ -19,7 +19,8 @@ const BYSTANDER_INTERVAL: usize = 10;
 pub(super) struct Connection<'a> {
     pub(super) shared: &'a Shared,
     pub(super) slot: usize,
-    /// Held until the slot's devices have all attached once.
+    /// The permit that limits concurrent first connects. It is held until all of this connection's devices have
+    /// attached once.
     ramp: Option<SemaphorePermit<'a>>,
 }
 
@@ -118,7 +119,8 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Counts a response. Records its latency only for bystanders.
+    /// Counts a response. Records its latency only for bystanders: connections that were open before the injected
+    /// failure and should survive it.
     pub(super) fn record_response(&self, offer: &Offer, is_accepted: bool) {
         let state = self.state();
         let disturbance = self.shared.settings().disturbance;

@@ -57,7 +57,7 @@ pub(super) async fn serve(
                         links.on_frame(&body)?;
                     }
                 }
-                // Readiness does not yield, so a busy socket would starve other tasks.
+                // Awaiting a ready socket does not yield to the scheduler, so a busy socket would starve other tasks.
                 tokio::task::yield_now().await;
             }
             _ = offers.recv_many(&mut batch, BATCH) => batch.drain(..).for_each(|offer| links.send(offer)),

@@ -20,7 +20,7 @@ use crate::fleet::protocol::{
 use crate::publish::payload;
 use crate::targets::Targets;
 
-/// Maximum concurrent first attaches of gateways and sockets. Reconnects are not limited.
+/// How many gateways or sockets may make their first connection at the same time. Reconnects are not limited.
 const RAMP_GATEWAYS: usize = 8;
 const RAMP_SOCKETS: usize = 64;
 
@@ -48,9 +48,9 @@ pub(super) struct SlotState {
     pub(super) node: usize,
     pub(super) attached: usize,
     pub(super) has_temporary: bool,
-    /// The disturbance counter when the connection was opened.
+    /// The number of failures that had been injected when the connection was opened.
     pub(super) disturbance: u32,
-    /// Whether a visitor is connecting.
+    /// Whether a visitor (a device that only connects and disconnects) is currently connecting.
     pub(super) is_busy: bool,
 }
 
@@ -103,12 +103,12 @@ impl Shared {
         }
     }
 
-    /// The slot's number among those of all workers.
+    /// Returns the slot's index across all workers.
     pub(super) fn number(&self, slot: usize) -> usize {
         self.assignment.devices.start / self.slot_size() + slot
     }
 
-    /// The numbers of a slot's devices.
+    /// Returns the range of device numbers in a slot.
     pub(super) fn devices(&self, slot: usize) -> Range<usize> {
         let first = self.number(slot) * self.slot_size();
         first..self.assignment.devices.end.min(first + self.slot_size())
@@ -133,7 +133,7 @@ impl Shared {
             .await;
     }
 
-    /// Returns whether the current disturbance may end a connection.
+    /// Returns whether the current injected failure may end a connection.
     pub(super) fn is_affected(&self, state: SlotState) -> bool {
         match self.settings().affected {
             Affected::Nobody => false,

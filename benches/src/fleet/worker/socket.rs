@@ -20,11 +20,11 @@ use crate::fleet::protocol::Temporary;
 
 /// The maximum number of unacknowledged messages per device.
 const WINDOW: usize = 16;
-/// Matches the C SDK.
+/// The keep-alive interval, which is the same as in Azure's C SDK.
 const KEEP_ALIVE_SECONDS: u16 = 240;
 /// How long a device waits for CONNACK, and for its twin.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a visitor waits for CONNACK.
+/// How long a visitor (a device that only connects and disconnects) waits for CONNACK.
 const VISIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connects, and sends a message for each [`Offer`] until the connection ends.

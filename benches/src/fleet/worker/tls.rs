@@ -23,7 +23,7 @@ pub(super) struct TlsSocket {
 struct Nonblocking(TcpStream);
 
 impl TlsSocket {
-    /// The handshake takes place in the first calls of `send` and `receive`.
+    /// Opens the TCP connection. The TLS handshake takes place in the first calls of `send` and `receive`.
     pub(super) async fn connect(
         address: SocketAddr,
         config: Arc<ClientConfig>,

@@ -21,9 +21,9 @@ const DEVICES: usize = 1_000;
 const TOKENS: usize = 16_000;
 const RENEWALS: usize = 1_000;
 const DETACHES: usize = 10_000;
-/// Messages that each device leaves unsettled.
+/// The number of messages that each device leaves unsettled.
 const UNSETTLED: u32 = 20;
-/// A peer's link from `$cbs`.
+/// The handle of the link that receives responses from `$cbs`, the token endpoint.
 const CBS_RESPONSES: u32 = 1;
 /// The first free handle; those before it belong to `$cbs`.
 const FIRST_HANDLE: u32 = 10;
@@ -44,14 +44,15 @@ impl<F: FnMut() -> anyhow::Result<()> + Send> Request for Blocking<F> {
     }
 }
 
-/// A new connection on which each device gets its link for telemetry.
+/// Builds a request that opens a connection and attaches a telemetry link for each device.
 pub(super) fn gateway(node: &Node, size: Size) -> impl Request + use<> {
     let node = node.clone();
     let addresses = device_addresses(size, "events");
     Blocking(move || attach_senders(&mut node.peer()?, FIRST_HANDLE, &addresses))
 }
 
-/// A new connection with many tokens, and as many links that only the oldest token authorizes.
+/// Builds a request that opens a connection, sends many tokens, and attaches the same number of links that only the
+/// oldest token authorizes.
 pub(super) fn tokens(node: &Node, size: Size) -> impl Request + use<> {
     let request = |number| token_request(node, &[&format!("%{number:0100}")]);
     let requests: Vec<Bytes> = (0..size.of(TOKENS)).map(request).collect();

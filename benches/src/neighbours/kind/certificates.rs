@@ -18,7 +18,8 @@ use crate::neighbours::node::Node;
 use crate::neighbours::request::{Request, Size};
 
 const DEVICE: &str = "longest-chain";
-/// Names per certificate, making it about 6 KB. Ten such certificates approach the TLS size limit.
+/// The number of host names per certificate, which makes each certificate about 6 KB. Ten such certificates approach
+/// the TLS size limit.
 const NAMES: usize = 95;
 
 /// A request that opens and closes an MQTT connection.

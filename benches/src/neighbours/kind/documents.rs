@@ -27,7 +27,7 @@ pub(super) async fn digital_twin(node: &Node, size: Size) -> anyhow::Result<Http
     Ok(patch.json(&operations.collect()))
 }
 
-/// Returns a configuration of up to 1 MB. Its values are null, so a twin can hold them.
+/// Returns a configuration of up to 1 MB. Its values are null, so applying it does not exceed the twin size limit.
 pub(super) fn large_configuration(size: Size) -> Value {
     let paths = (0..size.of(1_000))
         .map(|number| (format!("properties.desired.{number:01000}"), Value::Null));

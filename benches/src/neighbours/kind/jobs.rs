@@ -17,18 +17,18 @@ use crate::neighbours::https::Https;
 use crate::neighbours::node::{Node, TIMEOUT};
 use crate::neighbours::request::{Request, Size};
 
-/// Lines of 1 MB that fill `configurations.txt`.
+/// The number of 1 MB lines in a maximum-size `configurations.txt`.
 const LINES: usize = 60;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A job that runs until it has completed.
+/// A request that creates a job and waits until the job has completed.
 #[derive(Debug)]
 pub(super) struct Job {
     client: ServiceClient,
     document: Value,
 }
 
-/// A full twin update for the longest list of devices, of which one exists.
+/// Builds a job that applies a large twin update to a long list of devices, only one of which exists.
 pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Job> {
     node.device("targeted-0").await?;
     let devices =
@@ -41,7 +41,7 @@ pub(super) async fn twin(node: &Node, size: Size) -> anyhow::Result<Job> {
     })
 }
 
-/// An import that writes one configuration repeatedly, and then deletes it.
+/// Builds an import job that writes one configuration repeatedly, and then deletes it.
 pub(super) async fn import(node: &Node, size: Size) -> anyhow::Result<Job> {
     let mut line = large_configuration(Size::Full);
     line["id"] = "imported".into();

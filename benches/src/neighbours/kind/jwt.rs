@@ -1,4 +1,4 @@
-//! Requests with bearer tokens of an issuer that this process serves on a loopback port.
+//! Requests with bearer tokens from an issuer that this process serves on a loopback port.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::sync::Arc;
@@ -23,12 +23,13 @@ use crate::neighbours::request::{Request, Size};
 
 const NAME: &str = "neighbours";
 const ISSUER_PATH: &str = "/admin/issuers/neighbours";
-/// Groups that fill a token of 16 KiB.
+/// The number of entries in the `groups` claim that makes a token about 16 KiB long.
 const GROUPS: usize = 305;
-/// Requests that are timed together to compare two kinds of token.
+/// The number of requests that are timed together to compare two kinds of token.
 const READS: usize = 1_000;
 
-/// An issuer that the hub trusts. As a request, it presents a token that the hub has not seen.
+/// An issuer that the hub trusts. Executing it as a [`Request`] reads a twin with a new token, which the hub has not
+/// cached.
 #[derive(Debug)]
 pub(super) struct Issuer {
     client: ServiceClient,

@@ -19,7 +19,7 @@ const DEVICE: &str = "plain";
 const PASSWORD: &str = "a-password-for-measurements";
 const TEMPLATES: usize = 100;
 const FILTERS: usize = 10_000;
-/// Messages that fill a page, and the size of each.
+/// The number of retained messages in a full page, and the size of each.
 const RETAINED: usize = 1_000;
 const RETAINED_BYTES: usize = 1_000;
 
@@ -84,7 +84,7 @@ async fn login(node: &Node) -> anyhow::Result<ConnectOptions> {
     })
 }
 
-/// Writes the packets directly, because [`Client`] cannot set the retain flag. Blocks.
+/// Writes the packets directly, because [`Client`] cannot set the retain flag. Blocks the thread.
 fn publish_retained(options: ConnectOptions, count: usize) -> anyhow::Result<()> {
     const CONNECT: u8 = 0x10;
     const RETAINED_PUBLISH: u8 = 0x33;

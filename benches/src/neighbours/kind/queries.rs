@@ -14,7 +14,7 @@ use crate::neighbours::request::Size;
 
 /// The number of `LIKE` patterns per query.
 const PATTERNS: usize = 4;
-/// Characters that a value or comparison may take.
+/// The maximum length of one generated value or comparison, in characters.
 const MAX_TERM_CHARS: usize = 40;
 
 fn query_request(node: &Node, query: &str) -> Https {
@@ -73,7 +73,7 @@ pub(super) fn condition(node: &Node, size: Size) -> Https {
     query_request(node, &query)
 }
 
-/// Excludes untagged devices, which would exceed the group limit by one.
+/// Builds a `GROUP BY` query. It excludes untagged devices, which would exceed the group limit by one.
 pub(super) fn groups(node: &Node, size: Size) -> Https {
     let path = match size {
         Size::Tenth => "tags.few",

@@ -20,7 +20,7 @@ const FULL_TWINS: usize = 1000;
 /// The device whose twin [`twin`] fills.
 pub(super) const FULL_TWIN: &str = "longest-twin";
 
-/// A section of a twin with as many properties as this many bytes allow.
+/// Returns a twin section with as many properties as fit in `bytes`.
 pub(super) fn section(bytes: usize) -> Value {
     properties(bytes / PROPERTY_BYTES)
 }

@@ -19,9 +19,9 @@ use crate::neighbours::https::Https;
 use crate::neighbours::node::{Node, TELEMETRY};
 use crate::neighbours::request::{Request, Size};
 
-/// Bytes of a property's name and value: `p0001` and `x`.
+/// The combined length of a property's name and value, such as `p0001` and `x`.
 const PROPERTY_BYTES: usize = 6;
-/// Bytes of a property in a topic, including separators.
+/// The length of a property in a topic, including separators.
 const PROPERTY_IN_TOPIC: usize = PROPERTY_BYTES + 2;
 /// The number of properties per AMQP message. With their names, they encode as about 8,000 AMQP values.
 const AMQP_PROPERTIES: usize = 4_000;

@@ -14,7 +14,7 @@ const FRAMES: usize = 2048;
 const FRAME_BYTES: usize = 32 << 10;
 /// The header of a binary WebSocket frame of [`FRAME_BYTES`]. A mask of zeros leaves the payload unchanged.
 const HEADER: [u8; 8] = [0x82, 0xfe, 0x80, 0, 0, 0, 0, 0];
-/// The node's frames have no mask.
+/// The header length of a frame relayed by the node, which has no mask.
 const RELAYED_HEADER_BYTES: usize = 4;
 
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use super::wire::{AMQP_HEADER, Heard, Wire};
 /// Maximum payload per transfer, leaving room in the frame for the header and performative.
 const MAX_TRANSFER_BYTES: usize = 60_000;
 
-/// The session of a [`Peer`].
+/// The channel number of a [`Peer`]'s only session.
 const CHANNEL: u16 = 0;
 /// Handles of the links to and from `$cbs`.
 const CBS_SENDER: u32 = 0;
@@ -47,11 +47,11 @@ pub struct Said {
 pub struct Farewell {
     /// `detach`, `end` or `close`.
     pub what: &'static str,
-    /// The condition of its error; empty without one.
+    /// The error condition, or empty if the frame carries no error.
     pub condition: String,
     /// The human-readable error description.
     pub description: String,
-    /// The name of the service's error code, from the error's info; empty without one.
+    /// The name of the service's error code, from the error's `info` map, or empty if there is no code.
     pub code: String,
 }
 
@@ -174,8 +174,8 @@ impl Peer {
         }
     }
 
-    /// Attaches a link and waits until the hub has attached its end, and, if we send on it, given
-    /// credit; or until it has detached it.
+    /// Attaches a link and waits until the hub accepts it or refuses it with a `detach`. A sender link counts as
+    /// accepted once the hub has granted credit.
     ///
     /// # Errors
     /// The session or the connection ends.
@@ -212,7 +212,7 @@ impl Peer {
         }
     }
 
-    /// Queues a message, in as many parts as it needs, and returns its number.
+    /// Queues a message, split into as many transfer frames as needed, and returns its delivery id.
     pub fn queue_message(&mut self, handle: u32, format: u32, payload: &[u8]) -> u32 {
         let delivery = self.next_delivery;
         self.next_delivery += 1;
@@ -266,7 +266,7 @@ impl Peer {
     /// Attaches to `$cbs` on two links, with credit for responses.
     ///
     /// # Errors
-    /// The hub refuses.
+    /// The hub refuses one of the links.
     pub fn attach_cbs(&mut self) -> anyhow::Result<()> {
         if !self.has_cbs {
             self.attached(&frames::attach(CBS_RECEIVER, Role::Receiver, "$cbs"))?;
@@ -317,7 +317,7 @@ impl Peer {
         ))
     }
 
-    /// Puts a token and returns the response's status.
+    /// Sends a token to `$cbs` and returns the response's status.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
@@ -325,7 +325,7 @@ impl Peer {
         self.ask_cbs(&frames::put_token(u64::from(self.next_delivery), token))
     }
 
-    /// Puts a token and returns the response's status and description.
+    /// Sends a token to `$cbs` and returns the response's status and description.
     ///
     /// # Errors
     /// The hub closes the link, session or connection.
@@ -333,7 +333,7 @@ impl Peer {
         self.cbs_request(&frames::put_token(u64::from(self.next_delivery), token))
     }
 
-    /// Waits until the hub has closed the socket, after our own close.
+    /// Sends `close` and waits until the hub has closed the socket.
     ///
     /// # Errors
     /// Another frame arrives first.

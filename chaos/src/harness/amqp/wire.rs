@@ -8,16 +8,16 @@ use bytes::{BufMut, Bytes, BytesMut};
 use roost_amqp::codec::{Decode, Encode};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-/// The AMQP protocol header [2.2].
+/// The AMQP protocol header (AMQP 1.0, section 2.2).
 pub const AMQP_HEADER: [u8; 8] = *b"AMQP\x00\x01\x00\x00";
-/// The SASL protocol header [5.3.2].
+/// The SASL protocol header (AMQP 1.0, section 5.3.2).
 pub const SASL_HEADER: [u8; 8] = *b"AMQP\x03\x01\x00\x00";
 
-/// Bytes of a frame header, and of a protocol header.
+/// The size in bytes of both a frame header and a protocol header.
 const HEADER: usize = 8;
 
 const READ_BYTES: usize = 64 * 1024;
-/// Far larger than any frame that a node sends.
+/// The maximum accepted frame size, which is far larger than any frame that a node sends.
 const MAX_FRAME: usize = 16 * 1024 * 1024;
 
 /// A blocking TLS connection to a node's AMQP port that can send arbitrary bytes.
@@ -103,7 +103,7 @@ impl Wire {
         put_frame(&mut self.output, 1, 0, |out| body.encode(out));
     }
 
-    /// Bytes that are not sent yet.
+    /// Returns the number of bytes in the send buffer.
     pub fn queued(&self) -> usize {
         self.output.len()
     }
@@ -135,7 +135,7 @@ impl Wire {
         }
     }
 
-    /// Decodes input that has arrived whole, without waiting for more.
+    /// Decodes the next header or frame if it has arrived completely. Does not wait for more input.
     fn parse(&mut self) -> anyhow::Result<Option<Heard>> {
         let Some(header) = self.input.first_chunk::<HEADER>().copied() else {
             return Ok(None);

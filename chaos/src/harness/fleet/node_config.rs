@@ -18,7 +18,7 @@ pub(super) struct NodeConfig {
     pub(super) limits: &'static str,
     pub(super) retention: u64,
     pub(super) logs: Logs,
-    /// Whether events are dropped for their age right after the cluster's time has moved, and not an hour later.
+    /// Whether age-based retention runs immediately after the cluster's time jumps, rather than an hour later.
     pub(super) trims_at_once: bool,
     pub(super) data: PathBuf,
     pub(super) zone: Option<String>,

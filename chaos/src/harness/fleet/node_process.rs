@@ -13,7 +13,8 @@ const LOCK: &str = "roost.pid";
 pub(super) struct NodeProcess(Child);
 
 impl NodeProcess {
-    /// Starts a node by `launcher`, if it is not empty. Its output goes to `log`, which is emptied.
+    /// Starts a node with the command prefix `launcher`, which may be empty. The node's output goes to `log`, which is
+    /// emptied.
     pub(super) fn start(
         launcher: &[String],
         binary: &Path,
@@ -55,7 +56,7 @@ impl Drop for NodeProcess {
     }
 }
 
-/// A command that starts a binary by `launcher`, or by itself if that is empty.
+/// Returns a command that runs `binary` with the command prefix `launcher`, which may be empty.
 pub(super) fn launched(launcher: &[String], binary: &Path) -> Command {
     let Some((program, words)) = launcher.split_first() else {
         return Command::new(binary);
@@ -65,7 +66,7 @@ pub(super) fn launched(launcher: &[String], binary: &Path) -> Command {
     command
 }
 
-/// Kills the node that still uses a data folder because the run that started it was killed itself.
+/// Kills the node, if any, that an aborted run left running on this data folder.
 pub(super) fn stop_stale(data: &Path) -> anyhow::Result<()> {
     let Ok(lock) = File::open(data.join(LOCK)) else {
         return Ok(());

@@ -8,8 +8,8 @@ use crate::mixed::ledger::{Mark, Swap};
 /// The versions that each write led to.
 type WrittenVersions = BTreeMap<Mark, Vec<u64>>;
 
-/// An acknowledged write made the version that its acknowledgement named. No write was done twice, and
-/// none that was refused was done at all.
+/// Checks that each acknowledged write created the version named in its acknowledgement, that no write was applied
+/// twice, and that no refused write was applied.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let history = facts.history;

@@ -10,10 +10,10 @@ use crate::mixed::history::History;
 use crate::mixed::ledger::Ledger;
 use crate::mixed::session::Session;
 
-/// Writers that share a device.
+/// The number of concurrent writers per device.
 const WRITERS: usize = 2;
 
-/// The records of a device, in milliseconds since a moment.
+/// A test fixture with one device's records. Times are given in milliseconds since its creation.
 pub(super) struct Case {
     pub(super) ledger: Ledger,
     history: History,
@@ -56,7 +56,7 @@ impl Case {
         }
     }
 
-    /// The violations that an invariant finds.
+    /// Runs an invariant and returns the violations that it finds.
     pub(super) fn check<'a>(
         &'a self,
         invariant: fn(&Facts<'_>, &mut Findings),
@@ -70,7 +70,7 @@ impl Case {
     }
 }
 
-/// Numbers and connections in the order of storage.
+/// Builds ranges from pairs of message number and connection index, given in storage order.
 pub(super) fn runs(stored: &[(u64, usize)]) -> Vec<Run> {
     let mut runs = Vec::new();
     for (number, connection) in stored {

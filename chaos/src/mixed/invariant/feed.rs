@@ -9,8 +9,8 @@ use crate::mixed::ledger::Connection;
 /// The desired properties after each of their versions.
 type Contents<'a> = BTreeMap<u64, &'a Map<String, Value>>;
 
-/// Each connection is notified of every version after its subscription, once and in order. The device's properties
-/// match each version, and finally the latest.
+/// Checks that each connection is notified of every desired properties version after it subscribes, once and in order.
+/// The device's copy must match the hub's at each version, and must end at the latest version.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let contents: Contents<'_> = facts
         .history
@@ -55,7 +55,7 @@ fn order(connection: &Connection) -> Option<String> {
     ))
 }
 
-/// The properties as the device derives them from its notifications.
+/// Applies a connection's notifications in order, and describes the first result that differs from the hub's version.
 fn content(connection: &Connection, contents: &Contents<'_>) -> Option<String> {
     let (read, document) = connection.read.as_ref()?;
     let mut actual = properties(document);

@@ -3,7 +3,7 @@ use serde_json::{Map, Value};
 use super::{Facts, Findings};
 use crate::mixed::history::{Section, properties};
 
-/// Each change increments `$version` and emits one event, and all nodes hold the resulting twin.
+/// Checks that each twin change increments `$version` and emits one event, and all nodes hold the resulting twin.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let history = facts.history;
     let broken = &mut findings.broken;
@@ -37,7 +37,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     findings.evidence.changes += history.changes.len() as u64;
 }
 
-/// `first` is the version to which the first change of a new twin leads.
+/// Checks that `versions` counts up from `first`, the version that a new twin has after its first change.
 fn check_consecutive(
     what: &str,
     first: u64,

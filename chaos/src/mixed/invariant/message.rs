@@ -7,8 +7,8 @@ use crate::mixed::workload::feedback::{Batch, Record};
 
 const SUCCESS: &str = "Success";
 
-/// An acknowledged message is delivered and gets one completion feedback. A refused one is not delivered. One of
-/// unknown outcome has both delivery and feedback, or neither.
+/// Checks that an acknowledged message is delivered and gets one feedback record, and that a refused message is not
+/// delivered. A message whose outcome is unknown must have both a delivery and feedback, or neither.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let sent = ledger.sent.lock();
@@ -100,8 +100,8 @@ fn twice_on_one_connection(deliveries: &[&Delivery]) -> bool {
     connections.len() < deliveries.len()
 }
 
-/// An acknowledged message is first delivered before all later ones. A message of unknown outcome may still be in
-/// flight when the next is accepted, so it may be delivered late.
+/// Checks that the first delivery of an acknowledged message precedes that of every later message. A message of unknown
+/// outcome may still be in flight when the next is accepted, so it may be delivered late.
 pub(super) fn in_order(facts: &Facts<'_>, findings: &mut Findings) {
     let attempts = facts.ledger.messages.attempts();
     let deliveries = &facts.ledger.sent.lock().messages;
@@ -116,8 +116,8 @@ pub(super) fn in_order(facts: &Facts<'_>, findings: &mut Findings) {
     }
 }
 
-/// A message that came before one that was sent earlier and had been acknowledged. `sent` yields each id and whether it
-/// was acknowledged.
+/// Finds a message that overtook an earlier, acknowledged message, and returns both ids. `sent` yields each id and
+/// whether it was acknowledged.
 fn out_of_order<'a>(
     sent: impl Iterator<Item = (&'a str, bool)>,
     received: &[&'a str],

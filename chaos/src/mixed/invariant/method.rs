@@ -3,7 +3,8 @@ use std::collections::BTreeMap;
 use super::{Facts, Findings};
 use crate::mixed::journal::Outcome;
 
-/// A method runs at most once: exactly once if its response arrived, and never if the call was refused.
+/// Checks that each method call runs at most once: exactly once if its response arrived, and never if the call was
+/// refused.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let sent = facts.ledger.sent.lock();
     let mut runs: BTreeMap<&str, usize> = BTreeMap::new();

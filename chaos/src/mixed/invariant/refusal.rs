@@ -16,8 +16,8 @@ const SESSION_EXPIRED: &str = "400";
 /// The time within which that disconnect must follow.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Requests are refused only for expected reasons: a stale ETag, a full queue, an offline device or a node that is
-/// down.
+/// Checks that requests are refused only for expected reasons: a stale ETag, a full queue, an offline device or a node
+/// that is down.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let mut check_refusals = |name: &str, refusals: Vec<String>, allowed: &[&str]| {

@@ -5,8 +5,8 @@ use super::{Facts, Findings};
 use crate::mixed::ledger::EntryCall;
 use crate::mixed::workload::entry::count;
 
-/// At most one registry write succeeds per ETag, so no increment is lost. Reads at any node see every count observed
-/// before they began, and all nodes converge.
+/// Checks that at most one registry write succeeds per ETag, so no increment is lost. Reads at any node see every count
+/// observed before they began, and all nodes converge.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut tags = BTreeSet::new();
     let mut counts = BTreeSet::new();

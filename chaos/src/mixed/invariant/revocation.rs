@@ -5,8 +5,8 @@ use super::{Facts, Findings};
 use crate::mixed::journal::Attempt;
 use crate::mixed::ledger::Access;
 
-/// Once it was acknowledged that a device is disabled, it can neither connect nor have anything acknowledged
-/// until it is enabled again, and its session is closed.
+/// Checks that disabling a device takes effect as soon as the request is acknowledged. The device's session must be
+/// closed, and until it is enabled again it can neither connect nor have messages acknowledged.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let access = ledger.access.attempts();
@@ -31,7 +31,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         let mut before = guest_sessions
             .iter()
             .filter(|one| one.since < disabled.started_at);
-        // The guest has one session at a time.
+        // The device has one session at a time, so only the last one can still be open.
         let last = before.next_back();
         if let Some(visit) = last.filter(|visit| facts.outlives(visit, disabled.ended)) {
             let what = format!("a session at node {} was not closed", visit.node);

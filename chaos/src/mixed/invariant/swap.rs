@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use super::{Facts, Findings};
 use crate::mixed::workload::swap::SHARED;
 
-/// At most one write succeeds per ETag: each increments the shared property by one, and no increment is lost or
-/// unaccounted for.
+/// Checks that at most one twin write succeeds per ETag: each write increments the shared property by one, and no
+/// increment is lost or unaccounted for.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut tags = BTreeSet::new();
     let mut acked = 0;

@@ -4,8 +4,8 @@ use super::{Facts, Findings};
 use crate::load::{Connection, Run, compare};
 use crate::mixed::session::Session;
 
-/// Only an identity's newest session is valid. A replaced session is closed, its later messages are not acknowledged,
-/// and messages are stored in session order.
+/// Checks that only an identity's newest session is valid. A replaced session is closed, its later messages are not
+/// acknowledged, and messages are stored in session order.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let sessions = facts.ledger.takeover_sessions.all();
     let newer = sessions.iter().skip(1);
@@ -31,7 +31,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     );
 }
 
-/// The first message that was sent after a moment and acknowledged.
+/// Returns the index of the first acknowledged message that was sent after `moment`.
 pub(super) fn acked_after(session: &Session, moment: Instant) -> Option<usize> {
     let mut messages = session.messages.iter();
     messages.position(|(sent, acked)| *sent > moment && acked.is_some())

@@ -2,7 +2,7 @@ use super::{Facts, Findings};
 use crate::load::Run;
 
 /// Checks the telemetry of an SDK that resends unacknowledged messages, on a new connection or the same one:
-/// every acknowledged message is stored, once at least, and for the first time before all that were sent after it.
+/// every acknowledged message is stored at least once, and its first copy precedes all later messages.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let attempts = facts.ledger.telemetry.attempts();
     let acked: Vec<bool> = attempts.iter().map(|one| one.acked().is_some()).collect();
@@ -12,7 +12,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     findings.evidence.sdk_messages += acked.iter().filter(|acked| **acked).count() as u64;
 }
 
-/// Describes the first message that is not where it should be. `acked` has every message that was sent.
+/// Describes the first message that is missing, out of order or was never sent. `acked` has one entry per sent message.
 fn first_missing(acked: &[bool], stored: &[Run]) -> Option<String> {
     let number = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let mut next = 0;

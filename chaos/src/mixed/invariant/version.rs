@@ -14,8 +14,8 @@ pub(super) struct Observation {
     pub(super) write: bool,
 }
 
-/// Versions never decrease at any node: a read returns at least any version observed before it began, and a write
-/// creates a later one.
+/// Checks that versions never decrease at any node: a read returns no version older than one observed before it began,
+/// and a write creates a later one.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let mut desired = Vec::new();

@@ -13,7 +13,7 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{Access, Ledger};
 use crate::mixed::stage::{Stage, Ticker};
 
-/// The interval between messages of a guest.
+/// The interval between messages from the guest, a device that is alternately disabled and enabled.
 const SEND: Duration = Duration::from_millis(50);
 
 /// Alternately disables and enables a guest. Each write is conditional, so one whose response was lost cannot apply

@@ -8,7 +8,7 @@ use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::ledger::{Ledger, Mark};
 use crate::mixed::stage::Ticker;
 
-/// Properties that are alternately set and removed, per writer.
+/// The number of properties that each writer alternately sets and removes.
 const TRANSIENT_PROPERTIES: u64 = 3;
 
 /// Writes desired properties unconditionally.

@@ -10,7 +10,7 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::ledger::{EntryCall, Ledger};
 use crate::mixed::stage::Ticker;
 
-/// Increments the status reason of the device's registry entry with compare-and-set.
+/// Repeatedly increments a counter kept in the `statusReason` of the device's registry entry, with compare-and-set.
 pub(in crate::mixed) async fn write(
     ledger: Arc<Ledger>,
     writer: usize,
@@ -48,7 +48,7 @@ pub(in crate::mixed) async fn write(
     }
 }
 
-/// The count in an entry's status reason; a new entry has none.
+/// Returns the counter in an entry's `statusReason`, or 0 for a new entry.
 pub(in crate::mixed) fn count(entry: &Value) -> u64 {
     let reason = entry["statusReason"].as_str().unwrap_or_default();
     reason.parse().unwrap_or_default()

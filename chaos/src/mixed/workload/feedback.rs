@@ -12,7 +12,7 @@ use crate::mixed::journal::Outcome;
 use crate::mixed::stage::{Stage, Ticker};
 
 const PATH: &str = "/messages/serviceBound/feedback";
-/// The most attempts to complete a batch, so that a dead node is not asked forever.
+/// The maximum number of attempts to complete a batch, so that a dead node is not asked forever.
 const TRIES: usize = 20;
 
 /// A batch that was received.
@@ -56,7 +56,7 @@ impl Feedback {
     }
 }
 
-/// Reads until devices disconnect.
+/// Reads and completes feedback batches until the workload has drained.
 pub(in crate::mixed) async fn read(
     feedback: Arc<Feedback>,
     mut back_end: BackEnd,

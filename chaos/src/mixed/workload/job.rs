@@ -10,7 +10,7 @@ use crate::mixed::back_end::BackEnd;
 use crate::mixed::journal::Journal;
 use crate::mixed::stage::Ticker;
 
-/// Devices that only jobs change.
+/// The number of devices that the jobs target. Nothing else changes their twins.
 const TARGETS: u64 = 40;
 const CONDITION: &str = "STARTSWITH(deviceId, 'target-')";
 const END_TIMEOUT: Patience = Patience::seconds(180);
@@ -23,7 +23,7 @@ pub(in crate::mixed) async fn create_targets(node: &ServiceClient) -> anyhow::Re
     Ok(())
 }
 
-/// A back end that schedules twin updates, every second one as a rollout.
+/// Repeatedly schedules twin update jobs. Every other job is a rollout in waves.
 pub(in crate::mixed) async fn schedule(
     jobs: Arc<Journal<String, ()>>,
     mut back_end: BackEnd,
@@ -34,7 +34,8 @@ pub(in crate::mixed) async fn schedule(
         number += 1;
         let path = format!("/jobs/v2/mixed-{number}");
         let started_at = Instant::now();
-        // A shifted clock must not end it. All jobs write the same value, so that none supersedes another.
+        // Use the maximum execution time, so that a shifted clock cannot end the job. All jobs write the same value, so
+        // that none supersedes another.
         let job = json!({"type": "scheduleUpdateTwin", "queryCondition": CONDITION, "maxExecutionTimeInSeconds": u32::MAX,
             "updateTwin": {"properties": {"desired": {"job": true}}},
             "rollout": (number % 2 == 0).then(|| json!({"waves": ["5", "100%"]}))});
@@ -45,7 +46,8 @@ pub(in crate::mixed) async fn schedule(
     }
 }
 
-/// Every job that exists has succeeded for every target, and has changed each twin once. Returns their number.
+/// Checks that every stored job succeeded for every target and changed each twin once. Returns the number of successful
+/// jobs.
 pub(in crate::mixed) async fn audit(
     jobs: &Journal<String, ()>,
     node: &ServiceClient,

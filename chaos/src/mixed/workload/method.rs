@@ -8,7 +8,7 @@ use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::ledger::Ledger;
 use crate::mixed::stage::Ticker;
 
-/// The hub's minimum, in seconds.
+/// The method response timeout in seconds, which is the shortest that the hub allows.
 const RESPONSE_TIMEOUT: u32 = 5;
 
 /// Calls direct methods, each with a unique id that the device records and returns.

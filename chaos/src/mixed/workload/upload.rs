@@ -14,11 +14,11 @@ use crate::uploads::{Uploads, content};
 /// The number of file names that a device cycles through.
 const NAMES: u64 = 41;
 const ATTEMPTS: usize = 3;
-/// Base64 that needs no escapes.
+/// Block ids that are valid Base64 and need no percent-encoding.
 const BLOCK_IDS: [&str; 3] = ["AAAA", "BBBB", "CCCC"];
 const READ_TIMEOUT: Patience = Patience::seconds(180);
 
-/// A device that uploads files in blocks, each block at another node.
+/// Repeatedly uploads files for a device in blocks, sending each block to the next node.
 pub(in crate::mixed) async fn write(
     uploads: Arc<Uploads>,
     device: DeviceId,
@@ -72,7 +72,7 @@ async fn put(back_end: &mut BackEnd, url: &str, number: u64) -> bool {
     .await
 }
 
-/// Whether one of the nodes has acknowledged the request.
+/// Tries the request on successive nodes. Returns whether one of them acknowledged it.
 async fn retry(back_end: &mut BackEnd, request: impl Fn(&ServiceClient) -> RequestBuilder) -> bool {
     for _ in 0..ATTEMPTS {
         if let Outcome::Acked(_) = back_end.send_request(&request).await {
@@ -82,7 +82,7 @@ async fn retry(back_end: &mut BackEnd, request: impl Fn(&ServiceClient) -> Reque
     false
 }
 
-/// Reads every file at every node, and names those that are not what was acknowledged.
+/// Reads every file at every node, and describes the files that do not match the acknowledged uploads.
 pub(in crate::mixed) async fn audit(
     uploads: &Uploads,
     nodes: &[ServiceClient],

@@ -8,15 +8,15 @@ use crate::nemesis::scene::Testbed;
 
 /// The clock offset in seconds. It exceeds event retention and the lifetimes of tokens and messages.
 const OFFSET_SECONDS: i32 = 2 * 24 * 60 * 60;
-/// Covers several retention checks at the interval that `Environment::place` sets.
+/// A duration that covers several retention checks at the interval that `Environment::place` sets.
 const RETENTION_ROUND: Duration = Duration::from_secs(8);
 
 /// When the clock is shifted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Onset {
-    /// It jumps while its node runs.
+    /// The clock jumps while its node runs.
     Running,
-    /// It jumps while its node is down.
+    /// The clock jumps while its node is down.
     Start,
 }
 
@@ -97,7 +97,7 @@ async fn hold_and_check(
     let stay = if ahead > 0 {
         scene.hold_duration().max(RETENTION_ROUND)
     } else {
-        // Nothing is too old for a clock that is behind.
+        // A clock that is behind cannot make events expire, so there is no need to wait for retention.
         scene.hold_duration()
     };
     sleep_until(begin + stay).await;

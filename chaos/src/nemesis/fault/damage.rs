@@ -10,12 +10,12 @@ use crate::nemesis::chance::SplitMix;
 use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Testbed;
 
-/// The two databases of a node, as its folder has them.
+/// The subfolders of a node's data folder that hold its two databases.
 const DATABASES: [&str; 2] = ["log", "state"];
 
 /// Kills a node, applies `damage` to one data file, and restarts it. `damage` returns a description and whether the
-/// file changed. The node is replaced when it detects the damage and exits, or else after a while, since it could exit
-/// later.
+/// file changed. The node is always replaced: at once if it detects the damage and exits, and otherwise after a while,
+/// because it might still detect the damage later.
 pub(super) async fn inject(
     scene: &mut Testbed,
     damage: impl FnOnce(&Path, &mut SplitMix) -> anyhow::Result<(String, bool)>,

@@ -1,4 +1,4 @@
-//! Steps shared by the faults in which a disk takes no more writes.
+//! Steps shared by the faults in which a disk stops accepting writes.
 
 use std::io;
 use std::time::Duration;

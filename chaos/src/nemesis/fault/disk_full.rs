@@ -10,7 +10,7 @@ use crate::nemesis::scene::Testbed;
 pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let failure = DiskFailure {
         kill: |disks, place| disks.fill(place).map(|()| None),
-        // Exiting frees the space of deleted files that the node still had open.
+        // The probe write may succeed, because the node's exit frees the deleted files that it still had open.
         seen: |probe, end| is_full(probe) || end.contains("No space left on device"),
         restore: Disks::free,
     };

@@ -7,7 +7,7 @@ use crate::nemesis::scene::Testbed;
 
 const SIGKILL: i32 = 9;
 
-/// The busiest leader is killed with SIGKILL, and started again.
+/// Kills the node that leads the most partitions with SIGKILL, and restarts it.
 pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let started_at = Instant::now();

@@ -31,9 +31,9 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     })
 }
 
-/// The state of a process according to the kernel; `T` when it was stopped.
+/// Returns the state letter of a process from `/proc`, which is `T` for a stopped process.
 fn state(process: Pid) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_pid())).ok()?;
-    // The name, in parentheses, may hold anything.
+    // Search from the end, because the process name in parentheses may contain any character.
     stat.rsplit_once(") ")?.1.chars().next()
 }

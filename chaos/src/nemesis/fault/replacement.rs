@@ -3,7 +3,7 @@ use tokio::time::Instant;
 use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Testbed;
 
-/// A node dies with its data, and a new one takes its place.
+/// Kills a node, erases its data, and replaces it with a new node.
 pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, led) = scene.busiest().await?;
     let old = scene.id(place)?;

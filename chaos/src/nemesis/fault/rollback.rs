@@ -8,11 +8,11 @@ use crate::nemesis::hit::{Hit, Hold};
 use crate::nemesis::scene::Testbed;
 use crate::nemesis::shell::run;
 
-/// How often a node is started on the copy, as a service manager would retry.
+/// How many times the node is started with its outdated data, imitating a service manager's retries.
 const STARTS: usize = 3;
 
-/// A node is killed and its data is copied; it runs for a while, is killed again, and then starts on the
-/// copy: a machine that was rolled back. It must refuse, however often it is started.
+/// Simulates a machine that is rolled back to a snapshot: copies a node's data, lets the node run for a while, and then
+/// restarts it from the outdated copy. The node must refuse to start every time.
 pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     let (place, _) = scene.busiest().await?;
     let id = scene.id(place)?;

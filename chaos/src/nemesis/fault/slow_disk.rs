@@ -9,7 +9,7 @@ use crate::nemesis::scene::Testbed;
 
 /// Duration of each freeze.
 const FREEZE_DURATION: Duration = Duration::from_millis(200);
-/// Period of the freezes.
+/// The time from the start of one freeze to the start of the next.
 const FREEZE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Freezes the busiest leader's disk briefly many times, and then until the other nodes have taken over.

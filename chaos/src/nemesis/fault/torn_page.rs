@@ -14,7 +14,7 @@ use crate::nemesis::scene::Testbed;
 
 /// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;
-/// Bytes of a write that was in progress.
+/// The size in bytes of the simulated write that the power failure interrupts.
 const UNFINISHED: usize = 3 * PAGE;
 
 /// Simulates a power failure at the busiest leader: its last log or manifest write lacks pages. The other nodes have
@@ -108,7 +108,7 @@ fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut SplitMix) -> String
     format!("page {numbers} of {all} under the last write ({length} bytes)")
 }
 
-/// The parts of a write that lie in different pages.
+/// Splits the byte range of a write at page boundaries.
 fn pages(write: &Range<usize>) -> Vec<Range<usize>> {
     let numbers = write.start / PAGE..write.end.div_ceil(PAGE);
     let within = |number: usize| {
@@ -118,7 +118,7 @@ fn pages(write: &Range<usize>) -> Vec<Range<usize>> {
     numbers.map(within).collect()
 }
 
-/// The write-ahead log that is written to: their names are rising numbers.
+/// Returns the newest non-empty write-ahead log. Log files are named with increasing numbers.
 fn newest_log(database: &Path) -> anyhow::Result<PathBuf> {
     let mut logs = Vec::new();
     for entry in fs::read_dir(database)? {

@@ -46,7 +46,7 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
     })
 }
 
-/// Checks that clients make progress while the clock is behind, and that no timestamp comes from it.
+/// Checks that clients make progress while the clock is behind, and that no event timestamp is taken from that clock.
 async fn hold_and_check(scene: &Testbed, place: u64, stored: &Stored) -> anyhow::Result<()> {
     wait_for_peer_offset(scene, place, OFFSET_SECONDS).await?;
     scene.hold().await;

@@ -1,4 +1,4 @@
-//! Checks that a wrong clock touches neither stored events, nor waiting messages, nor the dates of new events.
+//! Checks that a wrong clock does not affect stored events, queued messages or the timestamps of new events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const DEAD_LETTERS: &str = "roost_partition_messages_dead_lettered_total";
 /// The hub's contents before a clock went wrong, as read from the other nodes.
 #[derive(Debug)]
 pub(super) struct Stored {
-    /// The place of the node with that clock.
+    /// The number of the simulated machine (place) whose clock is wrong.
     place: u64,
     /// The next sequence number of each non-empty partition.
     ends: BTreeMap<u16, u64>,
@@ -51,12 +51,12 @@ impl Stored {
     /// Checks that the recorded data is still stored, and that new events carry the host's time.
     ///
     /// # Errors
-    /// Lists the data that is gone, or dated wrongly.
+    /// Data has been deleted, or an event has a wrong timestamp.
     pub(super) async fn check_unchanged(&self, scene: &Testbed) -> anyhow::Result<()> {
         let observer = scene.observer(&[self.place])?;
         for (partition, end) in &self.ends {
-            // Size-based retention keeps the newest events. A clock that is days
-            // ahead makes all of them too old.
+            // At least one earlier event must remain. Size-based retention keeps the newest events, whereas a clock
+            // that is days ahead would expire all of them.
             let first = observer.first_event(*partition, "from=earliest").await?;
             let first = first.map(|event| event.sequence_number);
             ensure!(
@@ -75,7 +75,7 @@ impl Stored {
 
     async fn check_timestamps(&self, scene: &Testbed) -> anyhow::Result<()> {
         let observer = scene.observer(&[self.place])?;
-        // Read the time before the first query, since events arrive while the others run.
+        // Read the time before the first query, since events arrive while the remaining queries run.
         let begin = now();
         let mut ends = BTreeMap::new();
         for partition in self.ends.keys() {
@@ -122,7 +122,7 @@ pub(super) async fn wait_for_offset(scene: &Testbed, place: u64, ahead: i32) -> 
     .await
 }
 
-/// Waits until all other nodes report that the clock of the node in a place is off by this many seconds.
+/// Waits until all other nodes report that the clock of the node at `place` is off by `ahead` seconds.
 pub(super) async fn wait_for_peer_offset(
     scene: &Testbed,
     place: u64,

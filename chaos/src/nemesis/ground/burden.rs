@@ -64,7 +64,7 @@ impl<'a> ImpairmentGuard<'a> {
     ) -> anyhow::Result<Self> {
         let by = match network.shape(place, burden.queue()) {
             Ok(()) => Mechanism::Kernel,
-            // The kernel has no such queue.
+            // The kernel lacks this queueing discipline, so fall back to the user-space relay.
             Err(_) => Mechanism::Program(network.wire(place, burden.args())?),
         };
         Ok(Self { network, place, by })

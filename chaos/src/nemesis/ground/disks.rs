@@ -10,7 +10,7 @@ use crate::nemesis::shell::run;
 const FILLER: &str = "filler";
 const PROBE: &str = "probe";
 
-/// An ext4 file system of limited size for each place, in a file.
+/// A file-backed ext4 file system of limited size for each place (a simulated machine).
 #[derive(Debug)]
 pub(in crate::nemesis) struct Disks {
     folder: PathBuf,
@@ -54,7 +54,7 @@ impl Disks {
     pub(in crate::nemesis) fn fill(&self, place: u64) -> anyhow::Result<()> {
         let folder = text(&self.folder(place));
         let filler = text(&self.folder(place).join(FILLER));
-        // Space that is freed meanwhile is taken as well.
+        // Allocate twice, to also use up any space that is freed during the first pass.
         for _ in 0..2 {
             let free = run(&["df", "--output=avail", "-B1", &folder])?;
             let free: u64 = free.lines().last().context("df")?.trim().parse()?;
@@ -81,7 +81,7 @@ impl Disks {
     /// thread.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The block cannot be written.
     pub(in crate::nemesis) fn probe(folder: &Path) -> std::io::Result<Duration> {
         let begin = Instant::now();
         let mut file = File::create(folder.join(PROBE))?;
@@ -93,15 +93,15 @@ impl Disks {
     /// Blocks all writes until the guard is dropped.
     ///
     /// # Errors
-    /// It cannot be frozen.
+    /// The file system cannot be frozen.
     pub(in crate::nemesis) fn freeze(&self, place: u64) -> anyhow::Result<Frozen> {
         let folder = text(&self.folder(place));
         run(&["fsfreeze", "--freeze", &folder])?;
         Ok(Frozen(folder))
     }
 
-    /// The file that, when written to, has the kernel find an error in the file system of a place; every write
-    /// and every fsync fails from then on.
+    /// Opens the sysfs file that injects an error into the file system of `place`. After a write to that file, every
+    /// write and fsync on the file system fails.
     ///
     /// # Errors
     /// The trigger file is missing or not writable.
@@ -113,10 +113,10 @@ impl Disks {
         opened.with_context(|| trigger)
     }
 
-    /// Checks the file system of a place, where nothing runs, and mounts it again.
+    /// Repairs the file system of `place` and mounts it again. No node may be running there.
     ///
     /// # Errors
-    /// It cannot be unmounted or mounted.
+    /// The file system cannot be unmounted or mounted.
     pub(in crate::nemesis) fn repair(&self, place: u64) -> anyhow::Result<()> {
         run(&["umount", &text(&self.folder(place))])?;
         // A non-zero exit status reports that errors were corrected.
@@ -134,7 +134,7 @@ impl Disks {
         Ok(())
     }
 
-    /// The device that is mounted there.
+    /// Returns the loop device that holds the file system of `place`.
     fn device(&self, place: u64) -> anyhow::Result<String> {
         let folder = text(&self.folder(place));
         let device = run(&["findmnt", "-n", "-o", "SOURCE", &folder])?;

@@ -12,7 +12,8 @@ const TABLE: &str = "roost";
 /// The interface of a node in its namespace.
 const PORT: &str = "eth0";
 
-/// A network namespace for each place, joined by a bridge that the clients are on as well.
+/// A network namespace for each place (a simulated machine), joined by a bridge that the clients also use. `T` is the
+/// run's tag, which distinguishes concurrent runs.
 ///
 /// ```text
 ///  clients ── bridge 10.213.T.254 ─┬─ veth ─ [namespace 1: 10.213.T.1, node]
@@ -76,7 +77,7 @@ impl Network {
             .try_for_each(|place| self.change_address(place, "add", self.address_v6(place).into()))
     }
 
-    /// Adds an address of the network to a place's interface, or deletes it (`del`).
+    /// Adds or deletes an address on the interface of `place`. `verb` is `add` or `del`.
     pub(in crate::nemesis) fn change_address(
         &self,
         place: u64,
@@ -92,7 +93,7 @@ impl Network {
         run(&args).map(drop)
     }
 
-    /// Pulls the cable of a place, or plugs it in again.
+    /// Sets the link of `place` up or down, as if its network cable were plugged in or pulled out.
     pub(in crate::nemesis) fn plug(&self, place: u64, is_in: bool) -> anyhow::Result<()> {
         run(&[
             "ip",
@@ -110,7 +111,7 @@ impl Network {
         vec!["nsenter".to_owned(), namespace, "--".to_owned()]
     }
 
-    /// From now on packets to `place` that match `which` are lost, and counted.
+    /// Starts dropping and counting the packets to `place` that match the nftables expression `which`.
     pub(super) fn reject(&self, place: u64, which: &str) -> anyhow::Result<()> {
         let rules = format!(
             "add table inet {TABLE}; \
@@ -121,7 +122,7 @@ impl Network {
         Ok(())
     }
 
-    /// How many packets to `place` were lost to its rules so far.
+    /// Returns the number of packets that the filter rules of `place` have dropped.
     pub(super) fn lost(&self, place: u64) -> anyhow::Result<u64> {
         let rules = self.filter(place, &format!("list table inet {TABLE}"))?;
         let counts = rules.split("counter packets ").skip(1);

@@ -6,7 +6,7 @@ use super::network::Network;
 #[derive(Debug)]
 pub(in crate::nemesis) struct PacketFilter<'a> {
     network: &'a Network,
-    /// The places whose incoming packets are dropped.
+    /// The simulated machines (places) whose incoming packets are dropped.
     places: BTreeSet<u64>,
 }
 
@@ -25,7 +25,7 @@ impl<'a> PacketFilter<'a> {
         }
     }
 
-    /// From now on nothing that `from` sends reaches `to`.
+    /// Starts dropping all packets that `from` sends to `to`.
     ///
     /// # Errors
     /// The rule cannot be set.
@@ -34,7 +34,7 @@ impl<'a> PacketFilter<'a> {
         self.lose(to, &format!("ip saddr {sender}"))
     }
 
-    /// From now on packets to `place` that match `which` are lost, and counted.
+    /// Starts dropping and counting the packets to `place` that match the nftables expression `which`.
     ///
     /// # Errors
     /// The rule cannot be set.
@@ -43,7 +43,7 @@ impl<'a> PacketFilter<'a> {
         self.network.reject(place, which)
     }
 
-    /// How many packets were lost so far.
+    /// Returns the number of packets dropped so far.
     ///
     /// # Errors
     /// The counters cannot be read.
@@ -58,7 +58,7 @@ impl<'a> PacketFilter<'a> {
 impl Drop for PacketFilter<'_> {
     fn drop(&mut self) {
         for place in &self.places {
-            // Nothing was set when the first rule already failed.
+            // Ignore errors: there is nothing to remove if adding the first rule failed.
             let _ = self.network.restore(*place);
         }
     }

@@ -1,5 +1,5 @@
-//! Probes what this machine permits, apart from a run's own set-up. Where it permits something, a run that
-//! cannot set it up has failed; otherwise a bug in the set-up would silently skip every fault.
+//! Detects which features this machine supports, independently of a run's own setup. If a feature is supported and its
+//! setup fails, the run fails. Without this check, a bug in the setup would silently skip every fault.
 
 use crate::nemesis::shell::run;
 
@@ -9,7 +9,7 @@ use crate::nemesis::shell::run;
 /// Names the step that is not permitted.
 pub(super) fn networks(tag: u8) -> anyhow::Result<()> {
     let name = format!("roost-trial-{tag}");
-    // Left by a run that was killed during its trial; mostly there is none.
+    // Remove any namespace left by a run that was killed during this check.
     let _ = run(&["ip", "netns", "del", &name]);
     run(&["ip", "netns", "add", &name])?;
     let inside = ["ip", "netns", "exec", &name];

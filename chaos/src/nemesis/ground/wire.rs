@@ -16,7 +16,7 @@ pub(super) struct Wire {
     bridge: String,
     /// The interface of the node outside its namespace.
     outer: String,
-    /// The interface that is on the bridge instead; its other end is the program's.
+    /// The veth interface that replaces `outer` on the bridge. The relay uses its other end.
     bridge_port: String,
 }
 

@@ -1,4 +1,5 @@
-//! The devices at the hub's address: busy ones, idle ones, one of the Python SDK, and some that time acknowledgements.
+//! The devices that connect to the hub's floating IP: busy ones, idle ones, one that uses the Python SDK, and some that
+//! measure acknowledgement latency.
 
 mod fill;
 mod sdk;
@@ -21,7 +22,7 @@ use crate::harness::{DeviceCredential, Trust};
 use crate::load::{Findings, Journal, Load, Publisher, Reading, audit};
 
 const IDLE: usize = 20;
-/// Devices that time acknowledgements, and the pause of each.
+/// The number of devices that measure acknowledgement latency, and the interval between their messages.
 const TIMERS: usize = 8;
 const TIMER_PAUSE: Duration = Duration::from_millis(50);
 
@@ -35,7 +36,7 @@ pub(super) struct Clients {
     idle: Vec<ConnectOptions>,
     latencies: Latencies,
     timers: JoinSet<()>,
-    /// Where each partition ended before any of them sent.
+    /// Each partition's next sequence number before these clients started sending.
     firsts: Vec<u64>,
 }
 
@@ -185,7 +186,8 @@ async fn time_acknowledgements(
 // === impl IdleDevices ===
 
 impl IdleDevices {
-    /// When the last of them has noticed that its connection is gone.
+    /// Waits until all devices have noticed that their connections are closed. Returns the time at which the last one
+    /// noticed.
     pub(super) async fn wait_until_closed(self) -> anyhow::Result<Instant> {
         let ends = timeout(WAIT_TIMEOUT.limit, self.0.join_all()).await;
         let ends = ends.context("idle devices were not disconnected")?;

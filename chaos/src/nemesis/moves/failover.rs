@@ -1,4 +1,4 @@
-//! Faults that affect the holder of an address.
+//! Faults that affect the node that currently has a floating IP, called its *holder*.
 
 use std::future::ready;
 use std::net::IpAddr;
@@ -14,12 +14,13 @@ use super::site::{ADDRESS, HUB, NODES, Site, WAIT_TIMEOUT};
 use super::watchers::{Prober, Sniffer};
 use crate::harness::{Signal, until};
 
-/// The holder sends its connection list to the other nodes once a second.
+/// How long to wait for the holder to send its connection list to the other nodes, which it does once a second.
 const CONNECTION_SYNC_DELAY: Duration = Duration::from_millis(1500);
-/// Longer than a former holder's lease, so any misbehaviour shows within this time.
+/// How long the address is watched after a change. This exceeds a former holder's lease, so any misbehaviour shows
+/// within this time.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(4);
 
-/// The name of a step's row, and its goal for new connections in milliseconds.
+/// Returns a step's name in the report, and the longest allowed outage for new connections in milliseconds.
 fn describe(step: Step) -> (&'static str, Option<u64>) {
     match step {
         Step::Planned => ("planned move of the address", Some(50)),
@@ -40,7 +41,7 @@ pub(super) async fn run(site: &mut Site, clients: &Clients, step: Step) -> anyho
     measure(site, clients, step, site.address()).await
 }
 
-/// A second address, of IPv6: it is moved, fails over, and is removed.
+/// Adds an IPv6 address to the hub, moves it, forces a failover, and removes it.
 pub(super) async fn ipv6(
     site: &mut Site,
     clients: &Clients,
@@ -150,7 +151,7 @@ async fn measure(
     Ok(Row {
         name,
         span: (begin, Instant::now()),
-        // The start of a node saturates the CPUs, and is not part of the step.
+        // Exclude the restart where possible: starting a node saturates the CPUs, and is not part of the step.
         gap: if step == Step::NoMajority {
             prober.longest_gap()
         } else {
@@ -184,7 +185,7 @@ async fn choose_victims(site: &Site, step: Step, ip: IpAddr) -> anyhow::Result<V
             }
             vec![leader.context("no meta leader")?]
         }
-        // Five of the six vote.
+        // Five of the six nodes vote in the meta group, so killing four always removes its majority.
         Step::NoMajority => (1..=NODES).filter(|id| *id != holder).take(4).collect(),
         _ => vec![holder],
     })

@@ -94,7 +94,8 @@ async fn daemon_rejects_other_users(site: &mut Site) -> anyhow::Result<()> {
     site.start_daemon(other, &[])
 }
 
-/// Gives a held address to another host. `roost cluster status` must report that host's hardware address.
+/// Assigns a floating IP that a node holds to another host as well. `roost cluster status` must report that host's
+/// hardware address.
 pub(super) async fn address_conflict(site: &Site) -> anyhow::Result<()> {
     let spare = site.network.address(SPARE);
     let command = async |verb| {

@@ -1,4 +1,4 @@
-//! The hub moves to the other three nodes.
+//! The steps that move the hub from three of the six nodes to the other three.
 
 use std::path::Path;
 use std::time::Duration;
@@ -61,7 +61,7 @@ fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
         .parse()?)
 }
 
-/// Waits until the nodes outside the hub's home have freed its disk space.
+/// Waits until the nodes that do not host the hub have deleted its data.
 async fn until_dropped(site: &Site) -> anyhow::Result<()> {
     until("nodes without the hub's data", WAIT_TIMEOUT, async || {
         for id in site.elsewhere() {
@@ -136,7 +136,7 @@ pub(super) async fn undisturbed(
     until_moved(site).await?;
     let freed = ended.elapsed();
     clients.wait_for_acks().await?;
-    // Before a large move the disks are still busy with the initial data.
+    // Sample the latency again after a large move, because before it the disks were still busy with the initial data.
     let rested = Instant::now();
     sleep(baseline_span - BASELINE).await;
     let spans = [

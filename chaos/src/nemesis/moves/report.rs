@@ -23,10 +23,11 @@ pub(super) struct Row {
     /// The longest time in which no new connection was served, and the goal for it.
     pub(super) gap: Duration,
     pub(super) goal: Option<Duration>,
-    /// From the step to when the last idle device knew that its connection is gone; none if they kept it.
+    /// The time from the step until the last idle device noticed its disconnect, or `None` if the idle devices stay
+    /// connected.
     pub(super) idle_closed_after: Option<Duration>,
     pub(super) two_owners: Option<Duration>,
-    /// How often a device may reconnect, where that is promised, and how often one did.
+    /// The number of reconnects allowed per device, if the step has a limit, and the highest number observed.
     pub(super) reconnects_allowed: Option<usize>,
     pub(super) reconnects: usize,
     pub(super) note: String,

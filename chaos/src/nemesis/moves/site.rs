@@ -15,10 +15,10 @@ use crate::nemesis::ground::{Environment, Network};
 
 pub(super) const HUB: &str = "fleet.example.com";
 pub(super) const NODES: u64 = 6;
-/// The index of the conflicting host, and of an initially unused address.
+/// The last address byte of the conflicting host, and of an initially unused address.
 pub(super) const CONFLICTING_HOST: u64 = 7;
 pub(super) const SPARE: u64 = 8;
-/// The number of the hub's address. The nodes' certificate covers it.
+/// The last byte of the hub's floating IP. The nodes' certificate covers that address.
 pub(super) const ADDRESS: u64 = 9;
 pub(super) const PARTITIONS: u16 = 4;
 pub(super) const WAIT_TIMEOUT: Patience = Patience::seconds(180);
@@ -34,12 +34,13 @@ pub(super) struct Site {
     pub(super) ground: Environment,
     /// The nodes that host the hub.
     pub(super) home: [u64; 3],
-    /// The node that commands are given to.
+    /// The node that receives CLI commands.
     pub(super) via: u64,
 }
 
 impl Site {
-    /// None where the machine permits no namespaces. Blocks the thread.
+    /// Creates the networks, disks and keys. Returns `None` if this machine does not permit namespaces. Blocks the
+    /// thread.
     pub(super) fn prepare(plan: &Plan) -> anyhow::Result<Option<Site>> {
         let mut ground = Environment::clear(&plan.folder, plan.tag)?;
         ground.create_network(CONFLICTING_HOST)?;
@@ -80,7 +81,7 @@ impl Site {
         Ok(Some(site))
     }
 
-    /// Starts a command in a node's namespace, with the settings for addresses.
+    /// Returns the command prefix that runs a program in a node's namespace, with the floating IP settings.
     pub(super) fn launcher(&self, id: u64) -> Vec<String> {
         let v4 = self.network.address(0);
         let v6 = self.network.address_v6(0);
@@ -98,7 +99,7 @@ impl Site {
         [self.network.launcher(id), settings.into()].concat()
     }
 
-    /// Starts everything, confines the hub to its home, and gives it its address.
+    /// Starts all nodes and daemons, places the hub on nodes 1 to 3, and adds its floating IP.
     pub(super) async fn start(&mut self) -> anyhow::Result<()> {
         for id in 1..=NODES {
             self.fleet.start(id, 1..=NODES)?;
@@ -159,7 +160,7 @@ impl Site {
         self.fleet.operator(self.via)
     }
 
-    /// The nodes outside the hub's home.
+    /// Returns the nodes that do not host the hub.
     pub(super) fn elsewhere(&self) -> [u64; 3] {
         self.home.map(|id| (id + 2) % NODES + 1)
     }

@@ -17,7 +17,7 @@ use super::site::WAIT_TIMEOUT;
 use crate::harness::until;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(5);
-/// A request that takes longer counts as not served; later ones are in progress by then.
+/// The time after which a request counts as not served. Later requests do not wait for it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 const SNIFFER: &str = include_str!("owners.py");
 
@@ -36,7 +36,7 @@ pub(super) struct Sniffer(Child);
 // === impl Prober ===
 
 impl Prober {
-    /// Returns once a request was served.
+    /// Starts probing, and returns once a request has been served.
     pub(super) async fn start(ip: IpAddr) -> anyhow::Result<Prober> {
         let served = Arc::<Mutex<Vec<_>>>::default();
         let mut task = JoinSet::new();
@@ -64,7 +64,7 @@ impl Prober {
         Ok(prober)
     }
 
-    /// Waits until a request is served that begins after now.
+    /// Waits until a request that was started after this call has been served.
     pub(super) async fn until_served(&self) -> anyhow::Result<()> {
         let now = Instant::now();
         until(
@@ -80,7 +80,7 @@ impl Prober {
         .await
     }
 
-    /// Whether nothing was served for a second.
+    /// Returns whether no request was served during the last second.
     pub(super) fn is_unserved(&self) -> bool {
         let last = self.served.lock().last().copied();
         last.is_none_or(|(_, answered)| answered.elapsed() > Duration::from_secs(1))
@@ -119,7 +119,7 @@ impl Sniffer {
         sniffer.map(Sniffer).context("cannot start Python")
     }
 
-    /// For how long two machines have answered.
+    /// Stops the sniffer and returns how long two machines answered for the address at the same time.
     pub(super) async fn overlap(self) -> anyhow::Result<Duration> {
         let output = self.0.wait_with_output().await?.stdout;
         Ok(Duration::from_millis(

@@ -4,7 +4,7 @@ use super::Report;
 use crate::load::Stalls;
 use crate::nemesis::hit::Hold;
 
-/// The report as a page.
+/// Renders the report as Markdown.
 pub(super) fn render(report: &Report) -> String {
     let mut page = String::from("# Fault injection report\n\n");
     page.push_str("![timeline](timeline.svg)\n\n");

@@ -23,12 +23,12 @@ const COLORS: [&str; 6] = [
 pub(super) struct Timeline {
     /// Acknowledgements in each second.
     acked: Vec<u32>,
-    /// Refusals, attempts without a response, and broken connections.
+    /// Refusals, attempts without a response, and broken connections in each second.
     failed: Vec<u32>,
     bars: Vec<Bar>,
 }
 
-/// A fault, in seconds since the beginning.
+/// The bar that shows one fault. Its times are in seconds since the run began.
 #[derive(Debug)]
 struct Bar {
     fault: Fault,

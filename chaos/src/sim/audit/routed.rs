@@ -14,7 +14,7 @@ use super::EventPosition;
 use crate::sim::endpoint::{Behaviour, ENDPOINT, Received, save_routing};
 use crate::sim::world::World;
 
-/// Longer than a route worker's timeout and its longest backoff together.
+/// The timeout for the route to catch up. It exceeds a route worker's delivery timeout plus its longest backoff.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -28,11 +28,11 @@ pub(in crate::sim) struct Routed {
 }
 
 impl Routed {
-    /// Drains the route. The endpoint is set to accept everything, because refused messages at the end of a stream wait
-    /// for a later one.
+    /// Drains the route. The endpoint is set to accept everything, because refused messages at the end of a stream
+    /// would otherwise stay in the backlog until a later message arrives.
     ///
     /// # Errors
-    /// The backlog stays, or as [`World::step`].
+    /// The route does not catch up in time, or [`World::step`] fails.
     pub(in crate::sim) fn read(world: &mut World) -> anyhow::Result<Self> {
         world.endpoint.behave(Behaviour::TakesAll);
         let mut nodes = world.nodes.values();

@@ -75,7 +75,7 @@ pub enum Call {
     DeleteHub { hub: UnitId },
     /// A device connects with the key of the same device id in another hub.
     AttachWithForeignKey { device: String, key_of: UnitId },
-    /// A back end finds a device connected that connects to other hubs only.
+    /// A back end sees a device as connected, although that device only connects to other hubs.
     SeeForeignSession { device: String },
 }
 
@@ -86,16 +86,16 @@ pub enum Access {
     Granted,
     /// The device is registered but disabled.
     Disabled,
-    /// It is not registered.
+    /// The device is not registered.
     Deleted,
 }
 
-/// Where a back end keeps a value of a device.
+/// Where a back end stores a per-device value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Register {
-    /// In its twin's desired properties.
+    /// In the device's desired properties.
     Twin,
-    /// In its registry entry.
+    /// In the device's registry entry.
     Identity,
 }
 
@@ -115,13 +115,13 @@ pub enum Outcome {
 pub enum Value {
     /// The call returns no value.
     Nothing,
-    /// The session of an attach.
+    /// The epoch of the session that [`Call::Attach`] opened.
     Session(ConnectionEpoch),
     /// A register's value, and the version in its ETag.
     Versioned { version: u64, value: Option<u64> },
     /// A device's response to a method.
     Answer(u64),
-    /// A message, or that there is none.
+    /// The received message, or `None` if no message was available.
     Message(Option<u64>),
     /// Feedback about messages.
     Feedback(Vec<End>),
@@ -138,7 +138,7 @@ pub struct End {
 // === impl Outcome ===
 
 impl Outcome {
-    /// The outcome that a result stands for.
+    /// Converts the result of a call to an outcome.
     pub fn of<E: Into<Outcome>>(response: Result<Value, E>) -> Outcome {
         response.map_or_else(Into::into, Outcome::Done)
     }

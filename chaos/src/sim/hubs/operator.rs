@@ -1,4 +1,4 @@
-//! An operator that creates and deletes the second hub from one node, in a race with those at the other nodes.
+//! An operator that creates and deletes the second hub from one node, racing with the operators at the other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn run(
             }
             None if goal.create => {
                 if let (None, Some(key)) = (&meta.cluster_key, cluster_key()) {
-                    // Without the key the creation is refused, and both are tried again.
+                    // If setting the key fails, the creation is refused, and the next iteration retries both.
                     let _ = cluster.set_cluster_key(key).await;
                 }
                 let open = history.begin(services.node, Call::CreateHub);

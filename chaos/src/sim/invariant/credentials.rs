@@ -26,7 +26,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         let is_valid = expires_at > date(operation.answered_at).as_millis() + TOLERANCE;
         let violation = match &operation.outcome {
             Outcome::Done(_) if has_expired => "connected",
-            // Guests may be refused for other reasons.
+            // Guest devices are sometimes disabled or deleted, so they may be refused despite a valid credential.
             Outcome::Refused(ErrorCode::IotHubUnauthorized) if is_valid && !is_guest(device) => {
                 "was refused"
             }

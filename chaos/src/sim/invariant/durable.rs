@@ -1,4 +1,4 @@
-//! An event that was acknowledged is stored, exactly once; what is stored was sent.
+//! Every acknowledged event is stored exactly once, and every stored event was sent by a client.
 
 use std::collections::{BTreeMap, BTreeSet};
 

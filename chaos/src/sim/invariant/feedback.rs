@@ -59,7 +59,7 @@ pub(super) fn missing_feedback(
     operations: &[Operation],
     audit: &Audit,
 ) -> impl Iterator<Item = u64> {
-    // Feedback that was dated ahead is held back until that time, and so is all feedback behind it.
+    // A wrong clock can give feedback a future timestamp, which holds it and all later feedback back until that time.
     let is_held_up = facts.uncertain_periods.overlaps(0, u64::MAX);
     let received: BTreeSet<u64> = received(operations).map(|(_, end)| end.message).collect();
     facts.sent.iter().filter_map(move |(message, sent)| {

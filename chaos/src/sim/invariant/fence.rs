@@ -1,4 +1,4 @@
-//! A command that was decided in one term is never written in another one.
+//! A command that a leader proposes for one Raft term is never written in a different term.
 
 use crate::sim::audit::Audit;
 use crate::sim::history::{Call, Operation};

@@ -70,7 +70,7 @@ pub(in crate::sim) fn check_meta(meta: &MetaState) -> Option<String> {
     (names.len() < hubs).then(|| format!("{hubs} hubs share the names {names:?}"))
 }
 
-/// Everything that a running node has of a hub, in memory and in its databases.
+/// Describes all state that a running node holds for a hub, in memory and in its databases.
 pub(in crate::sim) fn leftovers(node: &SimNode, hub: UnitId) -> Vec<String> {
     let (Some(services), Some(storage)) = (node.services(), node.storage()) else {
         return Vec::new();
@@ -95,7 +95,7 @@ pub(in crate::sim) fn leftovers(node: &SimNode, hub: UnitId) -> Vec<String> {
     if !stored.is_ok_and(|stored| !stored.contains(&hub)) {
         left.push("its storage".to_owned());
     }
-    // The keys of a partition begin with its group.
+    // A partition's keys begin with its Raft group id.
     let from = first.0.to_be_bytes();
     let to = end.0.to_be_bytes();
     for (id, table) in roost_partition::tables().iter().enumerate() {

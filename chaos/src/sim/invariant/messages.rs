@@ -17,7 +17,7 @@ pub(super) struct Facts<'a> {
     completed: BTreeMap<u64, &'a Operation>,
     /// Messages that may have been completed.
     settled: BTreeSet<u64>,
-    /// Deletions of devices that may have been done.
+    /// Device deletions that may have taken effect.
     deleted: Vec<(&'a str, &'a Operation)>,
     sessions: BTreeMap<(&'a str, ConnectionEpoch), &'a Operation>,
     pub(super) uncertain_periods: &'a UncertainPeriods,
@@ -40,7 +40,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
                 },
                 _,
             ) => {
-                // It may have been in flight since the session began.
+                // The message may have been in flight since the session began.
                 let session = facts.sessions.get(&(device.as_str(), *epoch));
                 (device, *message, *session.unwrap_or(&operation))
             }
@@ -129,7 +129,7 @@ impl<'a> Facts<'a> {
         is_another.then_some("although it was for a deleted device of that id")
     }
 
-    /// Whether a message may have reached `status` by the world's time `by`, in milliseconds.
+    /// Whether a message may have reached `status` by the simulated time `by`, in milliseconds.
     pub(super) fn can_end(&self, message: u64, status: FeedbackStatus, by: u64) -> bool {
         let Some(sent) = self.sent.get(&message) else {
             return false;
@@ -144,7 +144,7 @@ impl<'a> Facts<'a> {
                 let is_over = expires_at.is_some_and(|at| at <= date(by + TOLERANCE));
                 is_over || self.uncertain_periods.overlaps(sent.asked_at, by)
             }
-            // Receivers abandon some.
+            // Receivers abandon some messages, so any message may reach the delivery limit.
             FeedbackStatus::DeliveryCountExceeded => true,
             FeedbackStatus::Rejected | FeedbackStatus::Purged => false,
         }

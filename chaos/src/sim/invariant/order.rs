@@ -10,7 +10,7 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     let mut violations = Vec::new();
     let mut last = BTreeMap::new();
     for event in audit.events.values() {
-        // Numbers rise with every event that is sent, over all sessions of a client.
+        // Event numbers increase with every event that is sent, across all sessions of a client.
         let place = (event.epoch, event.number);
         if let Some((epoch, number)) = last.insert(&event.device, place)
             && (epoch, number) > place

@@ -5,10 +5,9 @@
 //! unknown outcome took effect at the version where its value was observed:
 //!
 //! * a version has one value, and it is what some write wrote;
-//! * a call that was answered before another one began saw no later version than that one, and an earlier
-//!   one if the other wrote;
+//! * if call A ended before call B began, B's version is at least A's, and greater if B is a write;
 //! * a write with a condition directly follows the version that it expected;
-//! * a write is refused for its condition only if another version could be there;
+//! * a conditional write is refused only if the version may have differed from the expected one;
 //! * nothing else is refused: the devices always exist.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,7 +82,7 @@ impl<'a> Operations<'a> {
         }
     }
 
-    /// One value per version, one version per value, and no value that was never written.
+    /// Checks that there is one value per version, one version per value, and no value that was never written.
     fn values(&self) -> Vec<String> {
         let mut violations = Vec::new();
         let mut attempted = BTreeSet::new();

@@ -47,8 +47,8 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
     violations
 }
 
-/// Whether every partition has as many replicas as it should have, all at the same log position,
-/// and there are none where none should be.
+/// Returns whether the hub has exactly the expected number of replicas, and each partition's replicas are at the same
+/// log position.
 pub(in crate::sim) fn are_in_sync(world: &World, hub: UnitId, partitions: u16) -> bool {
     let mut places = BTreeMap::new();
     let mut replicas = 0;

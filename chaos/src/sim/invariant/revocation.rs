@@ -1,5 +1,5 @@
-//! Once a device was disabled or deleted and that was acknowledged, it can neither connect nor have
-//! anything acknowledged, until access is granted again.
+//! Once disabling or deleting a device has been acknowledged, the device can neither connect nor have a message
+//! acknowledged until access is granted again.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! Each stored event reaches the route's endpoint under its own id, or is a dead letter that the endpoint has refused.
-//! Events that it never refused first arrive in the order of their partition. Events deleted by retention are exempt.
+//! The first deliveries of events that were never refused are in partition order. Events deleted by retention are
+//! exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Histories to test the checks with.
+//! Builds histories for the unit tests of the invariants.
 
 use roost_model::{ConnectionEpoch, NodeId, PartitionId, SequenceNumber, Timestamp};
 
@@ -25,7 +25,7 @@ impl Fixture {
         self.begin(call).end(Outcome::Done(Value::Nothing));
     }
 
-    /// A device connects.
+    /// Records that a device connects.
     pub(super) fn attach(&self, device: &str, epoch: u64) {
         let device = device.to_owned();
         let session = Value::Session(ConnectionEpoch(epoch));
@@ -34,7 +34,7 @@ impl Fixture {
             .end(Outcome::Done(session));
     }
 
-    /// A device sends an event in its first session.
+    /// Records that a device sends an event in its first session.
     pub(super) fn send(&self, device: &str, number: u64) {
         self.done(Call::Send {
             device: device.to_owned(),
@@ -54,7 +54,7 @@ impl Fixture {
         self.0.operations()
     }
 
-    /// A hub in which the events from 1 to `last` are stored, in this order and dated now.
+    /// Returns an audit in which events 1 to `last` are stored in order, with the current time as their timestamp.
     pub(super) fn stored(&self, last: u64) -> Audit {
         let event = |number| StoredEvent {
             place: (PartitionId(0), SequenceNumber(number)),
@@ -72,7 +72,7 @@ impl Fixture {
         }
     }
 
-    /// How many violations a check finds so far, when nothing is left in the hub.
+    /// Returns the number of violations that `check` finds in the history so far, assuming an empty hub.
     pub(super) fn violations(&self, check: Check) -> usize {
         check(&self.0.operations(), &Audit::default()).len()
     }

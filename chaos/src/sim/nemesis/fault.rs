@@ -25,9 +25,9 @@ pub(in crate::sim) enum Fault {
     Replace { node: NodeId },
     /// A process or its machine is paused.
     Pause { node: NodeId, pause: PauseKind },
-    /// Nothing gets to a node or comes from it.
+    /// All traffic to and from a node is blocked.
     Isolate { node: NodeId },
-    /// Nothing gets from one node to another; the other direction works.
+    /// Traffic from one node to another is blocked; the other direction works.
     OneWay { from: NodeId, to: NodeId },
     /// Bytes from one node to another take up to `longest` milliseconds.
     SlowPath {
@@ -45,7 +45,7 @@ pub(in crate::sim) enum Fault {
     FailDisk { node: NodeId, database: Database },
     /// A node's disk is full.
     FullDisk { node: NodeId },
-    /// A node's clock is ahead by this many milliseconds, or behind.
+    /// A node's clock is ahead by `ahead` milliseconds, or behind if that is negative.
     WrongClock { node: NodeId, ahead: i64 },
     /// All clocks but one are skewed, as if set by the same faulty time server.
     WrongClocks { spared: NodeId, ahead: i64 },
@@ -125,7 +125,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Whether a process does not run because of it.
+    /// Returns whether this fault keeps node `id` stopped.
     fn keeps_down(self, id: NodeId) -> bool {
         match self {
             Fault::Crash { node, .. } => node == id,

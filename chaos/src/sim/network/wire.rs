@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Paths;
 
-/// Bytes in progress in one direction before the writer waits, like a socket's buffers.
+/// The maximum number of bytes in flight in one direction before the writer waits, like a socket's buffers.
 const CAPACITY: usize = 64 * 1024;
 
 /// A connection. End 0 belongs to the dialer, end 1 to the acceptor.
@@ -23,7 +23,7 @@ pub(super) struct Wire {
     directions: Mutex<[Direction; 2]>,
 }
 
-/// One end of a connection; the direction of its number is the one that it sends in.
+/// One end of a connection. It sends on `directions[side]` and receives on the other direction.
 pub(super) struct End {
     wire: Arc<Wire>,
     side: usize,
@@ -39,7 +39,7 @@ struct Direction {
     /// The total bytes in the three queues.
     in_flight: usize,
     ended: bool,
-    /// The receiver's end is gone: nobody will read.
+    /// Whether the receiving end has been dropped.
     unread: bool,
     broken: bool,
     silent: bool,
@@ -77,12 +77,12 @@ impl Wire {
         self.nodes.contains(&node)
     }
 
-    /// Both ends have been dropped.
+    /// Returns whether both ends have been dropped.
     pub(super) fn is_over(wire: &Arc<Wire>) -> bool {
         Arc::strong_count(wire) == 1
     }
 
-    /// Both ends get an error from now on.
+    /// Resets the connection, so that all later reads and writes fail.
     pub(super) fn reset_connection(&self) {
         for direction in &mut *self.directions.lock() {
             direction.broken = true;
@@ -90,7 +90,7 @@ impl Wire {
         }
     }
 
-    /// Nothing arrives any more, at either end.
+    /// Stops all delivery in both directions, without reporting an error.
     pub(super) fn fall_silent(&self) {
         for direction in &mut *self.directions.lock() {
             direction.silent = true;

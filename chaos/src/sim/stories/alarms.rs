@@ -51,7 +51,7 @@ fn alarms_alternate_across_crashes_and_none_is_raised_for_a_device_that_sends() 
     });
     let mut expected = Vec::new();
     for _ in 0..2 {
-        // The first crash finds no alarm, and the second an open one.
+        // No alarm is open at the first crash, and one is open at the second.
         world.crash(leader, Loss::Unsynced).unwrap();
         world.start(leader).unwrap();
         command(&mut world, edge.0, |_| send(Arc::clone(&session), 15));

@@ -5,7 +5,7 @@ use roost_cluster::new_cluster_key;
 use super::*;
 use crate::sim::plan;
 
-/// The running nodes that have voted in a group of which they have no entry.
+/// Returns the running nodes that have voted in a Raft group but have no log entry for it yet.
 fn only_voted(world: &World) -> Vec<NodeId> {
     let has_only_voted = |node: &&SimNode| {
         let logs = node.storage().unwrap().log();
@@ -16,7 +16,7 @@ fn only_voted(world: &World) -> Vec<NodeId> {
     running.filter(has_only_voted).map(SimNode::id).collect()
 }
 
-/// Returns the node that was killed, and the two that have voted for it.
+/// Kills a candidate once both other nodes have voted. Returns the killed node, and the two that have voted for it.
 fn kill_first_candidate(world: &mut World) -> (NodeId, Vec<NodeId>) {
     let both_voted = |world: &mut World| only_voted(world).len() == 2;
     assert!(world.run_until(LIMIT, both_voted).unwrap());

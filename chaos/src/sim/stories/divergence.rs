@@ -22,7 +22,7 @@ fn a_node_whose_history_a_majority_contradicts_leaves_and_the_others_go_on() {
 fn rows_that_differ_are_named_in_the_status_until_they_agree_again() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "scrub");
-    // A checkpoint in the first copy of partition 1, which no entry has written.
+    // The key of a stray checkpoint row in partition 1 (storage copy 0), which no log entry has written.
     let table = TableId(4);
     let group = partition_group(FIRST_UNIT, PartitionId(1));
     let key = [&group.0.to_be_bytes()[..], &[0; 4], b"stray"].concat();

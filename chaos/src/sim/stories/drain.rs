@@ -6,7 +6,7 @@ use roost_model::{Event, MessageSource, SequenceNumber};
 
 use super::*;
 
-/// The telemetry of a partition, as a node's replica has it.
+/// Returns the telemetry bodies in a node's replica of a partition.
 fn stored_bodies(world: &World, node: NodeId, partition: PartitionId) -> Vec<Bytes> {
     let services = world.nodes[&node].services().unwrap();
     let handle = services.system.unit().partition(partition).unwrap();

@@ -10,7 +10,8 @@ use crate::sim::invariant;
 const ZONES: [[u64; 2]; 3] = [[1, 2], [3, 4], [5, 6]];
 const HEALING_DELAY: Duration = Duration::from_secs(8);
 
-/// The voters of each partition as its leader knows them; none unless all are led, and have the voters of their placement.
+/// Returns each partition's voters according to its leader. Returns `None` unless every partition has a leader and its
+/// voters match its planned placement.
 fn settled_voters(world: &World) -> Option<Vec<Vec<u64>>> {
     let services = world.nodes.values().filter_map(SimNode::services);
     let mut led = Vec::new();
@@ -40,7 +41,7 @@ fn until_voters(world: &mut World, holds: impl Fn(&[u64]) -> bool) {
     assert!(reached, "{:?}", settled_voters(world));
 }
 
-/// Clients work at all nodes.
+/// Creates a cluster of six nodes in three zones, with clients running at every node.
 fn in_three_zones(name: &str) -> (World, SimHubs) {
     let conditions = Conditions {
         zones: true,
@@ -55,7 +56,8 @@ fn in_three_zones(name: &str) -> (World, SimHubs) {
     (world, hubs)
 }
 
-/// Changes the delay through a node, which needs a majority of the meta group.
+/// Sets the delay after which a lost node's replicas are rebuilt. The command goes through `node`, and needs a majority
+/// of the meta group.
 fn set_delay(world: &mut World, node: u64, delay: Duration) {
     let set = command(world, node, |cluster| async move {
         cluster.set_healing(None, Some(delay)).await
@@ -83,7 +85,7 @@ fn the_loss_of_any_zone_stops_no_partition() {
     assert_all_promises_hold(&mut world, &mut hubs);
 }
 
-/// Kills a node that has a replica, and waits until its neighbour in the zone has taken over.
+/// Kills a node that has a replica, and waits until the other node in its zone has taken over.
 fn lose_node(world: &mut World) -> (NodeId, u64) {
     set_delay(world, 1, HEALING_DELAY);
     let victim = meta(world, 1).replicas(FIRST_UNIT, PartitionId(0))[0];

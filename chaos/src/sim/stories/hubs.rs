@@ -6,7 +6,7 @@ use super::*;
 use crate::sim::hubs::Schedule;
 use crate::sim::invariant;
 
-/// A world with two hubs and their devices, and the number of the second hub.
+/// Creates a simulated cluster with two hubs and their devices. Also returns the id of the second hub.
 fn with_two_hubs(name: &str) -> (World, SimHubs, UnitId) {
     let mut world = formed(1, name);
     let schedule = Schedule {

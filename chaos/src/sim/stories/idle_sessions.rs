@@ -1,4 +1,4 @@
-//! A leader change with too many sessions to list.
+//! A leader change with many sessions: nodes must send the new leader only the sessions that differ from its state.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -117,7 +117,7 @@ fn a_new_leader_receives_only_the_sessions_that_differ() {
     let work = Work::default();
     metrics::with_local_recorder(&work, || {
         world.crash(leader, Loss::Nothing).unwrap();
-        // Longer than the session grace period.
+        // Wait for longer than the session grace period.
         advance_time(&mut world, 20_000);
     });
 

@@ -7,11 +7,11 @@ use super::*;
 use crate::sim::nemesis::Fault;
 use crate::sim::plan;
 
-/// Time for leadership to settle.
+/// The time for leadership to settle, in milliseconds.
 const SETTLED: u64 = 10_000;
 /// The longest fsync, in milliseconds: slow votes make elections overlap.
 const LONGEST_SYNC: u64 = 100;
-/// The same, for a node that takes seconds to stop.
+/// The longest fsync for a node that should take seconds to stop, in milliseconds.
 const SLOW_STOP: u64 = 1_000;
 
 /// Runs until leaders have settled, and returns the longest time in milliseconds for which a partition was without
@@ -54,13 +54,13 @@ fn check_failover(name: &str, limit: u64, take_down: impl Fn(&mut World, NodeId)
 
 #[test]
 fn the_successor_of_a_stopping_leader_stays_leader() {
-    // Five fsyncs.
+    // The limit allows for five slow fsyncs.
     check_failover("heir", 500, |world, node| {
         world.nodes.get_mut(&node).unwrap().stop();
     });
 }
 
-/// A partition's leader and term, as these nodes have it.
+/// Returns the node among `nodes` that considers itself the partition's leader, and its term.
 pub(super) fn leader_among(
     world: &World,
     nodes: &[NodeId],
@@ -111,13 +111,13 @@ fn a_stopping_node_does_not_regain_leadership() {
 
 #[test]
 fn voters_whose_leader_died_do_not_depose_the_next_one() {
-    // Raft's own timeouts take longer, so a group that gets by with less has not waited for them.
+    // The limit is below Raft's own timeouts, so a group that meets it has not waited for them.
     check_failover("orphans", 900, |world, node| {
         world.crash(node, Loss::Unsynced).unwrap();
     });
 }
 
-/// Entries that a log has at least.
+/// The number of entries appended to make a long log.
 const LONG_LOG: usize = 1_000;
 /// The longest delay between nodes, in milliseconds.
 const MAX_LINK_DELAY: u64 = 40;
@@ -130,7 +130,7 @@ pub(super) fn seeds_of_long_logs() -> impl Iterator<Item = u64> {
     })
 }
 
-/// Has the leader of a partition write this many entries, one after the other, which change nothing.
+/// Appends this many no-op entries to a partition's log, one at a time. Returns the leader.
 pub(super) fn append_entries(world: &mut World, partition: PartitionId, entries: usize) -> NodeId {
     let nodes: Vec<NodeId> = world.nodes.keys().copied().collect();
     let (leader, term) = leader_among(world, &nodes, partition).unwrap();
@@ -151,7 +151,7 @@ pub(super) fn append_entries(world: &mut World, partition: PartitionId, entries:
     leader
 }
 
-/// For how long a partition is without a leader when its leader dies, where links are slow.
+/// Crashes a leader while links are slow, and returns the longest time without a leader in milliseconds.
 fn without_leader(seed: u64, entries: usize) -> u64 {
     let mut world = formed(seed, &format!("long-{seed}-{entries}"));
     advance_time(&mut world, SETTLED);
@@ -174,7 +174,7 @@ fn a_new_leader_does_not_search_for_the_end_of_a_long_log() {
         let took = seeds.iter().map(|seed| without_leader(*seed, entries));
         took.collect::<Vec<u64>>()
     });
-    // To halve a log of a thousand entries until eight are left takes seven round trips.
+    // A binary search that narrows a thousand entries down to eight would take seven round trips.
     let before: u64 = short.iter().sum();
     let now: u64 = long.iter().sum();
     let rounds = MAX_LINK_DELAY * seeds.len() as u64;

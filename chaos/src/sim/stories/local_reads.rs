@@ -1,4 +1,4 @@
-//! Linearizable reads at replicas that are no majority together with their leader.
+//! Linearizable reads at a replica that does not form a majority with its leader: one of five voters, or a learner.
 
 use roost_cluster::{NewUnit, new_cluster_key};
 use roost_model::UnitId;

@@ -1,4 +1,4 @@
-//! Cloud-to-device messages that take long.
+//! Cloud-to-device messages whose locks expire before they are completed.
 
 use bytes::Bytes;
 use roost_actors::{MessageDraft, Timings};
@@ -8,7 +8,7 @@ use roost_model::{Acknowledge, Event, Settlement};
 use super::*;
 use crate::sim::plan;
 
-/// Sends a message to the device and waits until the hub has taken it.
+/// Sends a message to the device and waits until the hub has accepted it.
 fn enqueue(world: &mut World, at: NodeId, text: &'static str) {
     let draft = MessageDraft {
         content: Event {
@@ -29,7 +29,7 @@ fn enqueue(world: &mut World, at: NodeId, text: &'static str) {
 #[test]
 fn a_message_whose_lock_expires_in_transit_is_not_overtaken() {
     let _in_place = InPlace::enter();
-    // The session grace period outlasts message locks.
+    // Pick a seed with the default session grace period, which outlasts message locks.
     let defaults = Timings::default().session_grace;
     let defaults =
         |seed: &u64| plan::draw(*seed, 1, &[1]).unwrap().timings.session_grace == defaults;

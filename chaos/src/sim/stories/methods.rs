@@ -44,8 +44,8 @@ fn a_call_that_overtakes_the_attach_response_reaches_the_device() {
     let response = done(&world.nodes[&other], call(hub, 30));
     advance_time(&mut world, 100);
 
-    // The device reconnects. Its edge pauses once the leader has the session, then receives the leader's response and
-    // the call together.
+    // The device reconnects. The node that it connects to (`edge`) pauses once the leader has stored the session, then
+    // receives the leader's response and the call together.
     let session = workload.attach(&world.nodes[&edge], 0);
     let is_held = |world: &mut World| session_epoch(world, leader, &device()).is_some();
     assert!(world.run_until(LIMIT, is_held).unwrap());

@@ -1,4 +1,4 @@
-//! A hub moves between six nodes, and takes its address along.
+//! A hub moves between six nodes, together with its floating IP.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ fn begin_move(world: &World, to: [u64; 3]) {
     world.nodes[&NodeId(1)].spawn(begun.map(Result::unwrap));
 }
 
-/// Waits until the hub and its address are on these nodes, and nothing of it is on the others.
+/// Waits until the hub and its address are on these nodes, and the other nodes hold none of its data.
 fn assert_moved_to(world: &mut World, home: [u64; 3]) {
     let has_rows = |node: &SimNode| {
         invariant::leftovers(node, FIRST_UNIT)
@@ -59,7 +59,7 @@ fn assert_moved_to(world: &mut World, home: [u64; 3]) {
     assert!(home.contains(&world.lan.owners()[0].get()));
 }
 
-/// Six nodes; the hub lives on the first three with an address, and its clients work at all of them.
+/// Creates six nodes, places the hub with a floating IP on the first three, and starts clients at all six.
 fn at_home(name: &str) -> (World, SimHubs) {
     let mut world = formed_by((1..=6).collect(), 1, name);
     let mut hubs = SimHubs::new(1, &world, None).unwrap();
@@ -140,7 +140,8 @@ fn an_aborted_move_leaves_nothing_at_the_new_nodes() {
     assert_all_promises_hold(&mut world, &mut hubs);
 }
 
-/// Three nodes whose probes get no response. The holder's clock is 5 % slow, and the others' are 5 % fast.
+/// Creates three nodes whose address probes get no response. The clock of the node that holds the address is 5 % slow,
+/// and the others' are 5 % fast.
 fn with_slow_holder(name: &str) -> (World, NodeId) {
     let conditions = Conditions {
         drops_probes: true,

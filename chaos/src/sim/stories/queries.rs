@@ -1,8 +1,8 @@
-//! Queries whose pages outlive the leaders that answered them.
+//! Paged queries that continue although a leader crashes between two pages.
 
 use super::*;
 
-/// One page of a query at a node: the rows, and the continuation token.
+/// Fetches one page of a query through a node, and returns the rows and the continuation token.
 fn page(
     world: &mut World,
     node: NodeId,
@@ -62,7 +62,7 @@ fn pages_go_on_at_another_node_when_a_leader_is_killed_between_them() {
             world.start(leader).unwrap();
         }
         if !sorted {
-            // In the order of partitions.
+            // Without `ORDER BY`, the rows arrive in partition order.
             seen.sort_unstable();
         }
         assert_eq!(seen, *expected, "{query}");

@@ -1,4 +1,4 @@
-//! Devices that a node does not know yet.
+//! Connection attempts by devices whose registration has not reached the node yet.
 
 use super::leadership::leader_among;
 use super::*;

@@ -1,18 +1,18 @@
-//! A replica that comes back to a node which has removed its data.
+//! A replica is moved back to a node that has already deleted its earlier replica of that partition.
 
 use super::leadership::{append_entries, leader_among, seeds_of_long_logs};
 use super::*;
 
-/// The node that gives up a replica when there are four nodes: it has the highest number.
+/// The node that gives up a replica when there are four nodes, because it has the highest id.
 const FOUNDER: NodeId = NodeId(9);
-/// The partition whose replica it gives away.
+/// The partition whose replica moves away from that node.
 const PARTITION: PartitionId = PartitionId(0);
 /// Entries written before other nodes join; more than a leader sends at once.
 const ALONE: usize = 1_000;
-/// The longest fsync, in milliseconds: so that its log grows slowly.
+/// The longest fsync, in milliseconds. A slow disk makes the returning replica catch up slowly.
 const LONGEST_SYNC: u64 = 100;
 
-/// Up to where a node has applied the partition's log.
+/// Returns the index of the last log entry that a node has applied in the partition.
 fn applied(world: &World, node: NodeId) -> Option<u64> {
     let services = world.nodes.get(&node)?.services()?;
     let replica = services.system.unit().partition(PARTITION)?;

@@ -10,7 +10,7 @@ use super::*;
 use crate::sim::endpoint::{Behaviour, ENDPOINT, is_invalid, save_routing};
 use crate::sim::random::Random;
 
-/// Longer than a route worker's timeout and its longest backoff together.
+/// The timeout for the route to catch up. It exceeds a route worker's delivery timeout plus its longest backoff.
 const RECOVERY: Duration = Duration::from_secs(120);
 
 /// One device, at a node that does not lead its partition, and one route for all of its messages.
@@ -74,7 +74,7 @@ impl Scenario {
         });
     }
 
-    /// The endpoint's health, its backlog and its dead letters.
+    /// Returns the endpoint's health, backlog size and number of dead letters.
     fn state(&mut self) -> (Health, u64, usize) {
         let hub = self.hub();
         self.run(async move {

@@ -1,4 +1,4 @@
-//! An upgrade is not finished on an outdated view of the cluster.
+//! A node must not finish an upgrade based on an outdated view of the cluster.
 
 use roost_cluster::UpgradeError;
 use roost_model::Level;

@@ -6,7 +6,7 @@ use roost_model::{Precondition, Status};
 use super::Client;
 use crate::sim::history::{Access, Call, Outcome, Value};
 
-/// Changes the access of random guests.
+/// Repeatedly enables, disables or deletes a random guest, one of the devices reserved for this purpose.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_guest();
@@ -37,7 +37,7 @@ pub(super) async fn run(mut client: Client) {
                 };
                 let updated = hub.update_identity(draft.clone(), Precondition::None).await;
                 match updated {
-                    // Not registered at the moment.
+                    // The device is currently deleted, so create it.
                     Err(error) if !error.is_transient() => hub.create_identity(draft).await,
                     updated => updated,
                 }

@@ -8,7 +8,7 @@ use roost_model::{Authentication, CertificateChain, DeviceId, Identity, Thumbpri
 
 use super::{Client, telemetry};
 
-/// Name, certificate, and expiry.
+/// Each device's name, certificate and certificate expiry.
 const DEVICES: [(&str, &[u8], Timestamp); 2] = [
     (
         "valid",

@@ -18,7 +18,7 @@ pub(super) async fn run(mut client: Client) {
             partition: partition.id(),
             term: term - 1,
         });
-        // There is no such group: the command is a no-op.
+        // There is no such consumer group, so the command is a no-op.
         let group = "fence".to_owned();
         let command = Command::DeleteCheckpoint(DeleteCheckpoint { group });
         let written = partition.propose(term - 1, command).await;

@@ -59,7 +59,7 @@ async fn upload(
     let id = &device.identity.device;
     let token = hub.start_upload(id, blob).await?.token;
     let written = write(&hub.upload(&token).await?, &bytes, in_blocks).await;
-    // The file is durable without the report.
+    // Ignore errors: the file is durable even if reporting the upload's completion fails.
     let _ = hub.finish_upload(id, token.upload, written.is_ok()).await;
     written
 }
@@ -89,7 +89,7 @@ fn body(bytes: &[u8]) -> FileBody<impl Stream<Item = io::Result<Bytes>> + use<>>
     }
 }
 
-/// Reads a file, and names the violation if it is not what was written.
+/// Reads a file, and returns a violation if its content is not what was written.
 async fn check(hub: &HubClient, shared: &Shared, name: &str) -> anyhow::Result<Option<String>> {
     let Some(file) = hub.file(&FileName::parse(name)?).await? else {
         return Ok(shared.uploads.check(name, None));
@@ -99,7 +99,8 @@ async fn check(hub: &HubClient, shared: &Shared, name: &str) -> anyhow::Result<O
     Ok(shared.uploads.check(name, Some(&pieces.concat())))
 }
 
-/// The files that are not what was acknowledged. Fails until every replica has all of them.
+/// Returns a violation for each file that does not match the acknowledged writes. Fails until every replica has all
+/// files.
 pub(super) async fn audit(hub: &HubClient, shared: &Shared) -> anyhow::Result<Vec<String>> {
     let incomplete = hub.file_status().await?.incomplete;
     ensure!(incomplete.is_empty(), "replicas lack files: {incomplete:?}");

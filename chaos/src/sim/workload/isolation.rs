@@ -43,7 +43,7 @@ pub(super) async fn try_foreign_keys(mut client: Client) {
     }
 }
 
-/// Keeps the resident connected to a further hub; in the first hub, watches that it never appears connected.
+/// In the first hub, checks that [`RESIDENT`] never appears connected. In any other hub, keeps that device connected.
 pub(super) async fn hold_or_watch_session(mut client: Client) {
     let Some(device) = register(&client, RESIDENT).await else {
         return;
@@ -73,7 +73,8 @@ async fn watch_session(client: &Client, device: &Device) {
     }
 }
 
-/// The clients of a deleted hub are never stopped, so this one is reported as stuck if its session outlives the hub.
+/// Holds a session until it closes or the client is stopped. The clients of a deleted hub are never stopped, so this
+/// client is reported as stuck if its session outlives the hub.
 async fn hold_session(client: &Client, device: &Device) {
     if let Some(session) = telemetry::attach(client, device).await {
         tokio::select! {

@@ -1,4 +1,5 @@
-//! A back end that schedules twin updates for devices of its own, and methods for those that take deliveries.
+//! A back end that schedules jobs: twin updates for its own devices, and method calls for the workload's shared
+//! devices.
 
 #[cfg(test)]
 mod rollout_tests;
@@ -19,7 +20,7 @@ use crate::sim::history::{Call, Outcome};
 const FLEET_SIZE: u64 = 4;
 const METHOD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Devices that only jobs change, and those jobs: the number of each, and whether it was acknowledged.
+/// A set of devices that only jobs change. `jobs` holds each job's number and whether its creation was acknowledged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Fleet {
     devices: Vec<Device>,
@@ -38,7 +39,8 @@ pub(super) async fn run(mut client: Client, may_time_jump: bool) {
     }
 }
 
-/// Where most clocks may be wrong together, the cluster's time can jump by years, and jobs would rightly expire.
+/// Disables the expiry of finished jobs. If most clocks are wrong at once, the cluster's time can jump by years, and
+/// jobs would legitimately expire.
 async fn keep_jobs_for_ever(hub: &HubClient) -> anyhow::Result<()> {
     let settings = JobSettings {
         job_history_seconds: u32::MAX,
@@ -98,7 +100,7 @@ async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()
     Ok(())
 }
 
-/// The invariant `methods` finds one that is performed twice.
+/// Schedules a job that calls a method. The `methods` invariant reports the call if it runs twice.
 async fn call_method(client: &mut Client, hub: &HubClient) -> anyhow::Result<()> {
     let device = client.pick_device();
     let number = client.next_value();
@@ -132,7 +134,8 @@ pub(super) async fn audit(
     shared: &Shared,
     time_error: Duration,
 ) -> anyhow::Result<Vec<String>> {
-    // A job that ended while the time was that far behind is rightly taken for old, and removed.
+    // If the cluster's time was behind by more than the job history period, a job that ended then looks expired and is
+    // legitimately removed.
     let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let fleets = shared.fleets.lock().clone();
     let mut violations = Vec::new();

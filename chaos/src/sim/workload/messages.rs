@@ -55,7 +55,7 @@ pub(super) async fn read_feedback(mut client: Client, to_the_end: bool) {
 async fn read_feedback_once(client: &mut Client) {
     let hub = client.services.system.hub();
     let open = client.begin(Call::ReceiveFeedback);
-    // Feedback that is lost on its way comes again.
+    // Feedback that is lost in transit is redelivered.
     let Ok(feedback) = hub.receive_feedback().await else {
         return open.end(Outcome::Unknown);
     };
@@ -88,7 +88,7 @@ async fn read_feedback_once(client: &mut Client) {
     open.end(Outcome::of(settled.map(|()| Value::Nothing)));
 }
 
-/// Asks for a message of any device, as over HTTPS, and completes or abandons it.
+/// Repeatedly polls for a random device's next message, as over HTTPS, and completes or abandons it.
 pub(super) async fn fetch(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
@@ -130,7 +130,7 @@ fn request<W>(device: &Device, what: W) -> QueueRequest<W> {
     }
 }
 
-/// The number in a message's body. Only this workload sends messages.
+/// Parses the number in a message's body. Every message has one, because only this workload sends messages.
 pub(in crate::sim) fn number(message: &Event) -> u64 {
     std::str::from_utf8(&message.body)
         .ok()

@@ -26,7 +26,7 @@ pub(super) async fn run(mut client: Client) {
         let response = hub.invoke_method(&device.identity, call).await;
         open.end(match response {
             Ok(response) => Outcome::Done(Value::Answer(response.status as u64)),
-            // Whatever the error: the device may have done it.
+            // Whatever the error is, the device may have run the method.
             Err(_) => Outcome::Unknown,
         });
         client.idle(400).await;

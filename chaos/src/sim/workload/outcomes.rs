@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const BACKOFF: Duration = Duration::from_millis(500);
 
 impl Workload {
-    /// The violations of the promises about files and jobs.
+    /// Checks the invariants for files and jobs, and returns the violations.
     pub(in crate::sim) fn audit_outcomes(&self, world: &mut World) -> anyhow::Result<Vec<String>> {
         let mut nodes = world.nodes.values();
         let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
@@ -25,7 +25,7 @@ impl Workload {
         let last = Arc::new(Mutex::new(Err("no response".to_owned())));
         let result_slot = Arc::clone(&last);
         let shared = Arc::clone(&self.shared);
-        // Where clocks may be wrong together, jobs are kept for ever.
+        // If several clocks may be wrong at once, job expiry is disabled, so a time error cannot remove a job.
         let time_error = if world.conditions.clocks_together {
             Duration::ZERO
         } else {

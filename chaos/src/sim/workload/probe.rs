@@ -1,4 +1,4 @@
-//! Proof that a healed cluster serves: every node, every device, reads and writes.
+//! Checks that, after all faults are removed, every node can serve requests for every permanently registered device.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

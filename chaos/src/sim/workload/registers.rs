@@ -17,7 +17,7 @@ const KEY: &str = "value";
 /// How long a reader waits for a response before it reads another value.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Reads and writes one kind of register of any device.
+/// Reads and writes one kind of register (a value kept in the twin or in the registry entry) of random devices.
 pub(super) async fn run(mut client: Client, register: Register) {
     let mut seen: Option<(Device, u64)> = None;
     while !client.is_stopping() {
@@ -49,7 +49,7 @@ pub(super) async fn watch(mut client: Client) {
         let reads = targets
             .iter()
             .map(|(register, device)| read(&client, *register, device));
-        // A read at a node that was cut off takes until its deadline; others do not wait for it.
+        // A read at an isolated node blocks until its deadline, so do not let it delay later reads.
         tokio::select! {
             _ = join_all(reads) => {}
             () = tokio::time::sleep(WAIT_TIMEOUT) => {}
@@ -115,7 +115,7 @@ async fn write_twin(
 ) -> Result<Versioned, HubError> {
     let hub = client.services.system.hub();
     let object = Object::from([(KEY, Json::Integer(value as i64))]);
-    // A patch of one number breaks no rule.
+    // This cannot fail: a patch with a single number is within all twin limits.
     let patch = Patch::new(object, &hub.limits()).ok();
     let change = TwinChange {
         precondition,

@@ -12,7 +12,7 @@ pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
     let hub = client.services.system.hub();
     while !client.is_stopping() {
         if hub.routing().routed_endpoints().next().is_none() || client.random.chance(SAVE_AGAIN) {
-            // It is refused until an upgrade is finished, and the audit saves it if nobody could.
+            // Saving may be refused until an upgrade is finished. The final audit saves the routing if no client could.
             tokio::select! {
                 biased;
                 () = client.stopped() => break,

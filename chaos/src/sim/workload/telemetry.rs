@@ -1,4 +1,4 @@
-//! A device that connects, sends, and is connected somewhere else meanwhile.
+//! A client that connects devices and sends telemetry, while other clients may connect the same devices elsewhere.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use tokio::task::JoinSet;
 use super::{Client, Device, host_of};
 use crate::sim::history::{Call, Outcome, Value};
 
-/// Events that a session may send at most.
+/// The maximum number of events per session.
 const LONGEST_SESSION: u64 = 60;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Bounds of the time until or since a token's expiry, in milliseconds.
 const SHORTEST_TOKEN: u64 = 4_000;
 const LONGEST_TOKEN: u64 = 24 * 60 * 60 * 1000;
-/// Unacknowledged events of a session.
+/// The maximum number of unacknowledged events per session.
 const WINDOW: usize = 8;
 /// The padding of a large event, in bytes.
 const PADDING: usize = 6_000;
 /// How long a session waits for the acknowledgements of its last events.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Connects devices, any of them, and has each send for a while.
+/// Repeatedly connects a random device and sends events for a while.
 pub(super) async fn run(mut client: Client) {
     while !client.is_stopping() {
         let device = client.pick_any();
@@ -57,13 +57,13 @@ pub(super) async fn attach_with_random_expiry(
 }
 
 async fn attach_until(client: &Client, device: &Device, expires_at: Timestamp) -> Option<Session> {
-    // Tokens count seconds.
+    // A token's expiry has a resolution of one second.
     let expires_at = Timestamp::from_secs(expires_at.as_secs());
     let credential = Credential::Sas(device.token(expires_at));
     connect(client, &device.identity, credential, expires_at).await
 }
 
-/// Connects with a credential that is good until some time.
+/// Connects with a credential that expires at `expires_at`, and records the attempt in the history.
 pub(super) async fn connect(
     client: &Client,
     identity: &Identity,
@@ -149,7 +149,7 @@ async fn send(client: &mut Client, device: &Device, session: Session) {
         while in_flight.len() >= WINDOW {
             in_flight.join_next().await;
         }
-        // Events come in bursts: one entry of the log has several, and some are always in progress.
+        // Send in bursts, so that one log entry holds several events and some events are always in flight.
         if client.random.chance(20) {
             client.idle(300).await;
         }

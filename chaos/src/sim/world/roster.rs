@@ -10,7 +10,7 @@ use crate::sim::operator;
 use crate::sim::plan::NODES;
 use crate::sim::random::Random;
 
-/// Nodes that may join in a run.
+/// The maximum number of nodes that join during a run.
 const NEWCOMERS: usize = 2;
 
 /// An operator's command about another node, given to one process.
@@ -36,12 +36,12 @@ impl World {
         self.newcomers.len() < NEWCOMERS && self.nodes.len() as u64 == NODES
     }
 
-    /// Whether there is a node too many, and none of them leaves yet.
+    /// Returns whether the cluster has a spare node, and no node is being removed yet.
     pub(in crate::sim) fn may_leave(&self) -> bool {
         self.nodes.len() as u64 > NODES && self.nodes.keys().all(|node| self.stays(*node))
     }
 
-    /// Whether a node may lose its data: one in a run, and only without membership changes.
+    /// Returns whether a node may lose its data. That is allowed once per run, and only before any node has joined.
     pub(in crate::sim) fn may_lose_data(&self) -> bool {
         let mut nodes = self.nodes.values();
         self.newcomers.is_empty() && nodes.all(|node| !node.is_damaged())
@@ -52,10 +52,10 @@ impl World {
         !self.leaving.contains(&node)
     }
 
-    /// Has one more node join.
+    /// Starts a new node and schedules its admission to the cluster.
     ///
     /// # Errors
-    /// When it does not start.
+    /// The new node fails to start.
     pub(in crate::sim) fn join(&mut self) -> anyhow::Result<()> {
         let new = NodeId(NODES.max(self.founders.len() as u64) + 1 + self.newcomers.len() as u64);
         self.newcomers.insert(new);
@@ -63,7 +63,7 @@ impl World {
         self.start(new)
     }
 
-    /// Has a node leave permanently, once there are enough others.
+    /// Schedules a node for permanent removal, which happens once there are enough other nodes.
     pub(in crate::sim) fn leave(&mut self, old: NodeId) {
         self.leaving.insert(old);
         if let Some(node) = self.nodes.get_mut(&old) {
@@ -96,7 +96,7 @@ impl World {
             }
             let others = self.nodes.keys().filter(|other| **other != node.id());
             for other in others.copied() {
-                // A node that is to leave may not have been admitted yet.
+                // A node that is scheduled for removal may not have been admitted yet, so it can need both commands.
                 if self.newcomers.contains(&other) && order(other, Change::Join) {
                     operator::join(node, other);
                 }
@@ -108,7 +108,7 @@ impl World {
         self.orders = orders;
     }
 
-    /// Takes away nodes that the cluster has removed, once their processes have ended.
+    /// Drops the nodes that the cluster has removed, once their processes have ended.
     pub(super) fn retire(&mut self) {
         let services = self.nodes.values().filter_map(|node| node.services());
         let retired: BTreeSet<NodeId> = services

@@ -1,4 +1,4 @@
-//! AMQP frames on channel 0 [2.3].
+//! Encodes and decodes AMQP frames on channel 0 (AMQP 1.0, section 2.3).
 
 use anyhow::ensure;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -6,7 +6,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 pub(super) const AMQP: u8 = 0;
 pub(super) const SASL: u8 = 1;
 
-/// Bytes of a frame's header, and of a protocol header.
+/// The size in bytes of both a frame header and a protocol header.
 const HEADER: usize = 8;
 
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(super) fn put(output: &mut BytesMut, kind: u8, write: impl FnOnce(&mut Bytes
     output[start..start + 4].copy_from_slice(&size.to_be_bytes());
 }
 
-/// Removes the next whole frame from the input. Protocol headers and heartbeats are skipped.
+/// Removes the next complete frame from the input. Protocol headers and heartbeats are skipped.
 pub(super) fn take(input: &mut BytesMut) -> anyhow::Result<Option<Frame>> {
     while let Some(header) = input.first_chunk::<HEADER>().copied() {
         let [s0, s1, s2, s3, offset, kind, _, _] = header;

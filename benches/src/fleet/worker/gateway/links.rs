@@ -41,7 +41,7 @@ pub(super) struct Links<'c, 'a> {
     /// Messages by their delivery id, with the index of their device.
     unsettled: HashMap<u32, (usize, Offer)>,
     retries: VecDeque<(Instant, Retry)>,
-    /// Each delivery is one frame, so this is the next transfer id too.
+    /// The next delivery id. Each delivery is one frame, so this is the next transfer id too.
     next_delivery: u32,
     /// The first transfer id that the hub's window does not allow.
     window_end: u32,
@@ -128,7 +128,7 @@ impl<'c, 'a> Links<'c, 'a> {
         });
     }
 
-    /// Sends a message of the next device, if that is attached and has credit.
+    /// Sends a message from the next device in turn, if that device is attached and has credit.
     pub(super) fn send(&mut self, offer: Offer) {
         self.turn = (self.turn + 1) % self.devices.len();
         let device = self.turn;
@@ -215,7 +215,7 @@ impl<'c, 'a> Links<'c, 'a> {
             .context("the hub attaches an unknown link")?;
         self.handles.insert(attach.handle, handle);
         let (device, kind) = split(handle);
-        // A refusal has no source, and a detach follows.
+        // The hub refuses a link with an `attach` that has no source, followed by a `detach`.
         if kind == TWIN_RESPONSES && attach.source.is_some() {
             let next_outgoing_id = SequenceNo(self.next_delivery);
             self.put(&Flow {
@@ -326,7 +326,7 @@ impl<'c, 'a> Links<'c, 'a> {
     }
 }
 
-/// The index of a handle's device, and the kind of its link.
+/// Splits a link handle into the device index and the link kind.
 fn split(handle: u32) -> (usize, u32) {
     (
         (handle / LINKS_PER_DEVICE) as usize,

@@ -7,11 +7,11 @@ use roost_amqp::codec::performative::{Detach, Performative};
 use roost_amqp::codec::{Role, Value};
 use roost_chaos::harness::amqp::{Peer, Said, frames};
 
-/// Links or messages in a batch.
+/// The number of links or messages per batch.
 const BATCH: usize = 100;
-/// Tokens in a batch.
+/// The number of tokens per batch.
 const TOKEN_BATCH: usize = 16;
-/// A peer's link to `$cbs`.
+/// The handle of the link that sends requests to `$cbs`, the token endpoint.
 const CBS: u32 = 0;
 
 /// Attaches a sender to each address, with handles from `first` on.

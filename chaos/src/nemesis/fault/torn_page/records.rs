@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-/// Records do not cross block boundaries: a longer write continues in the next block.
+/// The block size. Records do not cross block boundaries: a longer write continues in the next block.
 const BLOCK: usize = 32 << 10;
-/// Checksum, length, kind.
+/// The size of a record header, which holds the checksum, length and kind.
 const HEADER: usize = 7;
 
 const FULL: u8 = 1;
@@ -12,10 +12,10 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// The polynomial of CRC-32C, the lowest bit first.
+/// The CRC-32C polynomial in reversed bit order.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The bytes of each write, headers included, in their order. Incomplete writes are omitted.
+/// Returns the byte range of each write, including headers, in file order. Incomplete writes are omitted.
 pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
     let mut writes = Vec::new();
     let mut begin = None;
@@ -23,7 +23,7 @@ pub(super) fn writes(file: &[u8]) -> Vec<Range<usize>> {
     loop {
         let rest = BLOCK - at % BLOCK;
         if rest < HEADER {
-            // Too little for a header: it was filled up with zeros.
+            // The rest of the block is too short for a header, so it is zero padding.
             at += rest;
         }
         let Some([_, _, _, _, l0, l1, kind]) = file.get(at..at + HEADER) else {
@@ -73,7 +73,7 @@ pub(super) fn write_at(at: usize, mut length: usize) -> Vec<u8> {
     }
 }
 
-/// The CRC-32C of a record, changed as RocksDB stores it.
+/// Returns the CRC-32C of a record, masked the way RocksDB stores it.
 fn checksum(kind: u8, body: &[u8]) -> u32 {
     let mut crc = u32::MAX;
     for byte in std::iter::once(&kind).chain(body) {

@@ -28,7 +28,7 @@ pub(super) async fn register(site: &Site, count: usize) -> anyhow::Result<()> {
         .map(drop)
 }
 
-/// Stores events that cannot be compressed, and returns where each partition ends then.
+/// Stores events that cannot be compressed, and returns each partition's next sequence number.
 pub(super) async fn store_events(
     site: &Site,
     devices: &[DeviceCredential],

@@ -1,4 +1,4 @@
-//! A device of the unmodified Python SDK that dials the hub's address.
+//! A device that uses the unmodified Python SDK to connect to the hub's floating IP.
 
 use std::fs::File;
 use std::process::Stdio;
