@@ -24,7 +24,7 @@ pub struct Envelope {
     pub hub: Option<HubEvents>,
 }
 
-/// A change to a partition. The order of variants is the encoding: append only.
+/// A change to a partition. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub enum Command {
     /// Adds a device or module.

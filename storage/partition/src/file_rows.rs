@@ -1,4 +1,4 @@
-//! Changes the [rows of files](crate::table::file), and keeps their indexes and counters in step.
+//! Updates the [rows that describe files](crate::table::file), together with their indexes and counters.
 
 mod charge;
 
@@ -14,10 +14,11 @@ use crate::table::PARTITION;
 use crate::table::file::{self, Counters, Kind, StagedBlocks};
 use crate::transaction::Transaction;
 
-/// Well above a bucket's share of the 100,000 blocks that an upload may have.
+/// The maximum number of block records per hash bucket. It is well above one bucket's share of the 100,000 blocks that
+/// an upload may have.
 const MAX_BUCKET_RECORDS: usize = 1024;
 
-/// The rows of files within one transaction. [`FileRows::save`] writes the counters.
+/// Access to the file rows within one transaction. [`FileRows::save`] writes the counters.
 pub(crate) struct FileRows<'t, 'a> {
     tx: &'t mut Transaction<'a>,
     pub(crate) counters: Counters,
@@ -145,7 +146,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.get(&Kind::Staged.tail(id.as_bytes()))
     }
 
-    /// Returns the staged blocks of a device, for all names.
+    /// Returns a device's staged (uploaded but uncommitted) blocks, for all file names.
     pub(crate) fn staged_of(
         &self,
         uploader: &Uploader,
@@ -185,7 +186,8 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.update_charge(staged.upload)
     }
 
-    /// Charges a block once, and records it unless its id has a newer record. Returns `false` if its bucket is full.
+    /// Adds a block to its upload's overhead, unless it is already recorded, and keeps the newest record for its id.
+    /// Returns `false` if the block's bucket is full.
     pub(crate) fn record_block(
         &mut self,
         upload: &Upload,

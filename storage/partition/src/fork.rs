@@ -5,13 +5,13 @@
 //!
 //! | counter | without the jump |
 //! |---|---|
-//! | numbers of events | a reader with a checkpoint of its own would skip new events |
+//! | event sequence numbers | a reader with a checkpoint of its own would skip new events |
 //! | entity tags | an old `If-Match` could match other content |
-//! | versions of twins | a device would ignore desired properties whose version it has seen |
+//! | twin versions | a device would ignore desired properties whose version it has seen |
 //! | connection epochs | readers of connection events would discard new ones as outdated |
 //!
-//! A copy cannot know about later forks, such as a rescue after the backup. Only time orders them, so each counter
-//! jumps at least to a time-based floor that grows faster than normal use.
+//! The restored data has no record of later forks, such as a rescue after the backup. Only time orders them, so each
+//! counter jumps at least to a time-based floor that grows faster than normal use.
 
 use std::time::Duration;
 
@@ -54,8 +54,8 @@ fn floor(at: Timestamp) -> u64 {
     at.since(ORIGIN).min(HORIZON).as_millis() as u64 * FLOOR_PER_MILLISECOND
 }
 
-/// Raises a counter to its floor, or by `JUMP` if it is already there. Always jumping would give two forks of one copy
-/// the same number, above that of a hub created later.
+/// Raises a counter to its floor, or by `JUMP` if it is already there. Always adding `JUMP` would give two forks of the
+/// same data equal counters, which could also exceed those of a hub created later.
 fn raise(counter: u64, at: Timestamp) -> u64 {
     match floor(at) {
         floor if counter < floor => floor,
@@ -85,7 +85,7 @@ pub fn fork(
     fork_in_term(store, group, id, members, at, 0)
 }
 
-/// Like [`fork`], with a position of at least this term.
+/// Like [`fork`], but the new log position has a term of at least `min_term`.
 ///
 /// # Errors
 /// Same as [`fork`].
@@ -117,7 +117,7 @@ pub fn fork_in_term(
     };
     row.position = Some(position);
     let prefix = rows.prefix;
-    // Subscribers must not mistake the new history for a continuation of the old one.
+    // Continuous backups must not mistake the new history for a continuation of the old one.
     batch.delete(PARTITION, &prefix.key(&table::slot::TAIL));
     // Queries rebuild indexes on demand.
     batch.delete_range(INDEX, &prefix.start(), &prefix.end());
@@ -160,7 +160,7 @@ pub fn begin_stream_at(
     Ok(store.write(batch)?)
 }
 
-/// Returns the bytes of a twin after a [`fork`] at that time.
+/// Returns the encoded twin as a [`fork`] at time `at` would leave it.
 pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
     twin.with_versions_raised(|version| raise_twin_version(version, at))
 }
@@ -291,9 +291,9 @@ fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError>
 }
 
 /// Pauses all jobs, because the old cluster may have advanced them and the restore may be only a test. Fails import and
-/// export jobs, and resets shares to accept a directive of any revision.
+/// export jobs, and resets the partition's share of each job to accept a directive of any revision.
 fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), PartitionError> {
-    // The copy of the hub's settings may be older than that of the partition.
+    // Forget the settings revision, because the restored hub settings may be older than this partition's data.
     batch.delete(PARTITION, &rows.prefix.key(&job::Kind::Revision.tail(&[])));
     let scan = |kind: job::Kind| rows.scan(PARTITION, &kind.all().start, &kind.all().end);
     let mut put =
@@ -337,7 +337,7 @@ fn advance_route_workers(
     batch: &mut Batch,
 ) -> Result<(), PartitionError> {
     for mut lane in StoredLane::all(rows)? {
-        // The copy of the routing may be older than that of the partition.
+        // Forget the routing version, because the restored routing may be older than this partition's data.
         lane.routing = ETag::default();
         lane.record.skip_to(row.begin, at);
         if lane.record.next >= row.next {
@@ -352,7 +352,8 @@ fn advance_route_workers(
     Ok(())
 }
 
-/// Indexes the events since the last mark, in a window that also covers the numbers skipped up to `next`.
+/// Stores the event index's open window (the range of events that is not indexed on disk yet), extended over the
+/// sequence numbers that are skipped up to `next`.
 ///
 /// Does nothing in a partition without stored windows, whose cluster may be below [`Level::V0_4`].
 fn close_window(
@@ -377,8 +378,8 @@ fn close_window(
     Ok(())
 }
 
-/// Fills the stream up to `next` with maximum-length gap batches. They carry the last event's time, so that retention
-/// drops them with it.
+/// Fills the stream up to `next` with gap batches, which use up sequence numbers but hold no events. They carry the
+/// last event's time, so that retention drops them with it.
 fn skip_event_numbers(
     rows: &Rows,
     row: &mut PartitionRow,

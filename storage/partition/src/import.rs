@@ -27,7 +27,7 @@ pub struct Import {
     sequence: Sequence,
     writer: Option<BulkWriter>,
     rows: u64,
-    /// Table and tail of the last row.
+    /// The table and key (without the replica's prefix) of the last row, for checking the order.
     last: Option<(u8, Bytes)>,
     applied: Applied,
     complete: bool,
@@ -82,7 +82,8 @@ impl Import {
     ///
     /// # Errors
     /// [`PartitionError::Snapshot`] for a chunk that is corrupt, cut off or out of order,
-    /// [`PartitionError::OtherPartition`], a file error. The import must then be discarded.
+    /// [`PartitionError::OtherPartition`] for another partition's data, or a file error. The import must then be
+    /// discarded.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), PartitionError> {
         if self.complete {
             return Err(SnapshotError::AfterEnd.into());
@@ -105,7 +106,7 @@ impl Import {
     /// Checks that the stream is complete and closes the files. Idempotent.
     ///
     /// # Errors
-    /// [`SnapshotError::Incomplete`], a file error.
+    /// Fails with [`SnapshotError::Incomplete`] if the last chunk is missing, or on a file error.
     pub fn finish(&mut self) -> Result<(), PartitionError> {
         if !self.complete {
             return Err(SnapshotError::Incomplete.into());

@@ -1,8 +1,8 @@
-//! Indexes over twins: which identities may have a value at a path.
+//! Twin indexes, which map a value at a path to the identities whose twins may have it.
 //!
 //! Paths are indexed on demand from queries. An index is built incrementally through the log and updated on every twin
 //! write, so it is identical on all replicas. Rows store only a digest of the value, so a query must check each
-//! candidate's twin.
+//! candidate's twin. A *tail* is a row's key without the replica's prefix.
 //!
 //! ```text
 //! tail  0                                                            Catalog

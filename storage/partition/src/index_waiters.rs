@@ -1,4 +1,4 @@
-//! Read views of a replica as of one log entry, while it applies more.
+//! Provides a read view of a replica as of a given log entry, while the replica continues to apply later ones.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl AwaitedView {
         self.view.try_recv().ok()
     }
 
-    /// Blocks for at most `timeout`.
+    /// Waits up to `timeout` for the view, blocking the thread.
     pub(crate) fn wait(self, timeout: Duration) -> Option<ReadView> {
         self.view.recv_timeout(timeout).ok()
     }

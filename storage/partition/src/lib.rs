@@ -12,7 +12,7 @@
 //!  partition   open, apply, adopt, destroy
 //!  reader      all reads, from any thread
 //!  query       execution of twin queries; index: which paths have an index
-//!  export ─► chunks ─► import     a replica's rows, for another one
+//!  export ─► chunks ─► import     snapshot transfer between replicas
 //!  backup      export to and restore from a file; fork: continuing in a new cluster
 //!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve

@@ -1,4 +1,4 @@
-//! Committed entries in the form in which subscribers receive and store them.
+//! Committed log entries in the form in which continuous backups receive and store them.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -18,11 +18,11 @@ const VERSION: u8 = 1;
 #[non_exhaustive]
 pub struct LogPage {
     pub entries: Vec<LogEntry>,
-    /// The contents that the entries commit, including those of refused commits.
+    /// The file contents that the entries commit, including those of refused commits.
     pub files: Vec<FileContent>,
     /// Every write acknowledged before this time is in this page or an earlier one. `None` if more entries are ready.
     pub replicated_at: Option<Timestamp>,
-    /// Rises whenever the hub's record may have changed.
+    /// A counter that increases whenever the hub's record in the meta group may have changed.
     pub revision: u64,
 }
 
@@ -31,7 +31,7 @@ pub struct LogPage {
 #[non_exhaustive]
 pub struct LogEntry {
     pub position: Position,
-    /// The time of its envelope.
+    /// When the leader proposed the entry, if it has commands.
     pub at: Option<Timestamp>,
     /// An encoded [`Envelope`]. Empty for an entry that begins a term or changes the membership.
     pub command: Bytes,
@@ -79,7 +79,7 @@ impl LogEntry {
         }
     }
 
-    /// Returns whether the entry changes nothing but slots.
+    /// Returns whether the entry changes nothing but the slots that track continuous backups.
     pub fn is_bookkeeping(&self) -> bool {
         let is_slot_change = |command: &Command| match command {
             Command::EntryCommand(op) => matches!(**op, EntryCommand::ChangeSlot { .. }),

@@ -61,7 +61,7 @@ pub(crate) struct Tally {
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     hub: String,
-    /// In the order of [`Tally::publish`].
+    /// The counter handles, in the order in which [`Tally::publish`] lists them.
     handles: [Option<Counter>; COUNTERS],
 }
 

@@ -148,7 +148,7 @@ impl Partition {
     }
 }
 
-/// Also used by tests, to compare replicas row by row.
+/// Lets tests compare replicas row by row.
 #[cfg(test)]
 impl Partition {
     pub(crate) fn dump(&self) -> Vec<(usize, Box<[u8]>, bytes::Bytes)> {

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!  Program ─ plan ─► candidates ─► row ─ keeps? ─► sink ─► QueryPart
-//!            │       ranges of keys   values at     rows, the first of an order, or groups
+//!            │       ranges of keys   values at     rows, top sorted rows, or groups
 //!            └ index keys that may match  paths
 //! ```
 //!
@@ -51,7 +51,7 @@ pub(crate) struct RowSource<'a> {
     has_records: bool,
     /// Whether any twin of the partition has a configuration.
     has_configurations: OnceCell<bool>,
-    /// The first error from reading a row's facts.
+    /// The first error from lazily reading a row's registry, session or other fields.
     first_error: RefCell<Option<PartitionError>>,
 }
 

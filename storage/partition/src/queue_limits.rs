@@ -7,9 +7,9 @@ use roost_model::Limits;
 /// Queue size and lifetime limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct QueueLimits {
-    /// Messages per identity, including locked ones.
+    /// The maximum number of messages per identity, including locked ones.
     pub messages: u32,
-    /// Size of a message, in bytes.
+    /// The maximum size of a message, in bytes.
     pub message_bytes: u32,
     /// The default time to live.
     pub ttl: Duration,
@@ -17,13 +17,13 @@ pub struct QueueLimits {
     pub max_ttl: Duration,
     /// How often a message may be abandoned.
     pub deliveries: u8,
-    /// Dead letters of one identity; the oldest is evicted first.
+    /// The maximum number of dead letters per identity; the oldest is evicted first.
     pub dead_letters: u32,
     /// The time to live of a feedback record.
     pub feedback_ttl: Duration,
     /// How often a feedback batch may be abandoned.
     pub feedback_deliveries: u8,
-    /// Feedback records that wait in a partition; the oldest is evicted first.
+    /// The maximum number of pending feedback records per partition; the oldest is evicted first.
     pub feedback_records: u32,
 }
 

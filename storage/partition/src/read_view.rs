@@ -1,4 +1,4 @@
-//! All rows of a partition at one moment.
+//! A point-in-time view of a partition's rows. A row's *tail* is its key without the replica's prefix.
 
 use std::ops::{ControlFlow, Range};
 
@@ -13,7 +13,7 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
 use crate::table::{self, EVENT, PARTITION, PARTITION_TABLES, membership};
 
-/// A consistent view of one copy, with its decoded partition row.
+/// A consistent view of a replica's rows, with its decoded partition row.
 #[derive(Debug)]
 pub(crate) struct ReadView {
     view: View,
@@ -52,7 +52,7 @@ impl ReadView {
         &self.applied
     }
 
-    /// Returns the numbers of the events that are kept.
+    /// Returns the sequence numbers of the retained events.
     pub(crate) fn events(&self) -> Range<SequenceNumber> {
         self.row.begin..self.row.next
     }
@@ -120,7 +120,7 @@ impl ReadView {
         Ok(result)
     }
 
-    /// Returns a checksum of all rows. Equal replicas at the same position have equal ones.
+    /// Returns a checksum of all rows. Consistent replicas at the same log position have equal checksums.
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();
         for table in PARTITION_TABLES {

@@ -1,7 +1,8 @@
 //! Reads of a replica's applied state.
 //!
-//! A reader may be used while entries are applied, and across the adoption of a snapshot. It sees at least
-//! every entry that the caller has seen applied; linearizable reads also need the cluster's read barrier.
+//! A reader may be used while entries are applied, and while a snapshot is installed. It sees at least
+//! every entry that the caller has seen applied; linearizable reads also need the leader to confirm with a quorum that
+//! it still leads.
 
 mod backup;
 mod checkpoints;
@@ -65,7 +66,7 @@ impl Reader {
         self.row().position
     }
 
-    /// Returns a checksum of all rows: replicas at the same position have the same.
+    /// Returns a checksum of all rows: replicas at the same log position have the same checksum.
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.
@@ -152,8 +153,8 @@ impl Reader {
             };
             let result = read(&rows, &row);
             let begin = match &result {
-                // The stored row changes atomically with the events. The published one lags, forever if the replica is
-                // gone.
+                // Reread the stored partition row, which changes atomically with the events. The copy published in
+                // memory lags behind it, and never catches up if the replica is gone.
                 Err(PartitionError::EventMissing(_)) => {
                     PartitionRow::read(&rows, self.id)?.begin.min(row.next)
                 }

@@ -4,8 +4,9 @@
 //!  backup ─► sources ─► each row to its owner ─► derived rows ─► targets ─► backup
 //! ```
 //!
-//! Sources and targets are groups of a temporary database, so memory does not grow with the hub. The result depends only
-//! on the input. Events are not moved: a target has those of the source with the same number.
+//! The sources (old partitions) and targets (new partitions) are stored in a temporary database, so memory does not
+//! grow with the hub. The result depends only on the input. Events are not moved: a target has the events of the source
+//! with the same number.
 
 mod derived;
 mod files;
@@ -28,7 +29,8 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::{self, BACKUP_TABLES, EVENT, PARTITION, PARTITION_TABLES};
 
-/// The first groups of the sources and the targets. Both belong to the first hub, whose events need no shard.
+/// The first group ids for the sources and the targets. Both are in the first hub's id range, because that hub's events
+/// need no separate column family.
 const SOURCES: u32 = 1 << 16;
 const TARGETS: u32 = SOURCES + (1 << 15);
 /// The size at which a chunk, page or write batch is closed.
@@ -75,7 +77,7 @@ impl Repartition {
         let mut counters = Vec::new();
         for (id, partition) in (0..).map(PartitionId).zip(partitions) {
             partition.finish_restore(&self.store, group(SOURCES, id))?;
-            // These times come from the events, which do not move with the sessions.
+            // Save the last-message times now: they are derived from the events, which do not move with the sessions.
             save_last_messages(&self.store, group(SOURCES, id), id, Level::V0_4)?;
             let source = self.rows(SOURCES, id)?;
             counters.push(PartitionRow::read(&source, id)?);
@@ -135,7 +137,7 @@ impl Repartition {
         Rows::current(&self.store, group(first, id))
     }
 
-    /// Copies the rows of the source at `index` to their owners.
+    /// Copies the rows of the source at `index` to the targets that own them.
     fn distribute(
         &self,
         source: &Rows,

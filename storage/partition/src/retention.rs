@@ -10,8 +10,8 @@ use crate::reader::Reader;
 /// Returns the point to which events must be trimmed to satisfy `max_age` and, approximately, `max_bytes`, if any. The
 /// leader proposes it as [`TrimEvents`](crate::TrimEvents).
 ///
-/// Only whole batches are trimmed. Size is measured between marks ([`crate::Cadence`]), so the size limit never removes
-/// the newest events.
+/// Only whole batches are trimmed. The stream's size is recorded only at intervals ([`crate::Cadence`]), so the size
+/// limit never removes the newest events.
 ///
 /// # Errors
 /// Fails on a database error or on corrupt or missing rows.

@@ -18,7 +18,7 @@ pub struct RowCursor {
     tail: Vec<u8>,
 }
 
-/// The result of reading a slice. Equal replicas at the same entry give equal ones.
+/// The result of reading a slice. Consistent replicas return equal results at the same log entry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct SliceChecksum {
     checksum: u64,
@@ -34,7 +34,7 @@ pub struct PendingView {
 }
 
 impl PendingView {
-    /// Reads about `bytes` of rows from the cursor on. `None` if the entry has not been applied yet.
+    /// Checksums about `bytes` of rows, starting at `from`. Returns `None` if the entry has not been applied yet.
     ///
     /// # Errors
     /// Fails on a database error.

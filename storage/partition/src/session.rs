@@ -22,7 +22,7 @@ pub struct SessionState {
     pub auth: AuthMethod,
     /// The source of the authorization.
     pub grant: Grant,
-    /// The edge's code for the protocol; not read here.
+    /// The numeric code of the connection's protocol.
     pub protocol: u8,
     /// Whether the connection asked for a clean session.
     pub clean: bool,
@@ -38,7 +38,7 @@ pub struct SessionState {
     pub will: Option<Box<Will>>,
     /// The start of the identity's uninterrupted connection. A takeover does not reset it.
     pub connected_since: Timestamp,
-    /// The last attach or stored event.
+    /// The time of the session's last stored event, or else of its start.
     pub last_activity_at: Timestamp,
     /// The number of the session's last stored event; 0 before the first.
     pub last_sequence: u64,

@@ -1,8 +1,8 @@
 //! The attached sessions of a partition, in memory.
 //!
-//! A session's progress changes with every event; its row does not. Rows are written at attach and, for
-//! sessions that progressed, at an interval of stored events ([`crate::Cadence`]). The progress between a row
-//! and the end of the stream is read from the events themselves when a replica is opened.
+//! A session's progress (its last sequence number and activity time) changes with every event; its row does not. Rows
+//! are written at attach and, for sessions that progressed, at an interval of stored events ([`crate::Cadence`]). The
+//! progress between a row and the end of the stream is read from the events themselves when a replica is opened.
 
 mod index;
 
@@ -27,7 +27,7 @@ pub(crate) struct Sessions {
     devices: usize,
     /// The keys of module sessions, ordered so that those of a device are adjacent.
     modules: BTreeSet<Vec<u8>>,
-    /// Keys that became dirty. May contain stale keys and duplicates.
+    /// The keys of the sessions whose stored rows are out of date. May contain stale keys and duplicates.
     dirty: Vec<Box<[u8]>>,
     index: SessionIndex,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Sessions {
 #[derive(Debug)]
 struct Entry {
     state: SessionState,
-    /// The row is behind the state.
+    /// Whether the stored row is older than `state`.
     dirty: bool,
 }
 
@@ -53,12 +53,13 @@ impl Sessions {
         self.by_key.get(key).map(|entry| &entry.state)
     }
 
-    /// Returns whether a device has a session of its own or of a plain MQTT client. Other modules do not count.
+    /// Returns whether a device or one of its plain MQTT clients has a session. Other modules do not count.
     pub(crate) fn is_connected(&self, device: &[u8]) -> bool {
         self.by_key.contains_key(device) || self.clients_of(device).next().is_some()
     }
 
-    /// Adds the times of a device's plain MQTT clients to its record, and returns whether it has any.
+    /// Updates a device's connection and activity timestamps from its plain MQTT clients. Returns whether any client is
+    /// connected.
     pub(crate) fn complete_from_clients(&self, key: &[u8], record: &mut IdentityRecord) -> bool {
         let Some(since) = self
             .clients_of(key)

@@ -23,7 +23,7 @@ pub struct PartitionSettings {
     pub cadence: Cadence,
     /// Permits gaps in the log, for storage test suites. In production a gap means lost entries.
     pub allow_gaps: bool,
-    /// Entries of a higher level are refused, as an older release does.
+    /// The highest supported cluster level. Log entries of a higher level are refused, as an older release would.
     pub newest_level: Level,
 }
 
@@ -32,9 +32,9 @@ pub struct PartitionSettings {
 /// Part of the replicated behaviour: all replicas of a partition must use the same values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cadence {
-    /// Number of events; also how many events are read again at open.
+    /// The interval in events. It also bounds how many events are reread when a replica is opened.
     pub events: u64,
-    /// Bytes of encoded records.
+    /// The interval in bytes of encoded records.
     pub bytes: u64,
 }
 

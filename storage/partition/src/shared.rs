@@ -16,24 +16,24 @@ use crate::table::window::OpenWindow;
 /// Minimum size of trimmed events that triggers a compaction.
 const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
 
-/// Written by the replica after each write to the store, never before.
+/// The in-memory state that readers see. `published` is updated after each write to the store, never before.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) published: RwLock<Published>,
     pub(crate) sessions: RwLock<Sessions>,
-    /// Ahead of the store while entries are applied.
+    /// The in-memory part of the event index. It is ahead of the store while entries are applied.
     pub(crate) open_window: RwLock<OpenWindow>,
     pub(crate) desired_changes: RwLock<DesiredChangeBuffer>,
     pub(crate) change_feeds: ChangeFeeds,
     pub(crate) index_waiters: IndexWaiters,
-    /// Ahead of the store while entries are applied.
+    /// The number of messages that have expired. It is ahead of the store while entries are applied.
     expired_messages: AtomicU64,
     exports: AtomicUsize,
     /// The value of `trimmed_bytes` at the last compaction.
     reclaimed: AtomicU64,
 }
 
-/// The key prefix of the current copy and its partition row, for readers.
+/// The replica's current key prefix and partition row, as readers see them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Published {
     pub(crate) prefix: Prefix,

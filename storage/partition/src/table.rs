@@ -106,7 +106,8 @@ pub(crate) const BACKUP_TABLES: [TableId; 8] = [
     FEEDBACK,
 ];
 
-/// The tables of a backup on which the log is replayed. Entries that build an index depend on its state.
+/// The tables in a continuous backup's base, on which the log is replayed. They include the indexes, because log
+/// entries that build an index depend on its state.
 pub(crate) const BASE_TABLES: [TableId; 9] = [
     PARTITION,
     IDENTITY,

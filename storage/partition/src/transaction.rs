@@ -1,4 +1,4 @@
-//! The write batch of one apply, with read-your-writes.
+//! Collects the writes of one apply call in a batch, and makes them visible to that call's reads.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -91,7 +91,7 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    /// Returns the first `limit` rows from a tail on, ascending.
+    /// Returns the first `limit` rows at or after `from`, ascending.
     pub(crate) fn first_from(
         &self,
         table: TableId,

@@ -1,8 +1,8 @@
 //! The data of a whole hub (a unit) in a node's store.
 //!
 //! A partition's group is `(unit + 1) << 16 | partition`, so all keys of a hub share a two-byte prefix. The events
-//! of every hub but the first are a [`Shard`]: a blob file is deleted only when all of its events are, and must
-//! therefore not mix hubs. All other tables are shared, since compaction frees their rows one by one.
+//! of every hub but the first are a [`Shard`]: a RocksDB blob file is deleted only after all of its events are, and
+//! must therefore not mix hubs. All other tables are shared, since compaction frees their rows one by one.
 
 use std::collections::BTreeSet;
 
@@ -43,11 +43,11 @@ pub fn destroy_unit(store: &StateStore, unit: UnitId) -> Result<(), PartitionErr
     for table in shared_tables {
         store.compact(table, &from, &to)?;
     }
-    // Last, because the shard marks the work as unfinished.
+    // Drop the shard last: after a crash, its presence shows that the removal is unfinished.
     Ok(store.drop_shard(event_shard(prefix))?)
 }
 
-/// Returns the hubs that have data in the store, ascending. Costs one seek for each.
+/// Returns the hubs that have data in the store, ascending. Costs one seek per hub.
 ///
 /// # Errors
 /// Fails on a database error.

@@ -1,4 +1,4 @@
-//! Twins.
+//! Reads and writes twins while log entries are applied.
 
 use roost_model::{Identity, Twin, TwinRef, identity_key};
 

@@ -34,7 +34,7 @@ impl FileRows<'_, '_> {
         self.put_charge(upload.id, charge)
     }
 
-    /// Frees the staged blocks of ended uploads, the oldest first, until they add up to `bytes`.
+    /// Frees the uncommitted blocks of ended uploads, oldest first, until at least `bytes` bytes are freed.
     pub(crate) fn evict_staged(&mut self, mut bytes: u64) -> Result<(), PartitionError> {
         let from = Kind::Staged.tail(&[]);
         let mut candidates: Vec<StagedBlocks> = Vec::new();

@@ -13,7 +13,7 @@ use crate::table::rows::Rows;
 const VERSION: u8 = 1;
 const TAIL: [u8; 1] = [0];
 
-/// The indexes of a partition, oldest first. One row.
+/// The indexes of a partition, oldest first. The catalog is stored in one row.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct Catalog {
     /// Ids are never reused, so a dropped index's rows cannot be mistaken for another's.
@@ -57,12 +57,12 @@ impl Catalog {
         )
     }
 
-    /// Returns the tail and value of the row.
+    /// Returns the catalog row's key, without the replica's prefix, and its value.
     pub(crate) fn row(&self) -> ([u8; 1], Vec<u8>) {
         (TAIL, codec::encode(VERSION, self))
     }
 
-    /// Returns the number of the index over a path, if it is built.
+    /// Returns the id of the index over a path, if it is built.
     pub(crate) fn usable(&self, path: &IndexPath) -> Option<u32> {
         self.find(path)
             .filter(|index| index.progress == Progress::Built)

@@ -1,4 +1,4 @@
-//! Rows of indexes.
+//! The rows of twin indexes. A row's *tail* is its key without the replica's prefix.
 
 use roost_engine::View;
 use roost_model::TwinRef;
@@ -12,7 +12,7 @@ use crate::table::INDEX;
 use crate::table::prefix::Prefix;
 
 const TAG: u8 = 1;
-/// Tag, index, digest.
+/// The combined size of the tag, index id and value digest that precede the identity key.
 const PREFIX_LEN: usize = 1 + 4 + 8;
 
 /// Returns the tail at which an index's rows begin.
@@ -96,7 +96,7 @@ pub(crate) fn count(
     Ok(count)
 }
 
-/// Numbers that compare as equal have equal digests.
+/// Hashes a number. Numbers that compare as equal have equal digests.
 fn number_digest(number: Number) -> u64 {
     // Adding 0.0 normalizes negative zero.
     digest(2, &(number.as_f64() + 0.0).to_bits().to_be_bytes())

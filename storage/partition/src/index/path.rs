@@ -15,7 +15,7 @@ pub struct IndexPath {
     names: Vec<String>,
 }
 
-/// The encoding is the order of variants.
+/// A twin section. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 enum Section {
     Tags,
@@ -24,7 +24,7 @@ enum Section {
 }
 
 impl IndexPath {
-    /// Returns `None` for a path that is too long or names no property.
+    /// Converts a query's path. Returns `None` if it is too long or names no property.
     pub fn of(lookup: &Lookup) -> Option<Self> {
         let (section, names) = match lookup {
             Lookup::Tags(names) => (Section::Tags, names),

@@ -1,4 +1,4 @@
-//! The partition row has the right counts, and no issued value exceeds its counter.
+//! Checks that the partition row has the right counts, and that no issued value exceeds its counter.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Events are contiguous, ordered by time, and in send order within each session.
+//! Checks that events are contiguous, ordered by time, and in send order within each session.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Pending feedback records are contiguous, and batches are not empty.
+//! Checks that pending feedback records are contiguous, and that batches are not empty.
 
 use super::Findings;
 use crate::error::PartitionError;

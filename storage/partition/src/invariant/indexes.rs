@@ -1,4 +1,4 @@
-//! An index has a row for every twin with a primitive at its path, and no other.
+//! Checks that each index has a row for every twin with a primitive at the indexed path, and no other rows.
 
 use std::collections::BTreeSet;
 

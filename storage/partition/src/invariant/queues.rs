@@ -1,4 +1,4 @@
-//! A queue belongs to an identity, its header has the right counts, and every row has its counterpart.
+//! Checks that each queue has an identity and correct counts, and that each message has its content and expiry rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::table::{QUEUE, QUEUE_EXPIRY, identity, queue_expiry};
 #[derive(Debug, Default)]
 struct QueueRows {
     header: Option<QueueHeader>,
-    /// Each message's tail in the expiry table.
+    /// Each message's key in the expiry table, without the replica's prefix.
     messages: BTreeMap<Sequence, Vec<u8>>,
     contents: BTreeSet<Sequence>,
     letters: BTreeSet<Sequence>,

@@ -1,4 +1,5 @@
-//! A session belongs to an identity that may be connected, and its row is not ahead of it.
+//! Checks that each session belongs to an enabled identity, and that its stored row is not ahead of its state in
+//! memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A stored twin belongs to an identity, and all of it can be read.
+//! Checks that each stored twin belongs to an identity and decodes fully.
 
 use super::Findings;
 use crate::error::PartitionError;

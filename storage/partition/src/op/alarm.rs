@@ -1,4 +1,5 @@
-//! Raises and clears alarms. A row and its event are written together, so raised and cleared alternate.
+//! Raises and clears alarms. An alarm's row and its event are written atomically, so its raise and clear events always
+//! alternate.
 
 use bincode::{Decode, Encode};
 use roost_model::Identity;
@@ -9,7 +10,7 @@ use crate::error::PartitionError;
 
 /// A leader's decision about an alarm. It has no effect if it is outdated when it is applied.
 ///
-/// The order of variants is the encoding: append only.
+/// Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum AlarmChange {

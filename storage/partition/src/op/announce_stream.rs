@@ -5,7 +5,7 @@ use roost_model::device_stream::StreamSummary;
 
 use crate::context::{Context, Stop};
 
-/// Stores an event if the hub emits `deviceStreamEvents`; also after the identity was deleted.
+/// Stores an event if the hub emits `deviceStreamEvents`, even if the identity has since been deleted.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct AnnounceStream {
     /// The identity's generation when the stream was requested.

@@ -14,9 +14,9 @@ use crate::sessions::{Sessions, Verdict};
 use crate::table::{self, SESSION};
 
 /// Events from many senders, in each sender's order. The replicated bytes are stored verbatim, minus any duplicate or
-/// refused records and any requests for a receipt.
+/// refused records and any requests for a QoS 2 receipt.
 ///
-/// Never refused as a whole.
+/// Individual records may be refused, but the command never is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendEvents {
     /// The number of records.

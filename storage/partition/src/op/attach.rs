@@ -35,7 +35,7 @@ pub struct Attach {
     pub grant: Grant,
     /// Whether the connection asked for a clean session.
     pub clean: bool,
-    /// The edge's code for the protocol.
+    /// The numeric code of the connection's protocol.
     pub protocol: u8,
     /// The Plug and Play model that the device named.
     pub model_id: Option<String>,

@@ -12,7 +12,8 @@ use crate::table::{INDEX, TWIN};
 /// Maximum twins per step, because a step delays all later log entries.
 const MAX_STEP: u32 = 4096;
 
-/// Indexes the next batch of twins, creating the index first if needed. A no-op if it is complete or there is no room.
+/// Indexes the next batch of twins, creating the index first if needed. Does nothing if the index is complete, or if
+/// the limit on indexes keeps it from being created.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct BuildIndex {
     pub path: IndexPath,

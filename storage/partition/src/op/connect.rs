@@ -15,8 +15,8 @@ use crate::table::entry;
 /// Attaches a connection and records it in the history. Fails as [`Attach`] does.
 ///
 /// A plain MQTT session of a module is a *client* of its device: the credential was checked against the device, the
-/// module is created here and deleted when the session ends, and the connection joins the device's history. That also
-/// fails as [`CreateIdentity`] does.
+/// module is created here and deleted when the session ends, and the connection joins the device's history. Creating
+/// the module can fail as [`CreateIdentity`] does.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct Connect {
     pub attach: Attach,
@@ -27,7 +27,7 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// Also returns the generation of the attached identity.
+    /// Attaches the connection, and returns the result with the attached identity's generation.
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(Attached, Generation), Stop> {
         let Self {
             attach,

@@ -17,7 +17,7 @@ pub struct NewIdentity {
     /// At most [`MAX_STATUS_REASON_CHARS`] characters.
     pub status_reason: Option<String>,
     pub authentication: Authentication,
-    /// Makes it an Edge device, with its own modules.
+    /// If set, the identity is an IoT Edge device, and its runtime modules are created with these keys.
     pub edge: Option<Box<EdgeKeys>>,
     /// An Edge device's own scope (generated if absent), or the scope of a leaf device's parent.
     pub device_scope: Option<String>,
@@ -30,14 +30,15 @@ pub struct NewIdentity {
 /// Registry size limits. Carried in the command, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegistryLimits {
-    /// The maximum number of devices and modules in this partition: the hub's quota less those of the other partitions.
+    /// The maximum number of devices and modules in this partition: the hub's quota minus the number in other
+    /// partitions.
     pub identities: u64,
     /// The maximum number of modules of one device.
     pub modules_per_device: u32,
 }
 
 /// Creates an identity. Fails with [`Rejection::DeviceAlreadyExists`], [`Rejection::ModuleAlreadyExists`],
-/// [`Rejection::DeviceNotFound`] (of a module), [`Rejection::NotForModules`],
+/// [`Rejection::DeviceNotFound`] (for a module), [`Rejection::NotForModules`],
 /// [`Rejection::ReasonTooLong`], [`Rejection::InvalidScope`], [`Rejection::TooManyIdentities`] and
 /// [`Rejection::TooManyModules`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -51,7 +52,7 @@ impl CreateIdentity {
         self.create(TwinRef::NEW, context)
     }
 
-    /// Like `apply`; the lifecycle event shows this twin, which the caller stores.
+    /// Like `apply`, but includes `twin` in the lifecycle event. The caller must store the twin.
     pub(super) fn create(
         self,
         twin: TwinRef<'_>,
@@ -87,7 +88,7 @@ impl CreateIdentity {
     }
 }
 
-/// Source: IoT Hub developer guide, identity registry, `statusReason`.
+/// Checks the lengths of `statusReason` and `managedBy`. Source: IoT Hub developer guide, identity registry.
 pub(super) fn check_field_lengths(
     status_reason: Option<&str>,
     managed_by: Option<&str>,
@@ -129,7 +130,7 @@ fn new_record(
     edge: bool,
     context: &mut Context<'_>,
 ) -> Result<IdentityRecord, Stop> {
-    // A refusal must leave the counter as it is.
+    // Work on a copy of the row, so that a refusal does not advance the generation counter.
     let mut row = context.row;
     let generation = row.next_generation(context.at);
     let device = &draft.identity.device;

@@ -10,7 +10,7 @@ use crate::rejection::Rejection;
 use crate::session::EndedSession;
 use crate::table::IDENTITY;
 
-/// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
+/// Deletes an identity. Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
 /// [`Rejection::PreconditionFailed`]. The identity's events stay; its queued messages and dead letters are
 /// deleted.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]

@@ -30,7 +30,7 @@ pub enum Detached {
         /// The sequence number of the will, if one was stored.
         will: Option<SequenceNumber>,
     },
-    /// It was not the current session; nothing was changed.
+    /// The command's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 
@@ -96,7 +96,7 @@ pub(super) fn end_and_store(
     Ok(Some(ended))
 }
 
-/// Keeps the times of a disconnected plain MQTT client in its device's record.
+/// Copies a disconnected plain MQTT client's activity and connection timestamps to its device's record.
 fn copy_times_to_device(
     client: &IdentityRecord,
     history: &[Connection],

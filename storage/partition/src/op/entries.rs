@@ -14,16 +14,17 @@ use crate::rejection::Rejection;
 use crate::table::entry::{self, ChildIndex};
 use crate::table::{self, IDENTITY, PARTITION};
 
-/// Identities that one step adds to the index of children.
+/// The number of identities that one step scans while building the index of child devices.
 const INDEX_STEP: usize = 2048;
 
 /// A change to key-value entries. Its outcome is the entity tag of the written entries.
 ///
-/// The order of variants is the encoding: append only.
+/// Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum EntryCommand {
-    /// Fails with [`Rejection::PreconditionFailed`], also for a read-only keyspace.
+    /// Commits a transaction. Fails with [`Rejection::PreconditionFailed`] if a condition does not hold or a keyspace
+    /// is read-only.
     Commit(Transaction),
     /// Removes the retained messages of these topics that still have these sequence numbers.
     RemoveRetained(Vec<(String, SequenceNumber)>),
@@ -43,7 +44,7 @@ pub enum EntryCommand {
         hub: String,
         changes: Vec<AlarmChange>,
     },
-    /// Changes a slot, or fails with [`Rejection::PreconditionFailed`]. Since level 7.
+    /// Changes a continuous backup's slot, or fails with [`Rejection::PreconditionFailed`]. Since level 7.
     ChangeSlot {
         name: String,
         change: SlotChange,

@@ -1,4 +1,5 @@
-//! File upload commands. The log holds names and digests; the bytes are on a majority before a commit is proposed.
+//! File upload commands. The log holds names and digests; the content is stored on a majority of replicas before a
+//! commit is proposed.
 //!
 //! ```text
 //!  start ─► commit, any number of times ─► finish ─► copied to the object store ─► notification ─► lock ─► settle
@@ -34,7 +35,7 @@ pub use start::StartUpload;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 
-/// A change to files. The order of variants is the encoding: append only.
+/// A change to files. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum FileCommand {
@@ -57,8 +58,9 @@ pub enum FileCommand {
         size: u64,
         retention: Duration,
     },
-    /// Keeps an upload open for `ttl` from now, and its name's staged blocks for `retention` longer, for a request in
-    /// progress. Its URL expires as before. The outcome is [`FileOutcome::Started`].
+    /// Keeps an upload open for `ttl` from now, so that a request in progress can finish. The staged blocks of its file
+    /// name are kept for `retention` longer. The upload's URL still expires at its original time. The outcome is
+    /// [`FileOutcome::Started`].
     Extend {
         upload: UploadId,
         ttl: Duration,
@@ -80,7 +82,7 @@ pub enum FileCommand {
     },
 }
 
-/// The result of a [`FileCommand`]. The order of variants is the encoding: append only.
+/// The result of a [`FileCommand`]. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum FileOutcome {
@@ -96,11 +98,11 @@ pub enum FileOutcome {
 pub struct NotificationLimits {
     pub ttl: Duration,
     pub max_deliveries: u8,
-    /// Per partition. When full, the oldest is evicted.
+    /// The maximum number of queued notifications per partition. At the limit, the oldest is evicted.
     pub max_waiting: u64,
 }
 
-/// Why an operation has stopped. It has written nothing if it is refused.
+/// Why a file operation did not complete. A refused operation has written nothing.
 enum FileOpError {
     Refused(FileRefusal),
     Failed(PartitionError),

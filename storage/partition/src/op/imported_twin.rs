@@ -17,7 +17,7 @@ use crate::table;
 pub struct ImportedTwin {
     /// The condition on the entity tag of an existing twin.
     pub precondition: Precondition,
-    /// May include reported properties.
+    /// The changes to the twin, which may include reported properties.
     pub update: TwinUpdate,
     pub limits: TwinLimits,
 }

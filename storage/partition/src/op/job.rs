@@ -22,7 +22,7 @@ pub use step::{StepAction, StepTargets, TargetStep};
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 
-/// The order of variants is the encoding: append only.
+/// A change to jobs or to the twins that configurations match. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum JobCommand {
@@ -74,7 +74,8 @@ impl JobCommand {
         })
     }
 
-    /// Batches and specifications count as large, so that telemetry does not share an entry with many of them.
+    /// Returns the approximate encoded size. Target batches and job specifications are measured in full, so that
+    /// telemetry does not share a log entry with many of them.
     pub(crate) fn size_hint(&self) -> usize {
         match self {
             Self::Catalog(CatalogCommand::Advance(_) | CatalogCommand::Control(..))

@@ -23,7 +23,7 @@ use roost_model::{FeedbackBatch, LockToken};
 
 use crate::context::{Context, Stop};
 
-/// A change of queues or feedback. The order of variants is the encoding: append only.
+/// A change of queues or feedback. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub enum QueueCommand {
     /// Puts a message into a queue.

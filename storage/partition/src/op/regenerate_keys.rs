@@ -6,7 +6,8 @@ use super::update_identity::Updated;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 
-/// Ends the identity's session if it used a replaced key. A session that used the other key continues.
+/// Changes an identity's keys, and ends its session if that used a replaced key. A session that used the other key
+/// continues.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and [`Rejection::NoKeys`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -14,7 +15,7 @@ pub struct RegenerateKeys {
     /// The owner of the keys.
     pub identity: Identity,
     pub which: WhichKey,
-    /// Generated before proposing. `which` selects those that are used.
+    /// The new keys, generated before the command is proposed. `which` selects those that are used.
     pub fresh: SymmetricKeys,
 }
 

@@ -10,7 +10,7 @@ use crate::rejection::Rejection;
 use crate::session::SessionCredential;
 use crate::table::{self, SESSION};
 
-/// The connection stays as it is; only MQTT devices have to connect again for a new token.
+/// Renews a session's credential without closing its connection. MQTT devices must reconnect instead.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`] and
 /// [`Rejection::IdentityChanged`].
@@ -37,7 +37,7 @@ pub struct Renew {
 pub enum Renewed {
     /// The credential was replaced.
     Noted,
-    /// It was not the current session; nothing was changed.
+    /// The command's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 

@@ -9,7 +9,7 @@ use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::table;
 
-/// Returns the new `$version` of the reported properties.
+/// Patches the reported properties, and returns their new `$version`.
 ///
 /// Fails with [`Rejection::Superseded`], [`Rejection::ReportedVersion`] and
 /// [`Rejection::TwinTooLarge`].

@@ -1,4 +1,4 @@
-//! Stores and deletes a route worker's progress and dead letters.
+//! Stores and deletes the progress and dead letters of a route worker (`Lane` in type names).
 
 use roost_model::SequenceNumber;
 use roost_model::routing::{LaneId, SetAside};
@@ -11,7 +11,7 @@ use crate::table::lane::{self, StoredLane};
 const EXPIRED_PER_SAVE: usize = 1000;
 
 /// Stores a route worker's progress. Never refused. A record with less progress than the stored one is ignored, so that
-/// a delayed save cannot undo the sealing of a batch.
+/// a delayed save cannot discard the range of events that was already fixed for an output file.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SaveLane(pub StoredLane);
 

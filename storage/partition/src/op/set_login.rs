@@ -10,8 +10,8 @@ use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::table::entry;
 
-/// Changes the identity's entity tag. Changing the profile ends the plain MQTT sessions of the device and its clients;
-/// removing a password ends the sessions that used it.
+/// Stores a device's login and changes its entity tag. Changing the profile ends the plain MQTT sessions of the device
+/// and its clients; removing a password ends the sessions that used it.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::PreconditionFailed`].
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]

@@ -1,4 +1,5 @@
-//! Creates, advances and deletes slots. These commands change no other row and no counter.
+//! Creates, advances and deletes slots. A slot records how far a continuous backup has read the log, so that later
+//! entries are retained. These commands change no other row and no counter.
 
 use bincode::{Decode, Encode};
 use roost_model::Timestamp;
@@ -8,11 +9,12 @@ use crate::rejection::Rejection;
 use crate::table::PARTITION;
 use crate::table::slot::{Slot, Slots, TAIL};
 
-/// An idempotent change to one slot. The order of variants is the encoding: append only.
+/// An idempotent change to one slot. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum SlotChange {
-    /// Creates the slot at the end of the log, or takes it over. A new timeline deletes all other slots.
+    /// Creates the slot at the end of the log, or takes it over. A timeline identifies one history of the hub, so a new
+    /// timeline deletes all other slots.
     Acquire {
         holder: String,
         timeline: u128,
@@ -37,7 +39,7 @@ pub enum SlotChange {
     Delete,
 }
 
-/// Why a slot cannot be used. The order of variants is the encoding: append only.
+/// Why a slot cannot be used. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[non_exhaustive]
 pub enum SlotRefusal {

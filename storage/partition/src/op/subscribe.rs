@@ -19,7 +19,7 @@ pub struct Subscribe {
 pub enum Subscribed {
     /// The subscriptions were stored.
     Noted,
-    /// It was not the current session; nothing was changed.
+    /// The command's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 

@@ -14,8 +14,8 @@ use crate::desired_change::DesiredChange;
 use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
-/// Disabling a device ends its sessions and its modules'. Changing the authentication ends the identity's own, and
-/// changing the parent ends those opened through the former parent.
+/// Updates an identity. Disabling a device ends its session and its modules' sessions. Changing the authentication ends
+/// the identity's own session, and changing the parent ends the sessions opened through the former parent.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::PreconditionFailed`], [`Rejection::NotForModules`], [`Rejection::ReasonTooLong`] and

@@ -13,12 +13,12 @@ use crate::table::rows::Rows;
 impl Partition {
     /// Replaces the whole state by a finished import.
     ///
-    /// The new copy is put beside the old one as files; one pointer row makes it current, so a crash at any
-    /// moment leaves one or the other. Durable when it returns.
+    /// The snapshot's rows are ingested under a new key prefix, beside the current rows. One pointer row then makes
+    /// them current, so a crash leaves either the old state or the new one. The change is durable when this returns.
     ///
     /// # Errors
     /// [`SnapshotError::Incomplete`] before [`Import::finish`], [`SnapshotError::Stale`] when the replica has advanced
-    /// past the snapshot, corrupt rows, a database error. Nothing has changed then.
+    /// past the snapshot, or an error for corrupt rows or from the database. The replica is then unchanged.
     pub fn adopt(&mut self, import: Import) -> Result<(), PartitionError> {
         let staged = import.into_staged()?;
         if staged.applied.position < self.applied.position

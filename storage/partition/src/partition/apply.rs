@@ -37,7 +37,7 @@ impl Partition {
     /// Refusals are outcomes. How entries are grouped into calls does not affect the stored data.
     ///
     /// # Errors
-    /// An entry that cannot be read, a gap in the log, corrupt rows, a database error. The replica has stopped then:
+    /// Fails on an unreadable entry, a gap in the log, corrupt rows or a database error. The replica then stops:
     /// every later call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
     /// [`Partition::open`].
     pub fn apply(

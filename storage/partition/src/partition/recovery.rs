@@ -15,11 +15,12 @@ use crate::table::rows::Rows;
 use crate::table::window::OpenWindow;
 use crate::table::{self, PARTITION_TABLES, SESSION};
 
-/// Placeholder for a loaded session, whose row does not record its last change of desired properties. It matches no
-/// forwarded version, so the next comparison of digests resynchronizes the session.
+/// The desired properties version of a session loaded from disk, whose row does not store one. It never equals the
+/// version last sent to the device, so the session is resynchronized when its node and the leader next compare
+/// sessions.
 const UNKNOWN_DESIRED_VERSION: u64 = 0;
 
-/// The in-memory state loaded from one copy of a partition.
+/// A replica's in-memory state, as loaded from its rows.
 pub(super) struct Loaded {
     pub(super) row: PartitionRow,
     pub(super) applied: Applied,
@@ -63,7 +64,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     })
 }
 
-/// Removes the rows of all copies but the current one.
+/// Removes every copy of the group's rows except the current one. Each installed snapshot creates a new copy.
 pub(super) fn clear_other_copies(
     store: &StateStore,
     group: GroupId,

@@ -1,4 +1,4 @@
-//! The request and the result of one slice of a query.
+//! The request and result of a query slice: one bounded, resumable step of a partition's scan.
 
 use bincode::{Decode, Encode};
 use roost_model::limits::MAX_QUERY_ROW_BYTES;
@@ -49,16 +49,16 @@ pub struct QueryRun {
 /// Rows or groups of a slice.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub enum QueryPart {
-    /// In key order or `ORDER BY` order. `more` is set if matching rows were scanned but not returned.
+    /// Rows, in key order or `ORDER BY` order. `more` is set if matching rows were scanned but not returned.
     Rows { rows: Vec<QueryRow>, more: bool },
-    /// In no particular order.
+    /// Groups, in no particular order.
     Groups(Vec<GroupRow>),
 }
 
 /// A result row.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub struct QueryRow {
-    /// The sort position; only the key without `ORDER BY`.
+    /// The row's sort position. Without `ORDER BY`, only its key is set.
     pub place: SortPlace,
     /// The row as a JSON object.
     pub json: Vec<u8>,
@@ -90,7 +90,7 @@ pub enum QueryFailure {
 }
 
 impl QueryRow {
-    /// Returns the row's bytes, without its fixed overhead.
+    /// Returns the row's size in bytes, without its fixed overhead.
     pub(super) fn size(&self) -> usize {
         let values = self.place.values.iter().map(SortValue::heap_size);
         self.json.len() + self.place.key.len() + values.sum::<usize>()

@@ -66,7 +66,8 @@ pub(super) fn walk(
     }
 }
 
-/// Scans job records. A candidate's `key` is the tail after the kind byte, and its `twin` is the record.
+/// Scans job records. A candidate's `key` is the part of the row's key after the kind byte, and its `twin` is the
+/// record.
 fn records(
     source: &RowSource<'_>,
     ranges: &[std::ops::Range<Vec<u8>>],

@@ -17,9 +17,9 @@ const SAMPLE: usize = 256;
 /// A description of the chosen plan, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum QueryPlan {
-    /// Every row.
+    /// A scan of every row.
     Scan,
-    /// The identities that the condition names.
+    /// A direct lookup of the ids that the condition names.
     Ids,
     /// A lookup in the index of this path.
     Index(String),
@@ -55,18 +55,18 @@ pub(super) enum Access {
         /// Whether to scan only stored twins, because default twins cannot match.
         stored_twins: bool,
     },
-    /// Tails of index rows begin with one of these; identity keys follow.
+    /// The key prefixes of the matching index rows. In each row's key, an identity key follows the prefix.
     Index(Vec<Vec<u8>>),
-    /// Sorted, disjoint ranges of job record tails.
+    /// Sorted, disjoint key ranges of job records.
     Records(Vec<std::ops::Range<Vec<u8>>>),
 }
 
 /// A range of keys to scan.
 #[derive(Debug)]
 pub(super) struct KeyRange {
-    /// Inclusive.
+    /// The inclusive lower bound.
     pub(super) from: Vec<u8>,
-    /// Exclusive; `None` is the end.
+    /// The exclusive upper bound, or `None` to scan to the end.
     pub(super) to: Option<Vec<u8>>,
 }
 
@@ -162,7 +162,7 @@ impl Plan {
     }
 }
 
-/// Returns the keys of the identities that the condition names, if it does.
+/// Returns the key ranges to scan if the condition restricts the query to specific device ids.
 fn ids(program: &Program) -> Option<Vec<KeyRange>> {
     let range = |device: &DeviceId| {
         let (first_module, end) = table::identity::module_range(device);

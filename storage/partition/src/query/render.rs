@@ -29,7 +29,7 @@ pub(super) fn twin(row: &Row<'_>) -> Result<Option<Vec<u8>>, PartitionError> {
     json(&document.with_configurations(statuses)).map(Some)
 }
 
-/// Returns an object of the columns whose values are defined. Stops at the column that makes it too large.
+/// Returns an object of the columns whose values are defined. Fails as soon as the object exceeds the row size limit.
 pub(super) fn columns(
     row: &Row<'_>,
     program: &Program,
@@ -60,7 +60,7 @@ pub(super) fn columns(
 pub(super) fn value(row: &Row<'_>, lookup: &Lookup) -> Result<Option<Vec<u8>>, PartitionError> {
     let whole = match row.value(lookup) {
         Value::Undefined => return Ok(None),
-        // 2 and 2.0 are one value.
+        // Write 2.0 as 2, so that equal numbers have the same JSON.
         Value::Number(number) => number.as_i64(),
         _ => None,
     };
@@ -79,7 +79,7 @@ fn append_json(out: &mut Vec<u8>, value: &impl Serialize) -> Result<(), Partitio
     serde_json::to_writer(out, value).map_err(|error| PartitionError::row("twin", error))
 }
 
-/// A defined value.
+/// Serializes a row's value at a path. The value must be defined.
 struct ValueAt<'r> {
     row: &'r Row<'r>,
     lookup: &'r Lookup,

@@ -1,4 +1,4 @@
-//! A row of the source: a zero-copy view of a twin, and the fields of its identity.
+//! A row that a query examines: a zero-copy view of a twin, and the fields of its identity.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;

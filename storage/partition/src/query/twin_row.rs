@@ -77,7 +77,7 @@ impl TwinRow<'_> {
         })
     }
 
-    /// Returns the configurations that matched when it was last reconciled.
+    /// Returns the configurations that matched the twin when it was last reconciled.
     pub fn configurations(&self) -> Vec<AppliedConfiguration> {
         self.row.configurations()
     }
@@ -89,7 +89,7 @@ impl std::fmt::Debug for TwinRow<'_> {
     }
 }
 
-/// All of these block on the disk, and fail on a database error or a corrupt row.
+/// These methods block on the disk, and fail on a database error or a corrupt row.
 impl Reader {
     /// Returns the next identities after a cursor that meet a condition, using the query planner.
     pub fn select_targets(
@@ -118,7 +118,8 @@ impl Reader {
         Ok((targets.collect::<Result<_, _>>()?, run.next))
     }
 
-    /// Maps each identity's index and twin through `map`, passing `None` if it does not exist.
+    /// Calls `map` with each identity's position in `identities` and its twin, or `None` if the identity does not
+    /// exist.
     pub fn map_twins<T>(
         &self,
         identities: &[Identity],

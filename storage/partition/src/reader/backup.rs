@@ -32,7 +32,7 @@ impl Reader {
             .map(Export::without_slots)
     }
 
-    /// Returns the slots of the log's subscribers.
+    /// Returns the slots, which record how far each continuous backup has read the log.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
@@ -44,7 +44,7 @@ impl Reader {
     /// the page and the next page's start, or `None` if retention has deleted the rest.
     ///
     /// # Errors
-    /// A database error, corrupt rows; missing ones, as when the replica has moved away meanwhile.
+    /// Fails on a database error, or on corrupt or missing rows. Rows go missing if the replica moves to another node.
     pub fn backup_events(
         &self,
         range: Range<SequenceNumber>,

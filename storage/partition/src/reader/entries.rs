@@ -1,4 +1,4 @@
-//! Key-value entries. All of these block on the disk, and fail on a database error or a corrupt row.
+//! Reads key-value entries. All methods here block on the disk, and fail on a database error or a corrupt row.
 
 use bincode::Decode;
 use roost_model::history::{Connection, ConnectionEnd};

@@ -1,4 +1,4 @@
-//! Appends to and trims the event stream.
+//! Reads the event stream.
 
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
@@ -35,7 +35,8 @@ impl Reader {
         }
     }
 
-    /// Returns the size of the retained records, accurate to one interval between marks.
+    /// Returns the size of the retained records in bytes. It is approximate, because the stream's size is recorded only
+    /// at intervals, in rows called marks.
     pub fn event_bytes(&self) -> u64 {
         let row = self.row();
         row.appended_bytes - row.trimmed_bytes

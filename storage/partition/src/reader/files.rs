@@ -23,7 +23,7 @@ pub struct FileMarks {
     pub releases: u64,
 }
 
-/// All of these fail on a database error or a corrupt row.
+/// These methods fail on a database error or a corrupt row.
 impl Reader {
     pub fn file_totals(&self) -> Result<FileTotals, PartitionError> {
         self.read(|rows, _| Ok(counters(rows)?.totals))
@@ -64,7 +64,7 @@ impl Reader {
 
     /// Returns whether any block of an upload may still be committed. Once false for a started upload, it stays false.
     pub fn needs_all_blocks(&self, id: UploadId) -> Result<bool, PartitionError> {
-        // In this order, because only an open upload can stage blocks.
+        // Read the upload before its staged blocks: once it is seen to be closed, no more blocks can be staged.
         let is_open = self.upload(id)?.is_some_and(|upload| !upload.is_finished);
         Ok(is_open || self.read(|rows, _| staged(rows, id))?.is_some())
     }
@@ -105,7 +105,7 @@ impl Reader {
         })
     }
 
-    /// Returns the first files after `after` whose names begin with `prefix`, in the order of their bytes.
+    /// Returns the first files after `after` whose names begin with `prefix`, ordered bytewise by name.
     pub fn files(
         &self,
         prefix: &str,
@@ -113,7 +113,7 @@ impl Reader {
         limit: usize,
     ) -> Result<Vec<StoredFile>, PartitionError> {
         let first = Kind::File.tail(prefix.as_bytes());
-        // No byte of UTF-8 is 0xff.
+        // UTF-8 never contains 0xff, so this is an upper bound on all names with the prefix.
         let to = [&first[..], &[u8::MAX]].concat();
         let next = after.map(|name| [&file::name_tail(name)[..], &[0]].concat());
         let from = next.unwrap_or_default().max(first).min(to.clone());
@@ -123,7 +123,7 @@ impl Reader {
         })
     }
 
-    /// Returns the files that were committed next after the one with this tag.
+    /// Returns up to `limit` files that were committed after the file with `etag`, in commit order.
     pub fn files_after(&self, etag: ETag, limit: usize) -> Result<Vec<StoredFile>, PartitionError> {
         self.read(|rows, _| indexed(rows, Kind::Commit, etag, limit))
     }

@@ -10,14 +10,14 @@ use crate::table::{self, IDENTITY, SESSION};
 /// Identity counts of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Statistics {
-    /// Devices; modules are not counted.
+    /// The number of devices. Modules are not counted.
     pub total: u64,
-    /// Enabled devices.
+    /// The number of enabled devices.
     pub enabled: u64,
-    /// Disabled devices.
+    /// The number of disabled devices.
     pub disabled: u64,
     pub modules: u64,
-    /// Devices with an attached session.
+    /// The number of connected devices.
     pub connected: u64,
 }
 

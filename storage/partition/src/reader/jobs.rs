@@ -1,4 +1,4 @@
-//! Jobs, the records of their targets, and the counts of configurations.
+//! Reads jobs, their per-target records, and the number of twins per configuration.
 
 use std::ops::Range;
 
@@ -13,10 +13,10 @@ use crate::error::PartitionError;
 use crate::table::job::{self, Kind};
 use crate::table::{self, PARTITION};
 
-/// Targets, and the cursor after the last row that was read; `None` at the end.
+/// A page of targets, and the cursor after the last row that was read; `None` at the end.
 pub type TargetPage = (Vec<Identity>, Option<Vec<u8>>);
 
-/// All of these fail on a database error or a corrupt row.
+/// These methods fail on a database error or a corrupt row.
 impl Reader {
     /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if
     /// `with_sessions` is set.
@@ -89,7 +89,7 @@ impl Reader {
         self.job_row(&Kind::ShareSpec.of(id))
     }
 
-    /// Returns all shares, including those of jobs that have ended.
+    /// Returns this partition's share (its targets' progress) of every job, including jobs that have ended.
     pub fn job_shares(&self) -> Result<Vec<JobShare>, PartitionError> {
         self.job_rows(&Kind::Share.all(), usize::MAX, |_, value| {
             job::decode(value)
@@ -109,7 +109,8 @@ impl Reader {
         self.job_row(&job::record_tail(id, &identity_key(identity)))
     }
 
-    /// Returns the targets that a link may name. There are several only after a restore with more partitions.
+    /// Returns the targets that a download link may belong to. There are several only after a restore with more
+    /// partitions.
     pub fn link_targets(
         &self,
         number: u64,
@@ -149,7 +150,8 @@ impl Reader {
         )
     }
 
-    /// Like [`Reader::pending_targets`], of the running targets whose [due](TargetState::due) time lies in a range.
+    /// Like [`Reader::pending_targets`], but for the running targets whose [due](TargetState::due) time lies in a
+    /// range.
     pub fn running_targets(
         &self,
         id: &JobId,
@@ -160,7 +162,7 @@ impl Reader {
         let all = Kind::Running.targets_of(id.as_str());
         let at =
             |time: &Timestamp, rest: &[u8]| [&all.start[..], &time.0.to_be_bytes(), rest].concat();
-        // No byte of an id is 0xff.
+        // Ids never contain 0xff, so this range includes every target that is due at its end.
         let range = at(due.start(), &[])..at(due.end(), &[u8::MAX]);
         self.target_page(range, after, limit, |tail, _| {
             job::indexed_target(id, tail).map(Some)
@@ -201,7 +203,7 @@ impl Reader {
         )
     }
 
-    /// Returns the counts of each configuration instance.
+    /// Returns the twin counts for each configuration, by instance number.
     pub fn configuration_counts(&self) -> Result<Vec<(u64, ConfigurationCounts)>, PartitionError> {
         self.job_rows(&Kind::Counts.all(), usize::MAX, |tail, value| {
             let instance = tail.last_chunk().copied().map_or(0, u64::from_be_bytes);

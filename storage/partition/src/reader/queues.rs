@@ -25,20 +25,20 @@ pub struct WaitingMessage {
 /// A dead letter with its content.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeadLetterView {
-    /// The number of its message.
+    /// The message's sequence number.
     pub sequence: u64,
     /// Why and when it was dead-lettered.
     pub letter: DeadLetter,
     pub content: Event,
 }
 
-/// The counts of a partition's queues.
+/// Totals over all queues in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct QueueStatistics {
-    /// Messages in queues.
+    /// The number of queued messages.
     pub queued: u64,
     pub dead_letters: u64,
-    /// Feedback records that are in no batch yet.
+    /// The number of feedback records that are not in a batch yet.
     pub feedback: u64,
 }
 
@@ -100,7 +100,7 @@ impl Reader {
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
                 let (tail, value) = row?;
                 let sequence = queue::sequence_of(&tail)?;
-                // It may have left the queue since the scan began.
+                // The message may have left the queue since the scan began.
                 if let Some(content) = content(rows, &key, sequence)? {
                     bytes += content.size();
                     let message = queue::decode_message(&value)?;

@@ -13,7 +13,7 @@ use crate::table::{self, IDENTITY, TWIN};
 #[derive(Debug)]
 pub struct RegistryView {
     view: ReadView,
-    /// The next tail to read; `None` at the end.
+    /// The next identity key to read; `None` at the end.
     from: Option<Vec<u8>>,
     _guard: ExportGuard,
 }

@@ -23,7 +23,8 @@ impl Reader {
             .cloned()
     }
 
-    /// Adds the times of a device's connected plain MQTT clients to its record, and returns whether it has any.
+    /// Updates a device's connection and activity timestamps from its plain MQTT clients. Returns whether any client is
+    /// connected.
     pub fn complete_from_clients(&self, record: &mut IdentityRecord) -> bool {
         let key = identity_key(&record.identity);
         self.shared
@@ -35,7 +36,7 @@ impl Reader {
     /// Returns all attached sessions, in the order of identities. Does not touch the disk.
     ///
     /// # Errors
-    /// A corrupt key.
+    /// Fails if a session's key is corrupt.
     pub fn sessions(&self) -> Result<Vec<(Identity, SessionState)>, PartitionError> {
         self.sessions_where(|_| true)
     }
@@ -43,7 +44,7 @@ impl Reader {
     /// Returns the sessions whose connections a node holds, or held. Does not touch the disk.
     ///
     /// # Errors
-    /// A corrupt key.
+    /// Fails if a session's key is corrupt.
     pub fn sessions_of(
         &self,
         node: NodeId,
@@ -114,7 +115,7 @@ impl Reader {
     /// Like [`Reader::sessions_where`], but returns only identifying fields, oldest first. Much cheaper in bulk.
     ///
     /// # Errors
-    /// A corrupt key.
+    /// Fails if a session's key is corrupt.
     pub fn session_names_where(
         &self,
         mut predicate: impl FnMut(&SessionState) -> bool,
@@ -133,7 +134,7 @@ impl Reader {
     /// Returns the sessions that satisfy `predicate`, which runs under the sessions lock and must be fast. No disk I/O.
     ///
     /// # Errors
-    /// A corrupt key.
+    /// Fails if a session's key is corrupt.
     pub fn sessions_where(
         &self,
         predicate: impl Fn(&SessionState) -> bool,

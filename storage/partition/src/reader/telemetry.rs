@@ -92,7 +92,7 @@ impl Reader {
     }
 
     /// Returns the first batch in `range` that may have an event of a device whose [hash](window::hash) satisfies
-    /// `predicate`, or the end of `range`. Reads only the index. `range` must begin with a batch.
+    /// `predicate`, or the end of `range`. Reads only the index. `range` must start at a batch boundary.
     pub(crate) fn skip_to_match(
         &self,
         range: Range<SequenceNumber>,
@@ -103,8 +103,9 @@ impl Reader {
         Ok(at.min(range.end))
     }
 
-    /// Copies from the open window, and then takes a view. The two need not be of the same entry: each states the range
-    /// that it covers, and a window that is closed but not yet written is scanned.
+    /// Copies the matches from the index's open window (its newest part, which is only in memory), then opens a view of
+    /// the stored rows. The two may reflect different log entries: each records the range that it covers, and events
+    /// that neither covers are scanned.
     fn lookup(&self, query: &EventQuery) -> Result<Lookup, PartitionError> {
         let devices = query.devices().iter();
         let hashes: Vec<u32> = devices
@@ -341,7 +342,7 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
             }
             sequence = sequence.next();
         }
-        // A batch without records is a gap that a fork has left.
+        // A batch without records stands for sequence numbers that a restore or rescue skipped.
         if !records.is_empty() && sequence != header.next_sequence() {
             return Err(PartitionError::EventMissing(sequence));
         }

@@ -1,4 +1,4 @@
-//! Twins.
+//! Reads twins and their recent changes.
 
 use roost_model::{Identity, Twin, identity_key};
 

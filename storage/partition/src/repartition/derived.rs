@@ -1,4 +1,5 @@
-//! Computes the rows of a new partition that follow from other rows.
+//! Computes the rows of a new partition that are derived from other rows. Old partitions are *sources*, and new ones
+//! are *targets*.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +119,7 @@ fn count_profiles(target: &Rows) -> Result<(), PartitionError> {
     Ok(())
 }
 
-/// Computes each device's usage, without the topics that it lost to a later message from another source.
+/// Computes each device's retained message usage, excluding topics for which another source had a later message.
 fn count_retained(target: &Rows) -> Result<(), PartitionError> {
     clear(target, Keyspace::RetainedUsage)?;
     for row in scan(target, Keyspace::RetainedTopic) {

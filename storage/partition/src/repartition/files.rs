@@ -1,4 +1,4 @@
-//! Moves files to the partitions of their names.
+//! Moves each file from its old partition (the source) to the new partition that its name maps to (the target).
 //!
 //! Files are ordered by entity tag, which two sources may share. They are therefore sorted by time in the target's index
 //! table, which is not exported, and committed again in that order.
@@ -29,7 +29,7 @@ pub(super) fn stage(source: &Rows, targets: &[Rows]) -> Result<(), PartitionErro
         let tail = Kind::Charge.tail(stored.content.upload.as_bytes());
         if let Some(charge) = source.get(PARTITION, &tail)? {
             let mut charge: Charge = file::decode(&charge)?;
-            // The commit adds it to the target's sum.
+            // Reset the overhead, so that `commit` adds all of it to the target's total.
             charge.overhead = FileOverhead::default();
             target.put(PARTITION, &tail, &file::encode(&charge))?;
         }
@@ -37,7 +37,8 @@ pub(super) fn stage(source: &Rows, targets: &[Rows]) -> Result<(), PartitionErro
     Ok(())
 }
 
-/// Stores a target's files with new entity tags. `source` has the same number, and passes on its notifications.
+/// Stores a target's files with new entity tags. `source` is the old partition with the same number, whose
+/// notifications the target inherits.
 pub(super) fn commit(
     target: &Rows,
     source: Option<&Rows>,

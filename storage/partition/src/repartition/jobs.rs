@@ -1,4 +1,4 @@
-//! Moves the records of jobs with their devices, and counts shares and configurations again.
+//! Moves job records to their devices' new partitions, and recomputes the counts for jobs and configurations.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::table::job::{self, Kind};
 use crate::table::rows::{Row, Rows};
 use crate::table::{PARTITION, identity};
 
-/// Gives every target a share of each job. The catalog must already be in the first target.
+/// Gives every new partition (`targets`) its share of each job. The job catalog must already be in the first one.
 pub(super) fn distribute(sources: &[Rows], targets: &[Rows]) -> Result<(), PartitionError> {
     let catalog = &targets[0];
     for source in sources {
@@ -61,7 +61,7 @@ fn distribute_job(id: &JobId, sources: &[Rows], targets: &[Rows]) -> Result<(), 
     let is_active = listed.is_some_and(|job| job.ended_at.is_none());
     let is_selected =
         shares.len() == sources.len() && shares.iter().all(|(_, share)| share.cursor.is_none());
-    // Selection skips the targets that have a record, so it can start again.
+    // Selecting the job's devices can safely restart, because it skips devices that already have a record.
     share.cursor = (is_active && !is_selected).then(Vec::new);
     let mut spec = read::<JobSpec>(source, &Kind::ShareSpec.of(id))?
         .ok_or_else(|| PartitionError::row("partition", "a job has no specification"))?;

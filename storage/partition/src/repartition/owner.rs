@@ -17,13 +17,13 @@ const _: () = assert!(BACKUP_TABLES.len() == 8, "a new table needs an owner");
 /// The destination of a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// The partition to which its name hashes.
+    /// The row moves to the partition that its device id or name hashes to.
     Partition(PartitionId),
     /// The row keeps its partition number.
     Source,
     /// Every partition has a copy.
     All,
-    /// A later step writes it.
+    /// The row is not copied, because a later step recomputes it.
     Rebuilt,
     Dropped,
 }

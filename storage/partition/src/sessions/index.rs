@@ -13,7 +13,7 @@ pub(crate) struct SessionIndex {
     pub(crate) summaries: BTreeMap<NodeId, SessionSummary>,
     pub(crate) incarnations: BTreeMap<(NodeId, Incarnation), usize>,
     pub(crate) gateways: BTreeMap<GatewayGrant, usize>,
-    /// A hub has few policy keys, so these are searched linearly.
+    /// The number of sessions per policy key. A hub has few keys, so the list is searched linearly.
     pub(crate) policies: Vec<(Grant, usize)>,
     /// The number of sessions that a CA has authorized.
     pub(crate) certificates: usize,

@@ -1,5 +1,7 @@
 //! Rows of [key-value entries](roost_model::kv).
 //!
+//! A row's *tail* is its key without the replica's prefix.
+//!
 //! ```text
 //! tail  = 7, keyspace, key
 //! value = version, entity tag, bytes
@@ -40,7 +42,7 @@ const CHILD_INDEX: &[u8] = b"child index";
 /// How far the index of children is built. Without this entry there is no index.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum ChildIndex {
-    /// The first identity key not yet indexed.
+    /// The build is in progress. Holds the first identity key that is not indexed yet.
     Building(Vec<u8>),
     Complete,
 }
@@ -78,7 +80,7 @@ pub(crate) fn parse_tail(tail: &[u8]) -> Result<Key, PartitionError> {
     Ok(Key::new(keyspace, key_bytes(tail)))
 }
 
-/// Returns the key's own bytes in a tail.
+/// Returns the entry's key bytes: the tail without its tag and keyspace.
 pub(crate) fn key_bytes(tail: &[u8]) -> &[u8] {
     tail.get(2..).unwrap_or_default()
 }
@@ -125,7 +127,7 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
     decoded.map_err(|error| PartitionError::row("entry", error))
 }
 
-/// Decodes a row of a backup as apply would.
+/// Checks that a backup row decodes as the type that the state machine expects.
 pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
     match parse_tail(tail)?.keyspace {
         Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {

@@ -1,4 +1,6 @@
 //! Feedback rows: `0, number u64 BE` for a pending record, and `1, number u64 BE` for a batch.
+//!
+//! A row's *tail* is its key without the replica's prefix.
 
 use roost_model::{FeedbackBatch, FeedbackRecord, codec};
 
@@ -16,7 +18,7 @@ pub(crate) fn batch_tail(number: u64) -> [u8; 9] {
     numbered_key(BATCH, number)
 }
 
-/// Returns the tails of all batches.
+/// Returns the range of tails that contains all batches.
 pub(crate) fn batches() -> ([u8; 1], [u8; 1]) {
     ([BATCH], [BATCH + 1])
 }

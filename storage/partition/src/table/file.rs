@@ -1,5 +1,7 @@
 //! Rows of files, uploads and file notifications, under one tag of the partition's own table.
 //!
+//! A row's *tail* is its key without the replica's prefix.
+//!
 //! ```text
 //! 5, 0                                          Counters
 //! 5, 1, upload id                               Upload
@@ -73,11 +75,11 @@ pub(crate) struct StagedBlocks {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Charge {
     pub(crate) name: FileName,
-    /// The size of all its blocks, replaced ones included.
+    /// The total size of the upload's blocks, replaced ones included.
     pub(crate) written: u64,
-    /// The unused part of the pages of its small blocks.
+    /// The disk space that is lost by rounding the upload's small blocks up to a page.
     pub(crate) padding: u64,
-    /// Its part of the partition's sum.
+    /// The upload's contribution to the partition's total overhead.
     pub(crate) overhead: FileOverhead,
 }
 
@@ -89,7 +91,7 @@ pub(crate) struct Counters {
     pub(crate) last_etag: ETag,
     /// Incremented whenever file content may have become unreferenced.
     pub(crate) releases: u64,
-    /// No notification has a lower number. Scans begin here, past the tombstones.
+    /// A lower bound on the numbers of the queued notifications. Scans begin here, past the tombstones.
     pub(crate) first_notification: u64,
     pub(crate) next_notification: u64,
 }
@@ -113,7 +115,7 @@ pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
     Kind::File.tail(name.as_str().as_bytes())
 }
 
-/// Returns the beginning of the tails of a device's rows in an index of uploads.
+/// Returns the tail prefix that a device's rows share in an upload index.
 pub(crate) fn device_tail(index: Kind, uploader: &Uploader) -> Vec<u8> {
     let generation = uploader.generation.get().to_be_bytes();
     index.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
@@ -127,13 +129,14 @@ pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {
     Kind::Expiry.tail(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
 }
 
-/// Differs from [`expiry_tail`] even if the upload expires at the same time.
+/// Returns the tail of the expiry row for staged blocks. It differs from [`expiry_tail`] even if the upload expires at
+/// the same time.
 pub(crate) fn staged_expiry_tail(staged: &StagedBlocks) -> Vec<u8> {
     let at = staged.expires_at.0.to_be_bytes();
     Kind::Expiry.tail(&[&at[..], &[0], staged.upload.as_bytes()].concat())
 }
 
-/// Returns the first tail past all that begin with `tail` and end with an upload's id.
+/// Returns an exclusive upper bound on the tails that consist of `tail` followed by an upload id.
 pub(crate) fn end_of_ids(tail: &[u8]) -> Vec<u8> {
     [tail, &[u8::MAX; 17]].concat()
 }
@@ -160,7 +163,7 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
         .map_err(|error| PartitionError::row("partition", error))
 }
 
-/// Returns the file, if this is the row of one.
+/// Decodes the row if it is a file row, and returns `None` otherwise.
 pub(crate) fn file_in(tail: &[u8], value: &[u8]) -> Result<Option<StoredFile>, PartitionError> {
     let is_file = tail.starts_with(&Kind::File.tail(&[]));
     is_file.then(|| decode(value)).transpose()

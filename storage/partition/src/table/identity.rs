@@ -1,10 +1,12 @@
 //! Rows of devices and modules.
+//!
+//! A row's *tail* is its key without the replica's prefix.
 
 use roost_model::{DeviceId, Identity, IdentityRecord, codec, identity_key};
 
 use crate::error::PartitionError;
 
-/// Follows a device's own key in the keys of its modules.
+/// Separates the device id from the module id in a module's key.
 const SEPARATOR: u8 = 0;
 
 pub(crate) fn encode(record: &IdentityRecord) -> Vec<u8> {

@@ -1,5 +1,7 @@
 //! Rows of jobs and configurations, under one tag of the partition's own table.
 //!
+//! A row's *tail* is its key without the replica's prefix.
+//!
 //! ```text
 //! the catalog, in partition 0
 //! 6, 0, id                               Job
@@ -76,12 +78,12 @@ impl Kind {
         self.tail(&number.to_be_bytes())
     }
 
-    /// Returns the tails of all rows of this kind.
+    /// Returns the range of tails that contains all rows of this kind.
     pub(crate) fn all(self) -> Range<Vec<u8>> {
         self.tail(&[])..vec![TAG, self as u8 + 1]
     }
 
-    /// Returns the tails of one job's rows for its targets.
+    /// Returns the range of tails that contains one job's per-target rows of this kind.
     pub(crate) fn targets_of(self, id: &str) -> Range<Vec<u8>> {
         let bound = |last| self.tail(&[id.as_bytes(), &[last]].concat());
         bound(0)..bound(1)
@@ -160,8 +162,8 @@ pub(crate) fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl 
     }
 }
 
-/// Returns the tail of a link's target. Identities that came from different partitions can share a generation: all but
-/// the first append their key.
+/// Returns the tail of the row that maps a download link to its target. After a restore with more partitions,
+/// identities can share a generation; callers then append the identity key for all but the first.
 pub(crate) fn link_tail(number: u64, generation: Generation) -> Vec<u8> {
     [
         &Kind::Link.numbered(number)[..],

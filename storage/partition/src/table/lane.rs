@@ -15,7 +15,7 @@ pub(crate) const DEAD_LETTER_TAG: u8 = 4;
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct StoredLane {
     pub id: LaneId,
-    /// The routing version in use when saved. A leader with an older one must not resume from here.
+    /// The version of the hub's routing when this was saved. A leader with an older version must not resume from here.
     pub routing: ETag,
     pub record: LaneRecord,
 }

@@ -1,4 +1,4 @@
-//! The group's last membership, in bytes that only the layer above reads.
+//! The row with the Raft group's latest membership, whose encoding is opaque to this crate.
 
 use bytes::Bytes;
 use roost_model::codec;

@@ -12,19 +12,21 @@ use crate::position::Position;
 const VERSION: u8 = 1;
 pub(crate) const TAIL: [u8; 1] = [0];
 
-/// Written in every batch, so that the applied position is always consistent with the data.
+/// The partition's applied position and counters. It is part of every write batch, so that the applied position is
+/// always consistent with the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct PartitionRow {
     pub(crate) partition: PartitionId,
     /// The last applied entry.
     pub(crate) position: Option<Position>,
-    /// The oldest event that is kept; begins a batch.
+    /// The sequence number of the oldest retained event, which is always the first in its batch.
     pub(crate) begin: SequenceNumber,
     /// The sequence number of the next event.
     pub(crate) next: SequenceNumber,
     /// The latest enqueue time, which never decreases.
     pub(crate) last_enqueued_at: Timestamp,
-    /// Total bytes ever appended. `trimmed_bytes` is the total trimmed, rounded down to a mark.
+    /// Total bytes ever appended. `trimmed_bytes` is the total trimmed, rounded down to the last point at which the
+    /// stream's size was recorded.
     pub(crate) appended_bytes: u64,
     pub(crate) trimmed_bytes: u64,
     /// Session rows reflect all events before this one.

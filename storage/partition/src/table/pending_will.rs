@@ -57,7 +57,7 @@ impl PendingWill {
     }
 }
 
-/// Returns the key of an identity's will. That of a device is a prefix of its modules' keys.
+/// Returns the key of an identity's will. A device's key is a prefix of its modules' keys.
 pub(crate) fn key(identity: &Identity) -> Key {
     let device = identity.device.as_str().as_bytes();
     let module = identity.module.as_ref().map_or("", |id| id.as_str());

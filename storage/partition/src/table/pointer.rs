@@ -1,4 +1,4 @@
-//! Which copy of a group's data is the current one.
+//! The row that selects the current copy of a group's data. Each installed snapshot creates a new copy.
 
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::codec;
@@ -8,7 +8,7 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 
-/// Returns the current copy; 0 when none was ever adopted.
+/// Returns the number of the current copy, which is 0 until the pointer is first written.
 pub(crate) fn read(store: &StateStore, group: GroupId) -> Result<u32, PartitionError> {
     match store.get(PARTITION, &group.0.to_be_bytes())? {
         None => Ok(0),

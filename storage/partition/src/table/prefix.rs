@@ -1,8 +1,8 @@
-//! The key prefix of one copy of a group's data.
+//! The key prefix of one copy of a Raft group's data. Each installed snapshot creates a new copy.
 
 use roost_engine::GroupId;
 
-/// `group u32 BE, copy u32 BE`.
+/// The group id followed by the copy number, each a big-endian `u32`. The rest of a key is called its *tail*.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Prefix {
     bytes: [u8; Prefix::LEN],

@@ -1,5 +1,7 @@
 //! Rows of cloud-to-device messages.
 //!
+//! A row's *tail* is its key without the replica's prefix.
+//!
 //! ```text
 //! identity key, 1                     QueueHeader: how many messages and dead letters there are
 //! identity key, 2, sequence u64 BE    QueuedMessage: everything that changes
@@ -27,11 +29,11 @@ pub(crate) type Sequence = u64;
 /// The counters of a queue. A queue without messages and dead letters has no row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, bincode::Encode, bincode::Decode)]
 pub(crate) struct QueueHeader {
-    /// No message has a lower number.
+    /// A lower bound on the sequence numbers of the queued messages.
     pub(crate) first: Sequence,
     /// The number of messages, including locked ones.
     pub(crate) depth: u32,
-    /// No dead letter has a lower number.
+    /// A lower bound on the sequence numbers of the dead letters.
     pub(crate) first_dead: Sequence,
     pub(crate) dead: u32,
 }
@@ -66,13 +68,13 @@ pub(crate) fn dead_letter_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u
     numbered_key(identity_key, DEAD_LETTER, sequence)
 }
 
-/// Returns the tails of an identity's messages from a number on.
+/// Returns the range of tails for an identity's messages, starting at sequence number `first`.
 pub(crate) fn messages_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged_key(identity_key, MESSAGE + 1);
     (message_tail(identity_key, first), to)
 }
 
-/// Returns the tails of an identity's dead letters from a number on.
+/// Returns the range of tails for an identity's dead letters, starting at sequence number `first`.
 pub(crate) fn dead_letters_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged_key(identity_key, DEAD_LETTER + 1);
     (dead_letter_tail(identity_key, first), to)
@@ -85,7 +87,7 @@ pub(crate) fn sequence_of(tail: &[u8]) -> Result<Sequence, PartitionError> {
         .ok_or_else(|| PartitionError::row("queue", "a key is missing its number"))
 }
 
-/// Splits a tail into the identity's key, the row's kind and the rest. For checks that look at all rows.
+/// Splits a tail into the identity's key and the row's kind. Used by code that scans the whole table.
 pub(crate) fn split_tail(tail: &[u8]) -> Option<(&[u8], RowKind)> {
     let at = tail
         .iter()

@@ -1,5 +1,7 @@
 //! The index of messages by expiry time: `time u64 BE, sequence u64 BE, identity
 //! key`. A sweep thus reads only the rows that are due.
+//!
+//! A row's *tail* is its key without the replica's prefix.
 
 use roost_model::{Identity, Timestamp};
 

@@ -1,4 +1,6 @@
-//! Access to the stored rows of one copy of a partition.
+//! Access to a replica's stored rows.
+//!
+//! A row's *tail* is its key without the replica's prefix.
 
 use bytes::Bytes;
 use roost_engine::{Batch, EngineError, GroupId, StateStore, TableId};

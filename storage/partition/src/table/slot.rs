@@ -1,4 +1,4 @@
-//! The row of a partition's slots: how far each subscriber has stored its log.
+//! The row with a partition's slots. A slot records how much of the log a subscriber (a continuous backup) has stored.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const LEASE: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct Slots {
-    /// Identifies the hub's history. `None` until the first slot is created, and after a fork.
+    /// Identifies the hub's history. `None` until the first slot is created, and after a restore or rescue.
     pub timeline: Option<u128>,
     pub by_name: BTreeMap<String, Slot>,
 }
@@ -34,7 +34,7 @@ pub struct Slot {
     pub renewed_at: Timestamp,
     /// The newest time that the subscriber can restore.
     pub replicated_at: Option<Timestamp>,
-    /// Why the log is no longer retained for it.
+    /// If set, the reason why the log is no longer retained for this subscriber.
     pub lost: Option<String>,
 }
 

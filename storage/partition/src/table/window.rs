@@ -1,4 +1,7 @@
-//! The index from devices to the batches that hold their events. A *window* is the span between two marks.
+//! The index from devices to the batches that hold their events. The stream is indexed in *windows*: the ranges between
+//! two [marks](super::mark). A *posting* records that a batch has events from a device with a given hash.
+//!
+//! A row's *tail* is its key without the replica's prefix.
 //!
 //! ```text
 //! tail                                        value

@@ -10,7 +10,7 @@ use super::{FileOpError, FileOutcome, NotificationLimits, check_uploader};
 use crate::context::Context;
 use crate::file_rows::FileRows;
 
-/// Requires the content to be on a majority of replicas. Also finishes a back end's upload.
+/// Commits a file, whose content must already be on a majority of replicas. Also finishes a back end's upload.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitFile {
     pub content: FileContent,
@@ -18,7 +18,7 @@ pub struct CommitFile {
     pub condition: FileCondition,
     pub max_file_bytes: u64,
     pub max_total_bytes: u64,
-    /// The bytes of the hub's other partitions, at the time of the proposal.
+    /// The file storage that the hub's other partitions use, in bytes, at the time of the proposal.
     pub bytes_elsewhere: u64,
     pub notifications: NotificationLimits,
 }
@@ -52,7 +52,7 @@ impl CommitFile {
         upload.is_finished = upload.uploader.is_none();
         rows.put_upload(&upload)?;
         discard_blocks(&mut rows, &upload)?;
-        // The object store will never get the file that is replaced.
+        // The replaced file will never reach the object store, so send its delayed notification now.
         if let Some(replaced) = before.filter(|file| file.withholds_notification) {
             notify(&mut rows, &replaced, context.at, self.notifications)?;
         }

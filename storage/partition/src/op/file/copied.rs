@@ -14,7 +14,7 @@ use crate::file_rows::FileRows;
 pub struct MarkFileCopied {
     pub name: FileName,
     pub etag: ETag,
-    /// `None` if the hub has no object store any more: the file stays on the nodes.
+    /// The copy, or `None` if the hub no longer has an object store, in which case the file stays on the nodes.
     pub object: Option<ObjectRef>,
     pub notifications: NotificationLimits,
 }

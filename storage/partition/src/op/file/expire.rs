@@ -14,7 +14,7 @@ pub struct ExpireUploads {
     pub uploads: Vec<UploadId>,
     /// Deletes the uploads even if they have not expired, to clean up after a failed back-end upload.
     pub is_abort: bool,
-    /// The delivery limit of notifications.
+    /// The maximum number of deliveries per notification.
     pub max_deliveries: u8,
 }
 

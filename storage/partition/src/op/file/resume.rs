@@ -1,4 +1,4 @@
-//! Keeps the work of a slow or interrupted upload: its request in progress, and its uncommitted blocks.
+//! Lets a slow or interrupted upload continue, by extending its expiry and keeping its staged (uncommitted) blocks.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome
     Ok(FileOutcome::Done)
 }
 
-/// Discards the staged blocks of an upload's name, as a commit does in Blob storage.
+/// Discards the staged blocks for an upload's file name, as a commit does in Blob storage.
 pub(super) fn discard_blocks(
     rows: &mut FileRows<'_, '_>,
     upload: &Upload,
@@ -95,7 +95,7 @@ pub(super) fn discard_blocks(
     Ok(())
 }
 
-/// Keeps the staged blocks of an upload's name until `retention` after the upload's expiry.
+/// Keeps the staged blocks for an upload's file name until `retention` after the upload's expiry.
 fn retain_blocks(
     rows: &mut FileRows<'_, '_>,
     upload: &Upload,

@@ -17,7 +17,7 @@ pub struct StartUpload {
     pub id: UploadId,
     pub secret: [u8; 16],
     pub name: FileName,
-    /// `None` for a back end.
+    /// The uploading device, or `None` if a back end is uploading.
     pub device: Option<DeviceId>,
     pub ttl: Duration,
     pub max_open: u32,

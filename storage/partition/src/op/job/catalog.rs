@@ -10,7 +10,7 @@ use crate::error::PartitionError;
 use crate::table::PARTITION;
 use crate::table::job::{self, Kind};
 
-/// An idempotent change to the job catalog. The order of variants is the encoding: append only.
+/// An idempotent change to the job catalog. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CatalogCommand {
     /// Refused if another job has the id, or `max_active` jobs are still active. A start time of
@@ -24,9 +24,10 @@ pub enum CatalogCommand {
     Control(JobId, JobRequest),
     /// Stores the coordinator's decision, unless the job has changed since it was read.
     Advance(Box<Job>),
-    /// Removes an ended job with this number, whose shares are gone.
+    /// Removes the ended job with this id and number, after every partition has dropped its part of the job.
     Forget(JobId, u64),
-    /// Stores an import or export job whose revision follows the stored one; 1 creates it. An ended one stays as it is.
+    /// Stores an import or export job if its revision follows the stored one. Revision 1 creates the job, and an ended
+    /// job is never changed.
     PutTransfer {
         job: Box<TransferJob>,
         max_active: u32,
@@ -38,7 +39,7 @@ pub enum CatalogCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobRequest {
     Pause,
-    /// Carries the job's current counts.
+    /// Resumes the job. Holds its current target counts, from which later failures are counted.
     Resume(JobCounts),
     Cancel,
 }
@@ -169,7 +170,7 @@ fn control(
     Ok(JobOutcome::Job(Box::new(job)))
 }
 
-/// Gives a restored job the time limit and soak time that it had left in its backup.
+/// Gives a restored job the run time and soak time (the wait between waves) that it had left in its backup.
 fn end_suspension(context: &mut Context<'_>, job: &mut Job) -> Result<(), PartitionError> {
     let tail = Kind::Suspended.of(&job.id);
     let Some(since) = context.job_row::<Timestamp>(&tail)? else {

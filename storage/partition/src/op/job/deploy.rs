@@ -13,7 +13,8 @@ use crate::op::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 use crate::op::update_twin::{UpdateTwin, map_update_error};
 use crate::rejection::Rejection;
 
-/// Changes all twins or none. A missing module is created without credentials, which the Edge agent sets later.
+/// Updates the twins of a device's modules atomically. A missing module is created without credentials, which the Edge
+/// agent sets later.
 ///
 /// Fails with [`Rejection::DeviceNotFound`], [`Rejection::TwinTooLarge`], [`Rejection::TooManyModules`] and
 /// [`Rejection::TooManyIdentities`].

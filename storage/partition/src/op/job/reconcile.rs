@@ -11,10 +11,12 @@ use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
 use crate::table::job::Kind;
 
-/// Never refused. Skips twins that were recreated, imported or grew too large in the meantime; the leader retries them.
+/// Applies configurations to a batch of twins. Never refused, but skips twins that were recreated, imported or grew too
+/// large in the meantime; the leader retries them.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReconcileTwins {
-    /// The hub settings revision used. A leader with an older one waits, so that twins never regress.
+    /// The revision of the hub's settings from which the results were computed. A leader with older settings waits, so
+    /// that twins never regress.
     pub revision: u64,
     /// The distinct results: a patch of the desired properties, and the configurations that match.
     pub results: Vec<(Patch, Vec<AppliedConfiguration>)>,
@@ -26,7 +28,7 @@ pub struct ReconcileTwins {
 pub struct ReconciledTwin {
     pub identity: Identity,
     pub generation: Generation,
-    /// The index of its result.
+    /// The twin's index into [`ReconcileTwins::results`].
     pub result: u32,
     /// The changes of its modules, if its deployments have changed.
     pub deployment: Option<DeployModules>,

@@ -19,7 +19,8 @@ use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
 use crate::table::job;
 
-/// Never refused. A start is skipped unless the share is running and has allowance left.
+/// Applies a batch of steps. Never refused, but a step that starts a target is skipped unless the job is running and
+/// this partition may start more targets.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StepTargets {
     pub id: JobId,
@@ -39,7 +40,7 @@ pub struct TargetStep {
     pub action: StepAction,
 }
 
-/// The order of variants is the encoding: append only.
+/// The change that a step makes to its target. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum StepAction {
     /// Starts an attempt by updating the twin.
@@ -99,7 +100,7 @@ impl StepTargets {
                     record.error = error;
                     record.response = response.or(record.response);
                     if state == TargetState::Completed && share.directive.wave > 0 {
-                        // The twin may have changed since the leader read it, so the soak must check it again.
+                        // The twin may have changed since the leader read it, so check it again before the next wave.
                         context.record_change(&identity);
                     }
                 }
@@ -185,7 +186,7 @@ impl StepTargets {
 
 fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction, level: Level) -> bool {
     match (action, record.state) {
-        // A target can fail during its soak.
+        // A completed target can still fail during the wait between waves.
         (StepAction::Set { state, .. }, TargetState::Completed) => {
             *state == TargetState::Failed && level >= Level::V0_4
         }

@@ -16,7 +16,7 @@ use crate::table::queue;
 pub struct DeleteDeadLetters {
     /// The owner of the queue.
     pub identity: Identity,
-    /// `None` deletes all.
+    /// The dead letter to delete, or `None` to delete all of them.
     pub sequence: Option<u64>,
 }
 

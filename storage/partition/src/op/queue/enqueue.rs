@@ -15,7 +15,7 @@ use crate::rejection::Rejection;
 use crate::table::QUEUE;
 use crate::table::queue;
 
-/// Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
+/// Enqueues a message. Fails with [`Rejection::DeviceNotFound`], [`Rejection::ModuleNotFound`],
 /// [`Rejection::MessageTooLarge`], [`Rejection::InvalidExpiry`] and [`Rejection::QueueFull`].
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct EnqueueMessage {
@@ -73,7 +73,7 @@ impl EnqueueMessage {
             content: queue::encode_content(content),
             size: u32::try_from(content.size()).unwrap_or(u32::MAX),
             acknowledge,
-            // Kept beside the content for feedback only.
+            // The id is stored outside the content only if feedback will need it.
             message_id: message_id
                 .filter(|_| acknowledge != Acknowledge::None)
                 .map(str::to_owned),
@@ -83,7 +83,7 @@ impl EnqueueMessage {
         }
     }
 
-    /// Bytes of the encoded content.
+    /// Returns the size of the encoded content, in bytes.
     pub(crate) fn content_len(&self) -> usize {
         self.content.len()
     }

@@ -14,7 +14,7 @@ use crate::table::{FEEDBACK, feedback};
 /// Maximum batches scanned in one search.
 const MAX_SCANNED: usize = 1024;
 
-/// Locks the oldest unlocked batch; if there is none, a new one of pending records, once
+/// Locks the oldest unlocked batch. If there is none, builds a new batch from pending records, provided that
 /// [`FEEDBACK_BATCH_RECORDS`] are pending or the oldest has waited long enough. Records of identities that
 /// were deleted or recreated are dropped. Never refused.
 ///
@@ -109,7 +109,7 @@ impl LockFeedback {
             lock: None,
             records: self.filter_current(context, records)?,
         };
-        // A batch is numbered like its first record.
+        // A batch takes the number of its first record.
         Ok((!batch.records.is_empty() && batch.is_available(context.at)).then_some((begin, batch)))
     }
 

@@ -14,7 +14,7 @@ use crate::queue_limits::QueueLimits;
 pub struct PurgeQueue {
     /// The owner of the queue.
     pub identity: Identity,
-    /// Bounds the work of one entry.
+    /// The maximum number of messages to delete, which bounds the work per log entry.
     pub most: u32,
     /// The limits for feedback about purged messages.
     pub limits: QueueLimits,

@@ -9,7 +9,7 @@ use crate::context::{Context, Stop};
 use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 
-/// Fails with [`Rejection::LockLost`].
+/// Completes, abandons or rejects a message. Fails with [`Rejection::LockLost`] if the token is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SettleMessage {
     /// The owner of the queue.

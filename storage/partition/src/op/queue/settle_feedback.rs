@@ -8,7 +8,7 @@ use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
 use crate::table::{FEEDBACK, feedback};
 
-/// Fails with [`Rejection::LockLost`].
+/// Completes, abandons or rejects a feedback batch. Fails with [`Rejection::LockLost`] if the token is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SettleFeedback {
     pub token: LockToken,

@@ -26,9 +26,9 @@ pub struct SweepQueues {
 /// The result of a sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Swept {
-    /// Messages that became dead letters.
+    /// The number of messages that became dead letters.
     pub messages: u32,
-    /// Feedback records and batches deleted.
+    /// The number of feedback records and batches that were deleted.
     pub feedback: u32,
     /// Whether more expired items may remain.
     pub more: bool,

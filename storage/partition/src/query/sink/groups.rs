@@ -12,7 +12,7 @@ use super::render;
 use crate::query::answer::{GroupRow, QueryFailure, QueryPart};
 use crate::query::row::Row;
 
-/// Groups so far. Their number and their size are bounded.
+/// The groups collected so far. Their number and their size are bounded.
 #[derive(Debug)]
 pub(in crate::query) struct Groups {
     /// Keyed by the JSON group keys. Callers must not depend on iteration order.
