@@ -121,3 +121,42 @@ impl Rejection {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use roost_model::TwinSection;
+    use roost_model::job::TargetError;
+
+    use super::Rejection;
+
+    /// These texts become replicated state, so every release must produce the same bytes.
+    #[test]
+    fn the_texts_that_a_job_step_stores_do_not_change() {
+        for (rejection, text) in [
+            (Rejection::DeviceNotFound, "there is no such device"),
+            (Rejection::ModuleNotFound, "the device has no such module"),
+            (
+                Rejection::TwinChanged,
+                "the twin has changed since it was read",
+            ),
+            (
+                Rejection::TwinTooLarge(TwinSection::Tags),
+                "the twin's tags would be larger than they may",
+            ),
+            (
+                Rejection::TwinTooLarge(TwinSection::Desired),
+                "the twin's properties.desired would be larger than they may",
+            ),
+            (
+                Rejection::Moving,
+                "the device is moving to another hub: repeat the change there",
+            ),
+        ] {
+            assert_eq!(rejection.to_string(), text);
+        }
+        assert_eq!(
+            TargetError::not_found().description,
+            "the device does not exist, or was deleted after the job began"
+        );
+    }
+}
