@@ -52,7 +52,7 @@ pub(crate) enum Action {
 /// The target broker and the client credentials.
 #[derive(Debug, Args)]
 pub(crate) struct Broker {
-    /// `dev.json` of a hub that `roost dev` serves: load on all of its nodes over TLS. Devices are
+    /// `dev.json` of a hub that `roost dev` serves. Clients connect to all its nodes over TLS. Devices are
     /// created through the service API.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["target", "ca"])]
     pub(crate) hub: Option<PathBuf>,
@@ -68,7 +68,7 @@ pub(crate) struct Broker {
     /// Client id, and device id at a hub; {n} is the connection's number.
     #[arg(long, default_value = "load-{n}")]
     pub(crate) client_id: String,
-    /// Topic at a plain broker, or with --password.
+    /// Topic to publish to. Used only with --target or --password.
     #[arg(long, default_value = "load/{n}")]
     pub(crate) topic: String,
     /// Number of connections.
@@ -88,7 +88,7 @@ pub(crate) struct Publish {
     /// Without it every connection sends as fast as its window allows.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
-    /// Make a new connection for every message and close it after the acknowledgement, as devices do that
+    /// Make a new connection for every message and close it after the acknowledgement, like devices that
     /// sleep in between; latency counts from the beginning of the connection.
     #[arg(long, conflicts_with_all = ["rate", "window"])]
     pub(crate) visits: bool,
@@ -172,7 +172,7 @@ pub(crate) struct Run {
     /// Warm-up time, in seconds.
     #[arg(long, default_value = "1", value_parser = seconds)]
     pub(crate) warm_up: Duration,
-    /// Bytes of a message or value.
+    /// Size of a message or value, in bytes.
     #[arg(long, default_value_t = 256)]
     pub(crate) size: usize,
     /// Name in the report.
@@ -201,7 +201,7 @@ pub(crate) struct Commands {
     /// Warm-up time, in seconds.
     #[arg(long, default_value = "1", value_parser = seconds)]
     pub(crate) warm_up: Duration,
-    /// Bytes of a message, 8 at least.
+    /// Message size in bytes; at least 8.
     #[arg(long, default_value_t = 256)]
     pub(crate) size: usize,
     /// Name in the report.
@@ -223,10 +223,10 @@ pub(crate) struct Neighbours {
     /// Measure only these requests.
     #[arg(long, value_name = "REQUEST", value_delimiter = ',')]
     pub(crate) only: Vec<Kind>,
-    /// Time each size once, and repeat it beside the other clients for at most a second.
+    /// Time each request size once, and measure the effect on other clients for at most a second.
     #[arg(long)]
     pub(crate) quick: bool,
-    /// How long to repeat each request beside the other clients, in seconds.
+    /// How long to repeat each request while the other clients are measured, in seconds.
     #[arg(long, default_value = "5", value_parser = seconds)]
     pub(crate) seconds: Duration,
     /// Print one JSON line instead of tables.

@@ -47,6 +47,7 @@ pub(crate) async fn read(
 }
 
 /// Reads a JSON body. A request without `Content-Type` is assumed to be JSON.
+///
 /// Errors: those of [`read`], unsupported media type if the body is not declared as JSON, and ArgumentNull if it is
 /// empty.
 pub(crate) async fn read_json(

@@ -6,9 +6,9 @@
 //!                 ├─ /ui/oidc/…         signs in at an identity provider and sets a cookie
 //!                 └─ /ui/api/…          offered route? ─ cookie to caller ─ dispatch, without keys
 //! ```
+//!
 //! The dashboard has its own port because the device port requests a client certificate, which makes browsers prompt
-//! the user.
-//! Only this listener accepts cookies.
+//! the user. Only this listener accepts cookies.
 
 mod api;
 mod assets;
@@ -51,6 +51,7 @@ struct Dashboard {
 }
 
 /// Starts the dashboard's listener, unless `config` names no address. It serves until `shutdown` fires.
+///
 /// The listener presents the certificates of `tls`, requests no client certificate, and takes its timeouts from
 /// `https`.
 ///

@@ -51,6 +51,7 @@ pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, ApiError> {
 }
 
 /// Decodes an update of twin sections whose size limits add up to `max_bytes`.
+///
 /// Errors: DeserializationError if the body is not text, MessageTooLarge if it has more objects than fit in
 /// `max_bytes`.
 pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, ApiError> {
@@ -114,6 +115,7 @@ impl UnknownFields {
     }
 
     /// Like [`UnknownFields::read`], for documents with parts that are forwarded verbatim.
+    ///
     /// Errors: those of [`UnknownFields::read`], except that integers are not checked.
     pub(crate) fn read_verbatim<'de, T: Deserialize<'de>>(
         self,

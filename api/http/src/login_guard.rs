@@ -1,5 +1,6 @@
 //! Prevents a caller that may only write the registry from creating a plain MQTT login with access to other devices'
 //! topics.
+//!
 //! A caller can obtain such a login by assigning a profile to a device, or by setting the password or certificate of a
 //! device that already has a profile.
 

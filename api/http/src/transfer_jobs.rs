@@ -1,4 +1,5 @@
 //! Runs import and export jobs at the node that coordinates their hub, one at a time and the oldest first.
+//!
 //! A job's stored revision acts as a fencing token: the task that runs the job can save a checkpoint only if the
 //! revision has not changed since the task read it.
 

@@ -5,9 +5,9 @@
 //!     └───── a reader behind the ring reads for itself, two at a time ──┘           ├─► oldest first ─► batch
 //!  source ─► tail ─────────────────────────────────────────► input ─────────────────┘
 //! ```
+//!
 //! A tail is a shared ring buffer of a source's newest entries. Readers pull, so a slow reader does not delay others.
-//! Each source's entries keep their order.
-//! Across sources, the entries read so far are ordered by time.
+//! Each source's entries keep their order. Across sources, the entries read so far are ordered by time.
 
 mod cursor;
 mod input;

@@ -5,6 +5,7 @@
 //!  (webhook)   (new hub)       │         │       (new hub)
 //!      └───────────┴───────────┴─────────┴─► RollBack ─► failed
 //! ```
+//!
 //! The registration's stored row names the next step. Any node may run that step, even two nodes concurrently: steps
 //! are idempotent, and a result is stored only if the row is unchanged (compare-and-swap). A node that runs an outdated
 //! step is harmless too. It reads the identity's ETag, checks that the row is unchanged, and then writes conditionally

@@ -15,8 +15,8 @@ fn folder(name: &str) -> PathBuf {
 }
 
 /// Writes `{name}-{kind}-{number}.pem` with a certificate, its chain and its key, for each of the kinds `own`
-/// (self-signed), `root`, `line` (below an intermediate of its own), `stranger` (of another CA) and `expired`.
-/// `line-4.crl` revokes the intermediate of the last of `line`.
+/// (self-signed), `root` (issued by `authority`), `line` (issued by a separate intermediate CA), `stranger` (issued by
+/// another root CA) and `expired`. `line-4.crl` revokes the intermediate CA that issued `{name}-line-4`.
 fn write_certificates(name: &str, authority: &TestCa) -> PathBuf {
     let folder = folder(name);
     let other = TestCa::new("Stranger");

@@ -80,6 +80,7 @@ pub(crate) struct ConfigurationDocument {
 
 impl ConfigurationContent {
     /// Returns the kind of content that is set, with its JSON.
+    ///
     /// Errors: ArgumentInvalid if more than one kind is set.
     pub(crate) fn into_non_empty(self) -> Result<Option<(ContentKind, String)>, ApiError> {
         let kinds = [

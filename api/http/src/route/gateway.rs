@@ -1,4 +1,5 @@
 //! `/devices/{id}/modules/$edgeHub/…`: the requests that an IoT Edge gateway makes for itself and its descendants.
+//!
 //! The token of `$edgeHub` is verified before these handlers run. A request names a chain of ids from its target up to
 //! the gateway, such as `leaf;child;top`, which must agree with the parents in the registry.
 //!

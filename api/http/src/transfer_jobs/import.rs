@@ -1,4 +1,5 @@
 //! An import job: batches of lines, with a checkpoint after each.
+//!
 //! A resumed job repeats the batch that was in progress. The batch's lines may conflict with their own earlier results,
 //! so conflicts in that batch are warnings rather than errors.
 

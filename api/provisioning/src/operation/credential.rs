@@ -40,6 +40,7 @@ pub(super) async fn prepare_authentication(
 }
 
 /// Stores the intermediates of `chain` in the device's partition, unless they are there already.
+///
 /// The write does not check that the operation is still current: intermediates grant no access by themselves, and the
 /// next registration replaces stale ones.
 async fn store_intermediates(

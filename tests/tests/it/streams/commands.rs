@@ -143,7 +143,7 @@ async fn an_aborted_download_ends_at_the_device_too() {
 }
 
 #[tokio::test]
-async fn input_outlives_the_targets_half_close_and_an_agents_death_is_a_reset() {
+async fn input_continues_after_a_half_close_and_killing_the_agent_resets_the_connection() {
     let device = TestDevice::create("tunnel-cut").await;
     let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let options = format!("--allow sink={}", server.local_addr().unwrap());

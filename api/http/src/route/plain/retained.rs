@@ -32,12 +32,12 @@ pub(crate) struct Page {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RetainedDocument {
     topic: String,
-    /// The device that has published it.
+    /// The device that published the message.
     device_id: String,
     qos: u8,
     enqueued_time_utc: String,
     expiry_time_utc: Option<String>,
-    /// Bytes of the payload.
+    /// The payload size in bytes.
     size: usize,
     /// The payload, if it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
