@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::stream::Fuse;
 use futures::{FutureExt as _, Stream, StreamExt as _};
-use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::AppendEntriesRequest;
 use roost_model::NodeId;
@@ -15,7 +14,7 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
 use super::deferral::Deferral;
-use super::types::{LogId, Proposal, TypeConfig};
+use super::types::{LogId, TypeConfig, proposal_bytes};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
@@ -152,11 +151,7 @@ fn has_uncommitted(request: &Request) -> bool {
 }
 
 fn is_large(request: &Request) -> bool {
-    let sizes = request.entries.iter().map(|entry| match &entry.payload {
-        EntryPayload::Normal(Proposal(bytes)) => bytes.len(),
-        _ => 0,
-    });
-    sizes.sum::<usize>() >= LARGE_REQUEST_BYTES
+    request.entries.iter().map(proposal_bytes).sum::<usize>() >= LARGE_REQUEST_BYTES
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::encoding::{
     entry_bytes, entry_from, get_log_id, get_vote, log_id, log_id_bytes, vote_bytes,
 };
-use super::types::{Entry, LogId, Membership, TypeConfig, Vote};
+use super::types::{Entry, LogId, Membership, TypeConfig, Vote, proposal_bytes};
 
 /// Maximum bytes per read for replicating or applying entries.
 const READ_BYTES: usize = 4 << 20;
@@ -64,17 +64,29 @@ impl LogStore {
         }
     }
 
-    /// The last entry, and the id of the one before it.
-    pub(crate) fn tail(&self) -> Result<Option<(Option<LogId>, Entry)>, io::Error> {
+    /// Returns the last entries, and the id of the entry before them. The last entry may exceed the limits.
+    pub(crate) fn tail(
+        &self,
+        max_entries: u64,
+        max_bytes: usize,
+    ) -> Result<Option<(Option<LogId>, Vec<Entry>)>, io::Error> {
         let (Some(first), Some(last)) = (self.log.first_index(), self.log.last_index()) else {
             return Ok(None);
         };
-        let before = if first < last {
-            Some(self.entry(last - 1)?.log_id())
-        } else {
-            self.purged()?
-        };
-        Ok(Some((before, self.entry(last)?)))
+        let mut before = self.purged()?;
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for index in (first..=last).rev() {
+            let entry = self.entry(index)?;
+            bytes += proposal_bytes(&entry);
+            if index < last && (last - index >= max_entries || bytes > max_bytes) {
+                before = Some(entry.log_id());
+                break;
+            }
+            entries.push(entry);
+        }
+        entries.reverse();
+        Ok(Some((before, entries)))
     }
 
     /// Returns whether the log has never had an entry. A vote or the end marker of an earlier log does not count.

@@ -21,7 +21,7 @@ use roost_engine::GroupId;
 use roost_model::NodeId;
 use tokio::time::Instant;
 
-use super::deferral::Deferral;
+use super::deferral::{Deferral, STANDBY_BATCH_ENTRIES};
 use super::encoding::{
     append_request_bytes, append_result_from, get_vote, put_snapshot_meta, put_vote,
     transfer_request_bytes, vote_request_bytes, vote_response_from,
@@ -41,6 +41,10 @@ use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamRecei
 /// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
 /// liveness.
 const MAX_MATCH_AGE: Duration = Duration::from_millis(500);
+
+/// Limits of a new leader's probe. They cover the entries that its predecessor held back from the standby.
+const PROBE_ENTRIES: u64 = 2 * STANDBY_BATCH_ENTRIES;
+const PROBE_BYTES: usize = 256 << 10;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 type AppendStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -142,23 +146,23 @@ impl PeerClient {
         vote_response_from(response).map_err(malformed)
     }
 
-    /// Probes the follower with a new leader's last entry. openraft finds the match position by binary search, with
-    /// eight entries and an fsync per step, and writes wait until a majority matches. Followers are nearly always up to
-    /// date, so this probe saves the search.
+    /// Probes the follower with a new leader's last entries. openraft finds the match position by binary search, with
+    /// eight entries and an fsync per step, and writes wait until a majority matches. Followers rarely lack more than
+    /// these entries, so this probe saves the search.
     async fn probe_match(
         &self,
         first: &AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Option<MatchPosition> {
-        let (before, last) = self.log.tail().ok()??;
-        if last.log_id().leader_id.term > first.vote.leader_id.term {
-            // This leader was deposed meanwhile, and has entries of the next one already.
+        let (before, entries) = self.log.tail(PROBE_ENTRIES, PROBE_BYTES).ok()??;
+        if self.log.vote().ok()??.leader_id != first.vote.leader_id {
+            // This leader was deposed meanwhile, so some of the entries may be its successor's.
             return None;
         }
         let request = AppendEntriesRequest {
             vote: first.vote,
             prev_log_id: before,
-            entries: vec![last],
+            entries,
             leader_commit: first.leader_commit,
         };
         let message = append_request_bytes(&request);

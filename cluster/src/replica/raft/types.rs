@@ -62,6 +62,14 @@ pub(crate) enum Reply {
     Meta(MetaOutcome),
 }
 
+/// Returns the size of an entry's command, or zero if it has none.
+pub(super) fn proposal_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(Proposal(bytes)) => bytes.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    }
+}
+
 // === impl Proposal ===
 
 impl fmt::Debug for Proposal {

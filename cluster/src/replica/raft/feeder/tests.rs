@@ -2,11 +2,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use openraft::EntryPayload;
 
 use super::*;
 use crate::replica::raft::deferral::STANDBY_BATCH_ENTRIES;
 use crate::replica::raft::encoding::log_id;
-use crate::replica::raft::types::{Entry, Vote};
+use crate::replica::raft::types::{Entry, Proposal, Vote};
 
 const FOLLOWER: NodeId = NodeId(2);
 const OTHER: NodeId = NodeId(3);
