@@ -224,7 +224,8 @@ def main():
     shutil.copytree(ROOT / "examples", folder / "examples", ignore=shutil.ignore_patterns("venv", "node_modules"))
     address = json.loads((folder / "roost-data/dev.json").read_text())["hostname"]
     with contextlib.closing(Shell(folder)) as shell:
-        shell.check("./roost hub set limits.feedback_batch_seconds=1", Expect())
+        # Test clusters emit change events, which a reader's hub does not.
+        shell.check("./roost hub set 'events=[]' limits.feedback_batch_seconds=1", Expect())
         follow(shell, address)
         shell.check("cmp LICENSE copy.txt", Expect())
         # The bad firmware reached only its first wave, and the wrong job was undone.

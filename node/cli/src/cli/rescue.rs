@@ -28,8 +28,8 @@ Examples:
   roost rescue --config node.toml --lost 1,2       continue without nodes 1 and 2; asks first
   roost rescue --config node.toml --lost 1,2,3 --with /mnt/node-5
 
-Only for a cluster whose majority is gone for good: while a lost node can be brought back, that
-loses nothing, and a rescue may. Stop all surviving nodes first. This one becomes a cluster of its
+Only for a cluster whose majority is permanently lost. A rescue can lose data, so bring a lost node
+back instead if you can. Stop all surviving nodes first. This one becomes a cluster of its
 own, with the longest replica of each partition; all other machines join it under new ids.
 If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
 

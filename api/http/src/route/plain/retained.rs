@@ -69,7 +69,7 @@ impl From<RetainedMessage> for RetainedDocument {
     params(
         ("filter" = Option<String>, Query, description = "An MQTT topic filter, percent-encoded; `#` by default"),
         ("after" = Option<String>, Query, description = "`next` of the previous page"),
-        ("max" = Option<u32>, Query, description = "Messages of a page, 1 to 1000; 100 by default")),
+        ("max" = Option<u32>, Query, description = "Messages per page, 1 to 1000; 100 by default")),
     responses(
         (status = 200, body = Page),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),

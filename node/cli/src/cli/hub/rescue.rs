@@ -16,8 +16,8 @@ Examples:
   roost hub rescue b.example.com                   what has survived; changes nothing
   roost hub rescue b.example.com --lost 11,12      continue without nodes 11 and 12; asks first
 
-Only for a hub whose partitions have lost their quorum for good: while a lost node can be brought
-back, that loses nothing, and a rescue may. The other hubs serve meanwhile. If most nodes of the
+Only for a hub whose partitions have lost their quorum permanently. A rescue can lose data, so bring a
+lost node back instead if you can. The other hubs serve meanwhile. If most nodes of the
 cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
 
 /// The timeout is long because a rescue applies the log and rewrites the twins of each partition in turn.
