@@ -21,6 +21,7 @@ use roost_edge::{Departure, Refusal, Session, TroubleKind};
 use roost_model::{ErrorCode, Identity};
 use tokio::sync::Mutex;
 
+use crate::drain::Drain;
 use crate::error::{Ending, PacketError};
 use crate::subscriptions::Subscriptions;
 use crate::username::is_node_sdk;
@@ -66,12 +67,14 @@ impl Connection {
     ) -> Self {
         let subscriptions = Subscriptions::new(session.resumed().unwrap_or_default());
         let username = connect.packet().username.as_deref().unwrap_or_default();
+        let io = connect.io().get_ref();
+        Drain::enable(&io);
         Self {
             worker,
             session,
             peer,
             sink: connect.sink(),
-            io: connect.io().get_ref(),
+            io,
             active: Cell::new(true),
             subscriptions,
             subscribes: PendingSubscribes::default(),
@@ -118,6 +121,7 @@ impl Connection {
     pub(crate) fn close(&self, ending: Ending) {
         self.set_ending(ending);
         self.sink.close();
+        Drain::release(&self.io);
     }
 
     /// Waits until the messages that were read are in the hub's queue.
@@ -167,6 +171,7 @@ impl Connection {
         }
         // Close first, so that the client does not wait for the detach.
         self.sink.close();
+        Drain::release(&self.io);
         self.session.detach(departure).await;
     }
 }

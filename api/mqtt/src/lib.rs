@@ -31,6 +31,7 @@ pub mod client;
 mod config;
 mod connection;
 mod dialect;
+mod drain;
 mod error;
 mod filter;
 mod handshake;

@@ -16,12 +16,17 @@ use ntex::util::{BytePages, BytesMut};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use crate::drain::Drain;
+
 /// Maximum number of pages in one system call.
 const MAX_WRITE_PAGES: usize = 32;
 /// Maximum bytes of unread input that are discarded before closing.
 const MAX_DISCARDED_BYTES: u64 = 64 << 10;
 
-struct Socket(TcpStream);
+struct Socket {
+    stream: TcpStream,
+    drain: Rc<Drain>,
+}
 
 /// Lets ntex write without waking the socket's task. It does not keep the socket open.
 struct SocketHandle(Weak<Socket>);
@@ -30,7 +35,8 @@ struct SocketHandle(Weak<Socket>);
 pub(super) fn open_tcp(socket: OwnedFd, settings: SharedCfg) -> io::Result<Io> {
     let stream = TcpStream::from_std(socket.into())?;
     stream.set_nodelay(true)?;
-    Ok(Io::new(Socket(stream), settings))
+    let drain = Rc::default();
+    Ok(Io::new(Socket { stream, drain }, settings))
 }
 
 // === impl Socket ===
@@ -40,11 +46,7 @@ impl IoStream for Socket {
         let socket = Rc::new(self);
         let handle = SocketHandle(Rc::downgrade(&socket));
         ntex::rt::spawn_detached(async move {
-            let served = poll_fn(|context| {
-                socket.drive_reads(&io, context);
-                socket.poll_writes(&io, context)
-            });
-            let ending = served.await;
+            let ending = socket.serve(&io).await;
             let closed = Rc::into_inner(socket).map(|socket| socket.close(ending));
             io.stopped(closed.and_then(Result::err));
         });
@@ -53,28 +55,57 @@ impl IoStream for Socket {
 }
 
 impl Socket {
-    /// Reads until the socket is empty or ntex takes no more.
-    fn drive_reads(&self, io: &IoContext, context: &mut Context<'_>) {
-        while io.poll_read_ready(context) == Poll::Ready(Readiness::Ready) {
-            match self.0.poll_read_ready(context) {
-                Poll::Ready(Ok(())) => {}
-                Poll::Ready(Err(error)) => return io.stop(Some(error)),
-                Poll::Pending => return,
+    /// Reads and writes until the connection has ended. Returns the way to close the socket.
+    async fn serve(&self, io: &IoContext) -> Readiness {
+        loop {
+            let served = poll_fn(|context| {
+                if self.drive_reads(io, context) {
+                    return Poll::Ready(None);
+                }
+                self.poll_writes(io, context).map(Some)
+            });
+            if let Some(ending) = served.await {
+                return ending;
             }
-            if io.with_read_buf(|buffer| self.read(buffer)) != IoTaskStatus::Io {
-                return;
+            // Report the end of input. ntex does not continue the shutdown until reads are polled again.
+            let _ = io.with_read_buf(|_| Poll::Ready(Ok(0)));
+            // Boxed, so that it does not enlarge the task of an idle connection.
+            Box::pin(self.drain.wait(|context| self.poll_writes(io, context))).await;
+        }
+    }
+
+    /// Reads until the socket is empty or ntex takes no more. Returns `true` if a read began to close a connection that
+    /// must be drained, which happens at most once.
+    fn drive_reads(&self, io: &IoContext, context: &mut Context<'_>) -> bool {
+        while io.poll_read_ready(context) == Poll::Ready(Readiness::Ready) {
+            match self.stream.poll_read_ready(context) {
+                Poll::Ready(Ok(())) => {}
+                Poll::Ready(Err(error)) => {
+                    io.stop(Some(error));
+                    break;
+                }
+                Poll::Pending => break,
+            }
+            let was_open = self.drain.is_open();
+            let status = io.with_read_buf(|buffer| self.read(buffer));
+            if was_open && !self.drain.is_open() {
+                return true;
+            }
+            if status != IoTaskStatus::Io {
+                break;
             }
         }
+        false
     }
 
     fn read(&self, buffer: &mut BytesMut) -> Poll<io::Result<usize>> {
         let room = buffer.capacity() - buffer.len();
-        match self.0.try_read_buf(buffer) {
+        match self.stream.try_read_buf(buffer) {
             Ok(length) if (1..room).contains(&length) => {
                 // A short read has emptied the socket, so clear its readiness. No event can be lost in between,
                 // because this thread also polls for them.
                 let empty = || Err::<(), _>(io::Error::from(ErrorKind::WouldBlock));
-                let _ = self.0.try_io(Interest::READABLE, empty);
+                let _ = self.stream.try_io(Interest::READABLE, empty);
                 Poll::Ready(Ok(length))
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
@@ -89,7 +120,7 @@ impl Socket {
             if readiness != Readiness::Ready {
                 return Poll::Ready(readiness);
             }
-            let status = match ready!(self.0.poll_write_ready(context)) {
+            let status = match ready!(self.stream.poll_write_ready(context)) {
                 Ok(()) => self.flush(io),
                 Err(error) => io.update_write_status(Err(error)),
             };
@@ -127,18 +158,18 @@ impl Socket {
     fn write_once(&self, pages: &BytePages) -> io::Result<usize> {
         let first = pages.iter().next().unwrap_or_default();
         if first.len() == pages.len() {
-            return self.0.try_write(first);
+            return self.stream.try_write(first);
         }
         let slices = pages.iter().take(MAX_WRITE_PAGES).map(IoSlice::new);
-        self.0.try_write_vectored(&Vec::from_iter(slices))
+        self.stream.try_write_vectored(&Vec::from_iter(slices))
     }
 
     fn close(self, ending: Readiness) -> io::Result<()> {
         if ending == Readiness::Terminate {
-            return self.0.set_zero_linger();
+            return self.stream.set_zero_linger();
         }
         // Closing with unread input resets the connection, and the client may then lose the last packets.
-        let stream = self.0.into_std()?;
+        let stream = self.stream.into_std()?;
         let _ = io::copy(&mut (&stream).take(MAX_DISCARDED_BYTES), &mut io::sink());
         // Fails only if the client is gone.
         let _ = stream.shutdown(std::net::Shutdown::Both);
@@ -150,10 +181,14 @@ impl Socket {
 
 impl Handle for SocketHandle {
     fn query(&self, id: TypeId) -> Option<Box<dyn Any>> {
+        if id == TypeId::of::<Rc<Drain>>() {
+            let drain = Rc::clone(&self.0.upgrade()?.drain);
+            return Some(Box::new(drain));
+        }
         if id != TypeId::of::<PeerAddr>() {
             return None;
         }
-        let address = self.0.upgrade()?.0.peer_addr().ok()?;
+        let address = self.0.upgrade()?.stream.peer_addr().ok()?;
         Some(Box::new(PeerAddr(address)))
     }
 

@@ -195,3 +195,34 @@ async fn qos_0_is_stored_as_well() {
     assert_eq!(events.len(), 10);
     client.disconnect().await;
 }
+
+#[tokio::test]
+async fn messages_sent_just_before_a_tls_close_notify_are_stored() {
+    const DISCONNECT: [u8; 2] = [0xe0, 0];
+    for (name, last_packet) in [
+        ("telemetry-notify-disconnect", DISCONNECT.to_vec()),
+        ("telemetry-notify-only", Vec::new()),
+    ] {
+        let device = TestDevice::create(name).await;
+        let mut connection = device.attach(node(1));
+        let mut bytes = Vec::<u8>::new();
+        let mut bodies = Vec::new();
+        for number in 0..40_u8 {
+            let length = if number % 13 == 5 { 70_000 } else { 5 };
+            let body = vec![b'A' + number; length];
+            let packet = Publish {
+                qos: 0,
+                ..Publish::new(&device.topic(), body.clone())
+            };
+            bytes.extend(packet.bytes());
+            bodies.push(body);
+        }
+        bytes.extend(last_packet);
+        connection.send_with_close_notify(&bytes);
+        connection.expect_close().unwrap();
+
+        let events = device.wait_for_events(bodies.len()).await;
+        let stored = Vec::from_iter(events.iter().map(|event| event.body().unwrap()));
+        assert!(stored == bodies, "{name}");
+    }
+}
