@@ -86,7 +86,7 @@ fn a_log_that_is_cut_off_too_early_is_found() {
 fn an_event_that_is_stored_twice_is_found() {
     assert_found(
         SeededBug::SkippedDedup,
-        1,
+        6,
         "acknowledged events are stored exactly once",
     );
 }
