@@ -32,6 +32,13 @@ pub(crate) struct LogStore {
     log: GroupLog,
 }
 
+/// The last entries of a log.
+pub(crate) struct LogTail {
+    /// The id of the entry that precedes them.
+    pub(crate) before: Option<LogId>,
+    pub(crate) entries: Vec<Entry>,
+}
+
 // === impl LogStore ===
 
 impl LogStore {
@@ -64,12 +71,12 @@ impl LogStore {
         }
     }
 
-    /// Returns the last entries, and the id of the entry before them. The last entry may exceed the limits.
+    /// Returns the last entries within the limits, but at least one. Returns `None` if the log has none.
     pub(crate) fn tail(
         &self,
         max_entries: u64,
         max_bytes: usize,
-    ) -> Result<Option<(Option<LogId>, Vec<Entry>)>, io::Error> {
+    ) -> Result<Option<LogTail>, io::Error> {
         let (Some(first), Some(last)) = (self.log.first_index(), self.log.last_index()) else {
             return Ok(None);
         };
@@ -86,7 +93,7 @@ impl LogStore {
             entries.push(entry);
         }
         entries.reverse();
-        Ok(Some((before, entries)))
+        Ok(Some(LogTail { before, entries }))
     }
 
     /// Returns whether the log has never had an entry. A vote or the end marker of an earlier log does not count.

@@ -28,7 +28,7 @@ use super::encoding::{
 };
 use super::feeder::Feeder;
 use super::guard::{Excluded, HistoryGuard};
-use super::log_store::LogStore;
+use super::log_store::{LogStore, LogTail};
 use super::machine::Export;
 use super::snapshot::SnapshotData;
 use super::types::{LogId, TypeConfig, Vote};
@@ -154,7 +154,7 @@ impl PeerClient {
         first: &AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Option<MatchPosition> {
-        let (before, entries) = self.log.tail(PROBE_ENTRIES, PROBE_BYTES).ok()??;
+        let LogTail { before, entries } = self.log.tail(PROBE_ENTRIES, PROBE_BYTES).ok()??;
         if self.log.vote().ok()??.leader_id != first.vote.leader_id {
             // This leader was deposed meanwhile, so some of the entries may be its successor's.
             return None;
