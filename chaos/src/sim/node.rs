@@ -449,7 +449,10 @@ async fn start(
     let node = plan.config.me();
     let transport = Arc::new(network.bind(node));
     let clock = Arc::new(clock);
-    let launch = LaunchOptions::default().zone(plan.zone);
+    // Nodes report the host's free space. With a reserve, placement would depend on how full the host's disk is.
+    let launch = LaunchOptions::default()
+        .zone(plan.zone)
+        .placement_reserve_bytes(Some(0));
     let cluster =
         Cluster::launch_on_with(storage, plan.config, transport, clock, plan.unit, launch).await?;
     let options = roost_files::Options {
