@@ -225,7 +225,7 @@ def main():
     address = json.loads((folder / "roost-data/dev.json").read_text())["hostname"]
     with contextlib.closing(Shell(folder)) as shell:
         # Test clusters emit change events, which a reader's hub does not.
-        shell.check("./roost hub set 'events=[]' limits.feedback_batch_seconds=1", Expect())
+        shell.check("./roost hub set events= limits.feedback_batch_seconds=1", Expect())
         follow(shell, address)
         shell.check("cmp LICENSE copy.txt", Expect())
         # The bad firmware reached only its first wave, and the wrong job was undone.
