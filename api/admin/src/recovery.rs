@@ -25,7 +25,7 @@ pub struct RescuedPartition {
     pub node: Option<u64>,
     /// The last entry of that replica's log, as `index@term`.
     pub last_entry: Option<String>,
-    /// Whether a voter has survived. Otherwise anything may be missing, and not only the last writes.
+    /// Whether a voter has survived. If none has, any data may be lost, not only the latest writes.
     pub is_complete: bool,
 }
 

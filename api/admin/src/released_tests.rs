@@ -57,14 +57,14 @@ fn round_trip<T: DeserializeOwned + Serialize>(response: &str) -> T {
 }
 
 #[test]
-fn the_status_of_both_releases_is_read() {
+fn the_cluster_status_of_releases_0_1_and_0_2_is_parsed() {
     assert_eq!(round_trip::<ClusterStatus>(STATUS_0_1).problems, None);
     let status: ClusterStatus = round_trip(STATUS_0_2);
     assert_eq!((status.problems, status.healing), (Some(Vec::new()), None));
 }
 
 #[test]
-fn the_health_of_endpoints_is_read() {
+fn the_routing_health_of_release_0_2_is_parsed() {
     let health: RoutingHealth = round_trip(ROUTING_HEALTH_0_2);
     assert_eq!(health.value[0].health_status.as_str(), "unhealthy");
 }

@@ -132,7 +132,7 @@ pub struct PartitionStatus {
     /// If the responding node leads: the last log index on each node's disk; null for a node that has not answered yet.
     #[schema(value_type = Option<BTreeMap<String, Option<u64>>>)]
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
-    /// By how much its newest event is dated in the future; null when the responding node holds no replica.
+    /// How far the timestamp of its newest event is in the future; null when the responding node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
 }
 

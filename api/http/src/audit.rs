@@ -24,7 +24,7 @@ use crate::state::Shared;
 pub(crate) use items::{ChangedItem, Effect, PendingItems};
 
 /// The action of the overflow records, which list the items that do not fit in a bulk change's main record.
-const PART_ACTION: &str = "bulk change";
+const OVERFLOW_ACTION: &str = "bulk change";
 
 /// Longer names are truncated in the log.
 const MAX_NAME_CHARS: usize = 256;
@@ -74,7 +74,7 @@ pub(crate) struct JobAudit {
 
 /// The policy or device whose credential was accepted. It is stored in the request's extensions.
 #[derive(Debug)]
-pub(crate) struct Accepted(pub(crate) String);
+pub(crate) struct AuthenticatedCaller(pub(crate) String);
 
 /// The outcome counts of a bulk change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,10 +84,10 @@ struct Counts {
 }
 
 /// A guard that writes the audit line, even if the client disconnects before the response.
-pub(crate) struct Pending(HttpRequest);
+pub(crate) struct PendingRecord(HttpRequest);
 
 /// Why a change was not made.
-struct Refused {
+struct Refusal {
     code: String,
     number: Option<u32>,
     tracking: String,
@@ -146,7 +146,11 @@ impl JobAudit {
 
 impl Record {
     /// Attaches an audit record for `action` to the request.
-    pub(crate) fn begin_action(request: &HttpRequest, action: &'static str, name: &str) -> Pending {
+    pub(crate) fn begin_action(
+        request: &HttpRequest,
+        action: &'static str,
+        name: &str,
+    ) -> PendingRecord {
         let record = Record {
             action,
             name: shortened(name),
@@ -160,7 +164,7 @@ impl Record {
             feed: None,
         };
         request.extensions_mut().insert(record);
-        Pending(request.clone())
+        PendingRecord(request.clone())
     }
 
     /// Records the authenticated caller: a policy, a user, or the device in the path.
@@ -170,7 +174,7 @@ impl Record {
             None => format!("device {}", shortened(device)),
         };
         update_record(request, |record| record.by = Some(by.clone()));
-        request.extensions_mut().insert(Accepted(by));
+        request.extensions_mut().insert(AuthenticatedCaller(by));
     }
 
     /// Marks an operator route, whose change is cluster-wide unless a hub is named.
@@ -220,7 +224,7 @@ impl Record {
     fn write_parts(&self, lists: Vec<String>, result: &'static str) {
         for list in lists {
             let part = Record {
-                action: PART_ACTION,
+                action: OVERFLOW_ACTION,
                 name: self.action.to_owned(),
                 details: Some(list),
                 counts: None,
@@ -266,7 +270,7 @@ impl Record {
         }
     }
 
-    fn write(mut self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+    fn write(mut self, result: &'static str, refused: Option<&Refusal>, reason: Option<&str>) {
         let mut lists = items::lists(&std::mem::take(&mut self.items));
         if let Some(last) = lists.pop() {
             self.write_parts(lists, result);
@@ -275,7 +279,7 @@ impl Record {
         self.write_line(result, refused, reason);
     }
 
-    fn write_line(&self, result: &'static str, refused: Option<&Refused>, reason: Option<&str>) {
+    fn write_line(&self, result: &'static str, refused: Option<&Refusal>, reason: Option<&str>) {
         let reason = refused
             .and_then(|refused| refused.reason.as_deref())
             .or(reason);
@@ -316,15 +320,15 @@ impl Record {
     }
 }
 
-// === impl Pending ===
+// === impl PendingRecord ===
 
-impl Pending {
+impl PendingRecord {
     /// Writes the line, unless a task has taken the record.
     pub(crate) fn complete(self, outcome: &HandlerResult) {
         let Some(mut record) = Record::take(&self.0) else {
             return;
         };
-        match Refused::of(outcome) {
+        match Refusal::of(outcome) {
             None => {
                 let result = record.result();
                 record.write(result, None, None);
@@ -348,7 +352,7 @@ impl Pending {
     }
 }
 
-impl Drop for Pending {
+impl Drop for PendingRecord {
     fn drop(&mut self) {
         if let Some(record) = Record::take(&self.0) {
             let reason = "the client disconnected before the response";
@@ -357,12 +361,12 @@ impl Drop for Pending {
     }
 }
 
-// === impl Refused ===
+// === impl Refusal ===
 
-impl Refused {
+impl Refusal {
     fn of(outcome: &HandlerResult) -> Option<Self> {
         match outcome {
-            Err(error) => Some(Refused {
+            Err(error) => Some(Refusal {
                 code: error.code().name.to_owned(),
                 number: Some(error.code().number),
                 tracking: error.tracking().id(),
@@ -375,7 +379,7 @@ impl Refused {
                 };
                 let code = header(ERROR_CODE_HEADER)?;
                 let known = ErrorCode::ALL.iter().find(|known| known.name() == code);
-                Some(Refused {
+                Some(Refusal {
                     number: known.map(|known| known.number()),
                     code,
                     tracking: header(REQUEST_ID_HEADER)?,

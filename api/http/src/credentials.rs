@@ -38,7 +38,7 @@ pub(crate) async fn for_update(
     };
     let regenerates = request.has_empty_keys() && is_azure_cli(call);
     let has_chosen_type = request.has_chosen_type();
-    if let RequestedCredentials::Exactly(authentication) = request.parse()? {
+    if let RequestedCredentials::Explicit(authentication) = request.parse()? {
         return Ok(Some(authentication));
     }
     if !regenerates {

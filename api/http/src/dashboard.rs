@@ -112,7 +112,9 @@ async fn gate(
 ) -> Result<ServiceResponse, actix_web::Error> {
     let mut response = match browser::check_origin(request.method(), request.headers()) {
         Err(error) => respond(request, Err(error)),
-        Ok(()) if api::is_call(request.path()) => api::forward(&dashboard, request, next).await?,
+        Ok(()) if api::is_api_path(request.path()) => {
+            api::forward(&dashboard, request, next).await?
+        }
         Ok(()) if request.path().starts_with(code_flow::PREFIX) => {
             let outcome = code_flow::serve(&dashboard, request.request()).await;
             respond(request, outcome)
@@ -127,7 +129,7 @@ async fn gate(
         let head = response.response_mut().head_mut();
         head.set_connection_type(ConnectionType::Close);
     }
-    browser::protect(response.headers_mut());
+    browser::add_security_headers(response.headers_mut());
     Ok(response)
 }
 

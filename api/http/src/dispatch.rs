@@ -6,7 +6,7 @@ use roost_actors::auth::AuthError;
 use roost_edge::{ClientKind, Credential, Edge, Principal, Protocol, Refusal};
 use roost_model::{Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, SasToken};
 
-use crate::audit::{self, Pending, Record};
+use crate::audit::{self, PendingRecord, Record};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::feed::RequestTimer;
@@ -42,7 +42,7 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Han
 }
 
 /// Begins the audit record, if the route is audited.
-pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pending> {
+pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<PendingRecord> {
     let is_update = request.headers().contains_key(header::IF_MATCH);
     let action = found.route.audited_action(is_update)?;
     let pending = Record::begin_action(request, action, &mask_tokens(&found.params.joined()));
@@ -225,7 +225,7 @@ fn path(request: &HttpRequest) -> &str {
     }
 }
 
-/// Parses the query. IoT Hub ignores unknown parameters, and clients of its routes rely on that. Roost's own routes
+/// Parses the query. IoT Hub ignores unknown parameters, and clients of its routes rely on that. Roost extensions
 /// reject them, because a misspelt one would change the meaning of the request.
 fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
     if route.access == Access::Tunnel {
@@ -233,7 +233,7 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
         return Ok(Query::default());
     }
     let query = Query::parse(request.query_string())?;
-    if route.is_own() {
+    if route.is_extension() {
         query.only(route.query)?;
     } else if !route.method.is_safe() {
         query.check_safety_flags(route.query)?;

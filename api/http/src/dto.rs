@@ -2,7 +2,7 @@
 //! module in [`route`](crate::route) instead. Those of the admin routes are in `roost_admin`.
 //!
 //! Requests are read by [`json`](crate::json), which ignores unknown fields on IoT Hub's routes and refuses them on
-//! Roost's own; `extra_members` has the exceptions. Values that are used are checked strictly.
+//! Roost's extension routes; `extra_members` has the exceptions. Values that are used are checked strictly.
 
 mod authentication;
 mod authentication_request;
@@ -47,7 +47,7 @@ mod waiting_message;
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
 pub(crate) use authentication_request::{AuthenticationRequest, RequestedCredentials};
-pub(crate) use bulk_result::{BulkError, BulkResult, LineName};
+pub(crate) use bulk_result::{BulkError, BulkResult, UncheckedIds};
 pub(crate) use capabilities::Capabilities;
 pub(crate) use checkpoint::CheckpointDocument;
 pub(crate) use checkpoint_request::CheckpointRequest;

@@ -36,9 +36,9 @@ pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
 pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String> {
     let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     remove_unused_fields(&mut content);
-    let used = content.to_string();
+    let stripped = content.to_string();
     drop(content);
-    let read = UnknownFields::Refuse.read::<T>(DOCUMENT_NAME, &used);
+    let read = UnknownFields::Refuse.read::<T>(DOCUMENT_NAME, &stripped);
     read.map(drop).map_err(|error| error.text().to_owned())
 }
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_would_be_dropped_is_refused_by_name() {
+    fn a_field_that_would_be_ignored_is_refused_and_named() {
         for (fields, expected) in [
             (r#""status":"disabled""#, "`provisioningStatus`"),
             (r#""iotEdge":true"#, "`capabilities.iotEdge`"),

@@ -6,7 +6,7 @@ use actix_web::{HttpMessage, HttpRequest};
 use roost_edge::Edge;
 use roost_monitor::Request;
 
-use crate::audit::Accepted;
+use crate::audit::AuthenticatedCaller;
 use crate::headers::peer;
 use crate::observe::mask_tokens;
 use crate::respond::HandlerResult;
@@ -14,7 +14,7 @@ use crate::router::Match;
 
 /// Marks a request that is recorded only if it fails, such as a refresh of the dashboard.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Routine;
+pub(crate) struct RecordOnlyFailure;
 
 /// A request that is being served.
 pub(crate) struct RequestTimer {
@@ -49,7 +49,7 @@ impl RequestTimer {
         let Some(edge) = extensions.get::<Edge>() else {
             return;
         };
-        if outcome.is_ok() && extensions.contains::<Routine>() {
+        if outcome.is_ok() && extensions.contains::<RecordOnlyFailure>() {
             return;
         }
         let error = outcome.as_ref().err();
@@ -66,7 +66,9 @@ impl RequestTimer {
             code: error.map(|error| error.code().number),
             tracking_id: error.map(|error| error.tracking().id()),
             reason: error.map(|error| mask_tokens(&error.to_string())),
-            by: extensions.get::<Accepted>().map(|by| by.0.clone()),
+            by: extensions
+                .get::<AuthenticatedCaller>()
+                .map(|by| by.0.clone()),
             peer,
             duration: self.started.elapsed(),
         };

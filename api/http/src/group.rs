@@ -51,7 +51,7 @@ mod tests {
     use super::check_name;
 
     #[test]
-    fn names_follow_the_rule_of_event_hubs() {
+    fn consumer_group_names_follow_the_event_hubs_rules() {
         let longest = "x".repeat(50);
         let too_long = "x".repeat(51);
         for good in ["a", "my-group_1.x", longest.as_str()] {

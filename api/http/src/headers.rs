@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_resumes_after_a_sequence_number_only() {
+    fn last_event_id_must_be_a_sequence_number() {
         let name = HeaderName::from_static("last-event-id");
         assert_eq!(last_event_id(&HeaderMap::new()).unwrap(), None);
         let headers = single_header(name.clone(), b" 41 ");
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_asked_for_by_media_type() {
+    fn the_accept_header_selects_server_sent_events() {
         assert!(wants_event_stream(&single_header(
             header::ACCEPT,
             b"text/html, Text/Event-Stream;q=0.9"

@@ -3,7 +3,7 @@
 //! ```text
 //!  bytes ─ text ─► a known field, in any letter case ─► read; refused if it is there twice, or holds a whole
 //!                                                       number that would lose digits
-//!                  any other field ───────────────────► ignored on IoT Hub's routes, refused on Roost's own
+//!                  any other field ───────────────────► ignored on IoT Hub's routes, refused on Roost extensions
 //! ```
 //!
 //! User-defined objects, such as tags and desired properties, may have any names.
@@ -23,14 +23,14 @@ use crate::error::ApiError;
 use findings::ParseState;
 use members::Checked;
 
-/// The maximum number of JSON objects in a body on Roost's own routes. No valid document comes close to it. Once
+/// The maximum number of JSON objects in a body on Roost's extension routes. No valid document comes close to it. Once
 /// parsed, this many objects take about 30 MiB.
 const MAX_OWN_OBJECTS: usize = 50_000;
 
 /// The treatment of fields that a document's type does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UnknownFields {
-    /// Used on Roost's own routes, where an unknown field is a typo that would change the meaning of the request.
+    /// Used on Roost's extension routes, where an unknown field is a typo that would change the meaning of the request.
     Refuse,
     /// Used on IoT Hub's routes. IoT Hub ignores unknown fields, and SDKs send all fields of the caller's object.
     Ignore,
@@ -61,9 +61,9 @@ pub(crate) fn twin_text(body: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, A
     Ok(decoded)
 }
 
-/// Checks, without parsing it, that a document for one of Roost's own routes does not have too many objects. `what`
-/// names the document in the error.
-pub(crate) fn check_own_objects(what: &str, text: &str) -> Result<(), ApiError> {
+/// Checks, without parsing it, that a document for one of Roost's extension routes does not have too many objects.
+/// `what` names the document in the error.
+pub(crate) fn check_extension_object_count(what: &str, text: &str) -> Result<(), ApiError> {
     if count_objects(text) > MAX_OWN_OBJECTS {
         return Err(ApiError::invalid(format!(
             "{what} has more than {MAX_OWN_OBJECTS} objects"
@@ -80,14 +80,14 @@ pub(crate) fn read<'de, T: Deserialize<'de>>(what: &str, text: &'de str) -> Resu
 impl UnknownFields {
     /// Decodes and parses a request's body that holds no twin.
     ///
-    /// Errors: as [`UnknownFields::read`]; on Roost's own routes also ArgumentInvalid for too many objects.
+    /// Errors: as [`UnknownFields::read`]; on Roost's extension routes also ArgumentInvalid for too many objects.
     pub(crate) fn read_body<T: serde::de::DeserializeOwned>(
         self,
         body: &[u8],
     ) -> Result<T, ApiError> {
         let decoded = text(body)?;
         if self == Self::Refuse {
-            check_own_objects("the body", &decoded)?;
+            check_extension_object_count("the body", &decoded)?;
         }
         self.read("the body", &decoded)
     }

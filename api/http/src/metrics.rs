@@ -23,7 +23,7 @@ pub fn describe() {
     describe_histogram!(
         LATENCY,
         Unit::Seconds,
-        "time from the head of a request to the head of its answer, by route template"
+        "time from the request headers to the response headers, by route template"
     );
     describe_counter!(
         REFUSALS,
@@ -33,7 +33,7 @@ pub fn describe() {
     describe_counter!(
         IMPORTED,
         Unit::Count,
-        "lines of import streams, by whether they were done"
+        "lines of import streams, by outcome: succeeded or failed"
     );
     describe_counter!(
         EXPORTED,

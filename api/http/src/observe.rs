@@ -23,7 +23,7 @@ const MAX_LOGGED_PATH_CHARS: usize = 1_000;
 
 /// Marks a response with an error status that must not be logged or rewritten as a refusal.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Expected;
+pub(crate) struct ExpectedErrorStatus;
 
 /// The size of the file in a range request, which a 416 response must state (RFC 9110, section 15.5.17).
 #[derive(Debug, Clone, Copy)]
@@ -65,7 +65,12 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
         started.elapsed(),
     );
     let is_refusal = status.is_client_error() || status.is_server_error();
-    if !is_refusal || response.response().extensions().contains::<Expected>() {
+    if !is_refusal
+        || response
+            .response()
+            .extensions()
+            .contains::<ExpectedErrorStatus>()
+    {
         return Ok(response.map_into_left_body());
     }
     if let Some(error) = response

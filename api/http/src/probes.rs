@@ -124,7 +124,9 @@ async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> HandlerResul
         StatusCode::SERVICE_UNAVAILABLE
     };
     let mut response = respond::with_status(status, &Readiness { ready, reasons })?;
-    response.extensions_mut().insert(observe::Expected);
+    response
+        .extensions_mut()
+        .insert(observe::ExpectedErrorStatus);
     Ok(response)
 }
 

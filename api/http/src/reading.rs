@@ -16,7 +16,7 @@ const DEFAULT_MAX: u64 = 100;
 const MAX_EVENTS: u64 = 1000;
 const MAX_WAIT_SECONDS: u64 = 60;
 /// The characters that are escaped in a query: all but the unreserved ones.
-const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
+const ESCAPED_IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -80,7 +80,7 @@ impl ReadOptions {
             "/messages/events/partitions/{}?from=sequence",
             partition.get()
         );
-        let group = utf8_percent_encode(&self.group, UNRESERVED);
+        let group = utf8_percent_encode(&self.group, ESCAPED_IN_QUERY);
         // Writing to a String can't fail.
         let _ = write!(link, "&value={}&consumerGroup={group}", next.get());
         let _ = write!(link, "&max={}&wait={}", self.max, self.wait.as_secs());

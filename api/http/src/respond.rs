@@ -12,7 +12,7 @@ use serde::Serialize;
 
 pub(crate) use self::array::array;
 use crate::error::{ApiError, ERROR_CODE_HEADER, JSON, REQUEST_ID_HEADER};
-use crate::observe::Expected;
+use crate::observe::ExpectedErrorStatus;
 use crate::offload;
 
 /// The result of a handler.
@@ -71,7 +71,7 @@ pub(crate) fn refusal(
     headers.insert(ERROR_CODE_HEADER, name);
     let id = header::HeaderValue::from_str(&error.tracking().id()).map_err(ApiError::internal)?;
     headers.insert(REQUEST_ID_HEADER, id);
-    response.extensions_mut().insert(Expected);
+    response.extensions_mut().insert(ExpectedErrorStatus);
     Ok(response)
 }
 
@@ -95,6 +95,6 @@ pub(crate) fn node_is_full() -> HandlerResult {
     response
         .head_mut()
         .set_connection_type(ConnectionType::Close);
-    response.extensions_mut().insert(Expected);
+    response.extensions_mut().insert(ExpectedErrorStatus);
     Ok(response)
 }

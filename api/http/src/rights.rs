@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn changing_a_twin_needs_the_same_right_as_elsewhere() {
+    fn changing_a_twin_needs_the_permission_of_the_twin_routes() {
         for line in [
             r#"{"id":"d","importMode":"updateTwin","tags":{"a":1}}"#,
             r#"{"id":"d","importMode":"updateTwin"}"#,
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_alone_need_no_right_to_twins() {
+    fn operations_without_a_twin_need_no_twin_permission() {
         for line in [
             r#"{"id":"d"}"#,
             r#"{"id":"d","importMode":"update","tags":null,"properties":{}}"#,

@@ -14,10 +14,10 @@ use crate::params::Params;
 use crate::route::{self, Route};
 
 /// The parameter that takes all remaining segments, with their slashes.
-const REST: &str = "path";
+const REST_PARAMETER: &str = "path";
 
 /// The parameter for an id scope. A scope begins with a digit, unlike any literal segment.
-const SCOPE: &str = "scope";
+const SCOPE_PARAMETER: &str = "scope";
 
 /// A route and the values of the parameters in its path.
 #[derive(Debug)]
@@ -63,11 +63,14 @@ fn match_template(template: &'static str, segments: &[Cow<'_, str>]) -> Option<P
     for expected in template.split('/').skip(1) {
         let segment = remaining.next()?;
         match parameter(expected) {
-            Some(REST) => {
+            Some(REST_PARAMETER) => {
                 let rest = [segment].into_iter().chain(&mut remaining);
-                params.push((REST, Vec::from_iter(rest.map(Cow::as_ref)).join("/")));
+                params.push((
+                    REST_PARAMETER,
+                    Vec::from_iter(rest.map(Cow::as_ref)).join("/"),
+                ));
             }
-            Some(SCOPE) if !segment.starts_with(|first: char| first.is_ascii_digit()) => {
+            Some(SCOPE_PARAMETER) if !segment.starts_with(|first: char| first.is_ascii_digit()) => {
                 return None;
             }
             Some(_) if segment.is_empty() => return None,

@@ -10,7 +10,7 @@ use crate::call::Call;
 use crate::error::ApiError;
 
 /// The methods and paths of the routes that revoke access.
-const REVOKES: &[(&str, &str)] = &[
+const REVOKING_ROUTES: &[(&str, &str)] = &[
     ("DELETE", "/devices/{id}"),
     ("DELETE", "/devices/{id}/modules/{mid}"),
     ("DELETE", "/enrollmentGroups/{id}"),
@@ -19,7 +19,7 @@ const REVOKES: &[(&str, &str)] = &[
 ];
 /// The routes that may revoke access, depending on the body. Their handlers must call [`check`] or [`check_update`]
 /// before any change.
-const MAY_REVOKE: &[(&str, &str)] = &[
+const POSSIBLY_REVOKING_ROUTES: &[(&str, &str)] = &[
     ("POST", "/devices"),
     ("POST", "/enrollmentGroups"),
     ("POST", "/enrollments"),
@@ -31,7 +31,7 @@ const MAY_REVOKE: &[(&str, &str)] = &[
 ];
 
 /// The rate class of a deferred request: one that is not counted against the limit until its body has been read.
-struct Deferred(OperationClass);
+struct DeferredClass(OperationClass);
 
 /// Counts a request against its rate limit, or defers that to the handler. `route` is the method and path template.
 pub(crate) fn admit(
@@ -43,9 +43,9 @@ pub(crate) fn admit(
         && let Ok(device) = call.device()
     {
         call.hub().throttle_device(class, &device)?;
-    } else if MAY_REVOKE.contains(&route) {
-        call.request.extensions_mut().insert(Deferred(class));
-    } else if !REVOKES.contains(&route) {
+    } else if POSSIBLY_REVOKING_ROUTES.contains(&route) {
+        call.request.extensions_mut().insert(DeferredClass(class));
+    } else if !REVOKING_ROUTES.contains(&route) {
         call.edge().throttle(class)?;
     }
     Ok(())
@@ -53,8 +53,8 @@ pub(crate) fn admit(
 
 /// Counts a deferred request that revokes nothing.
 pub(crate) fn check(call: &Call) -> Result<(), ApiError> {
-    let deferred = call.request.extensions_mut().remove::<Deferred>();
-    if let Some(Deferred(class)) = deferred {
+    let deferred = call.request.extensions_mut().remove::<DeferredClass>();
+    if let Some(DeferredClass(class)) = deferred {
         call.edge().throttle(class)?;
     }
     Ok(())

@@ -169,7 +169,7 @@ async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), JobEr
     configurations::export(hub, job).await
 }
 
-async fn write_small(
+async fn write_output_file(
     hub: &HubClient,
     job: &TransferJob,
     name: &str,

@@ -84,7 +84,7 @@ impl Change {
     /// Selects the log. Frequent changes have a separate log, so that they cannot evict changes to permissions and
     /// settings.
     fn log_kind(&self) -> LogKind {
-        const FREQUENT: &[&str] = &[
+        const FREQUENT_SUBJECTS: &[&str] = &[
             "device",
             "module",
             "bulk",
@@ -106,7 +106,11 @@ impl Change {
             "letters",
         ];
         let mut words = self.action.split(' ');
-        if words.any(|word| FREQUENT.iter().any(|frequent| word.starts_with(frequent))) {
+        if words.any(|word| {
+            FREQUENT_SUBJECTS
+                .iter()
+                .any(|frequent| word.starts_with(frequent))
+        }) {
             LogKind::Frequent
         } else {
             LogKind::Settings

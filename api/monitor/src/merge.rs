@@ -35,7 +35,7 @@ const MAX_BUFFERED_BYTES: usize = 4 << 20;
 /// A batch is full once it has this many bytes.
 const MAX_BATCH_BYTES: usize = 512 << 10;
 /// How long a reader that is behind collects entries for one batch.
-const CATCH_UP_SLICE: Duration = Duration::from_secs(1);
+const CATCH_UP_BATCH_TIME: Duration = Duration::from_secs(1);
 /// The minimum interval between scans of the tails.
 const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 /// The minimum interval between scans for a rate-limited reader.
@@ -207,7 +207,7 @@ impl<S: Source> Merge<S> {
                 !entries.is_empty() || self.skipped > 0 || self.unavailable != self.failing();
             let mut time_limit = if has_updates { Duration::ZERO } else { wait };
             if is_behind {
-                time_limit = time_limit.max(CATCH_UP_SLICE);
+                time_limit = time_limit.max(CATCH_UP_BATCH_TIME);
             }
             let should_rescan = (is_behind && has_advanced) || (is_full && self.buffered() > 0);
             self.next_scan = Instant::now() + self.scan_interval(should_rescan);
@@ -217,7 +217,7 @@ impl<S: Source> Merge<S> {
             }
             if !should_rescan && self.buffered() == 0 {
                 // Wake periodically even without a notification, to retry failed sources.
-                let until = (started + time_limit).min(Instant::now() + CATCH_UP_SLICE);
+                let until = (started + time_limit).min(Instant::now() + CATCH_UP_BATCH_TIME);
                 let _ = timeout_at(until, self.updates.changed()).await;
             }
         }

@@ -22,7 +22,7 @@ const OVERVIEW_LIFETIME: Duration = Duration::from_millis(500);
 /// How long the overview waits for a node.
 const OVERVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the overview waits for the timestamps of unread events.
-const AGES_TIMEOUT: Duration = Duration::from_millis(150);
+const EVENT_TIMES_TIMEOUT: Duration = Duration::from_millis(150);
 /// How long to wait for a node, and again for event timestamps, when only the consumer lag is requested.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -50,7 +50,7 @@ impl OverviewCache {
             survey_with_gaps(hub, OVERVIEW_TIMEOUT),
             state.refusals.count(hub, deadline)
         );
-        let deadline = Instant::now() + AGES_TIMEOUT;
+        let deadline = Instant::now() + EVENT_TIMES_TIMEOUT;
         let consumer_groups =
             consumer_lag(hub, &survey, |_| true, &mut state.times, deadline).await;
         let overview = Arc::new(Overview {

@@ -18,9 +18,9 @@ use tokio::time::{Instant, timeout};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A consumer group is behind when its oldest unread event is at least this old.
-const LAG_SECONDS: f64 = 300.0;
+const CONSUMER_LAG_WARNING_SECONDS: f64 = 300.0;
 /// A continuous backup is reported as behind when its latest restore point is at least this old.
-const SLOT_LAG: Duration = Duration::from_secs(300);
+const SLOT_LAG_WARNING: Duration = Duration::from_secs(300);
 /// The number of most recent jobs to check while the cluster's upgrade is unfinished.
 const CHECKED_JOBS: u32 = 100;
 /// How long an aborted rollout is listed.
@@ -101,7 +101,9 @@ fn slot_problem(slot: &SlotStatus) -> Option<Problem> {
     let problem = match &slot.lost {
         Some(cause) => Problem::error(ProblemKind::Backup, title("lost"))
             .with_detail(format!("Its archive needs a new base, because {cause}.")),
-        None if slot.lag >= SLOT_LAG => Problem::warning(ProblemKind::Backup, title("behind")),
+        None if slot.lag >= SLOT_LAG_WARNING => {
+            Problem::warning(ProblemKind::Backup, title("behind"))
+        }
         None => return None,
     };
     Some(problem.with_subject(&slot.name))
@@ -220,7 +222,7 @@ fn lag_problem(group: &ConsumerGroupLag) -> Option<Problem> {
         .clone()
         .filter_map(|lag| lag.age_seconds)
         .reduce(f64::max)?;
-    (age >= LAG_SECONDS).then(|| {
+    (age >= CONSUMER_LAG_WARNING_SECONDS).then(|| {
         let title = format!("Consumer group {name} is {:.0} minutes behind", age / 60.0);
         Problem::warning(ProblemKind::ConsumerGroup, title)
             .with_subject(name)
@@ -303,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_departed_reader_of_the_default_group_is_not_reported() {
+    fn lag_of_a_disconnected_default_group_reader_is_not_reported() {
         for (name, basis, is_problem) in [
             ("$Default", LagBasis::Departed, false),
             ("$Default", LagBasis::Checkpoint, true),
@@ -314,7 +316,7 @@ mod tests {
                 basis,
                 next_sequence_number: 0,
                 events: 1,
-                age_seconds: Some(LAG_SECONDS),
+                age_seconds: Some(CONSUMER_LAG_WARNING_SECONDS),
                 expired_events: 0,
                 readers: 0,
                 updated_time: None,

@@ -10,7 +10,7 @@ use roost_model::feed::{Category, FeedPosition, Operation, Severity};
 use roost_model::{ErrorCode, NodeId, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
-const COUNTED_PERIOD: Duration = Duration::from_secs(300);
+const REFUSAL_WINDOW: Duration = Duration::from_secs(300);
 /// The maximum number of refusals kept per node.
 const MAX_REFUSALS: usize = 10_000;
 
@@ -50,7 +50,7 @@ impl RecentRefusals {
             .cluster()
             .clock()
             .now()
-            .saturating_sub(COUNTED_PERIOD);
+            .saturating_sub(REFUSAL_WINDOW);
         let mut by_code: BTreeMap<u32, (u64, BTreeSet<&str>)> = BTreeMap::new();
         for refusals in self.0.values_mut() {
             refusals.recent.retain(|refusal| refusal.time > since);

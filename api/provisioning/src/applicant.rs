@@ -384,7 +384,8 @@ impl Claim {
         Ok(after.number)
     }
 
-    /// Assigns the device at once, or puts the operation into `after`. Returns whether an identity was written.
+    /// Assigns the device at once, or records a pending operation in `after`, the new registration row. Returns whether
+    /// an identity was written.
     async fn assign(
         &self,
         caller: &AuthenticatedDevice,

@@ -7,13 +7,13 @@ use crate::error::Error;
 
 /// Returns whether all nodes support stored intermediate certificates, enrollments by thumbprint and the options for
 /// groups.
-pub(crate) fn is_upgraded(edge: &Edge) -> bool {
+pub(crate) fn has_v0_4_features(edge: &Edge) -> bool {
     edge.unit().cluster().meta().borrow().level >= Level::V0_4
 }
 
-/// Fails with 409000, naming `feature`, unless the cluster [is upgraded](is_upgraded).
+/// Fails with 409000, naming `feature`, unless the cluster has reached the level of release 0.4.
 pub(crate) fn require_upgrade(edge: &Edge, feature: &str) -> Result<(), Error> {
-    if is_upgraded(edge) {
+    if has_v0_4_features(edge) {
         return Ok(());
     }
     let cause = format!(

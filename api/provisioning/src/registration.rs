@@ -79,19 +79,19 @@ pub(crate) enum Step {
     Create,
     /// Sets the new identity's final status.
     Enable {
-        placed: Placed,
+        placed: PlacedIdentity,
         status: Status,
         reason: Option<String>,
     },
     /// Deletes the identity in the former hub.
-    DeleteOld(Placed),
+    DeleteOld(PlacedIdentity),
     /// Undoes the earlier steps, and fails.
     RollBack(Error),
 }
 
 /// The identity in the chosen hub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Placed {
+pub(crate) struct PlacedIdentity {
     pub(crate) generation: Generation,
     pub(crate) substatus: Substatus,
 }

@@ -63,7 +63,7 @@ pub(crate) struct Allocation {
 /// The webhook's response. Azure's C# samples use PascalCase fields, and its JavaScript samples use camelCase.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Answer {
+struct WebhookResponse {
     #[serde(alias = "IotHubHostName")]
     iot_hub_host_name: Option<String>,
     #[serde(alias = "InitialTwin")]
@@ -163,7 +163,7 @@ impl WebhookCall {
     fn read(&self, own_hub: &Edge, settings: &Settings, body: &[u8]) -> Result<Allocation, String> {
         let text =
             roost_model::text::decode(body).map_err(|error| format!("invalid answer: {error}"))?;
-        let response: Answer =
+        let response: WebhookResponse =
             serde_json::from_str(&text).map_err(|error| format!("invalid answer: {error}"))?;
         let name = response
             .iot_hub_host_name

@@ -38,7 +38,7 @@ pub struct NodeOverview {
     pub id: u64,
     /// Whether the node reported its statistics. False for a node of an older release.
     pub answers: bool,
-    /// Whether it is up, and runs a release that cannot report.
+    /// Whether it is up, but runs a release too old to report statistics.
     pub is_older: bool,
     pub version: Option<String>,
     /// The hub's sessions whose sockets it holds.

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_are_bounded_and_omit_nothing() {
+    fn items_are_split_into_size_limited_lists_without_loss() {
         let ids = Vec::from_iter((0..1000).map(|number| format!("lamp-{number}")));
         let effect = Effect::Deleted;
         let items = Vec::from_iter(ids.iter().cloned().map(|id| ChangedItem { effect, id }));

@@ -15,7 +15,8 @@ fn changes_and_reads_of_keys_are_audited() {
     for route in route::all() {
         let action = route.audited_action(false);
         let is_change = match route.access {
-            // The log is polled, and needs a slot, whose creation is audited.
+            // Reading a partition's log is not audited: it is polled, and needs a backup slot, whose creation is
+            // audited.
             _ if route.template == "/admin/backup/partitions/{p}/log" => false,
             _ if route.template.starts_with("/admin/backup/slots") => route.method != Method::GET,
             _ if route.method == Method::GET => {
@@ -53,7 +54,7 @@ fn changes_and_reads_of_keys_are_audited() {
     }
 }
 
-fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::Pending>) {
+fn record(method: Method, uri: &str) -> (actix_web::HttpRequest, Option<super::PendingRecord>) {
     let request = TestRequest::with_uri(uri).method(method.clone());
     let request = request.to_http_request();
     let found = router::find(&method, request.uri().path()).unwrap();
@@ -107,7 +108,7 @@ fn a_bulk_change_is_done_refused_or_partial() {
 fn refusals_are_logged_with_the_clients_tracking_id() {
     let error = ApiError::missing("nothing");
     let tracking = error.tracking().id();
-    let refused = super::Refused::of(&Err(error)).unwrap();
+    let refused = super::Refusal::of(&Err(error)).unwrap();
     assert_eq!(refused.tracking, tracking);
-    assert!(super::Refused::of(&respond::no_content()).is_none());
+    assert!(super::Refusal::of(&respond::no_content()).is_none());
 }

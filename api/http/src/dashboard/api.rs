@@ -15,7 +15,7 @@ use super::{Dashboard, browser, limits};
 use crate::audit::{self, Record};
 use crate::call::HideKeys;
 use crate::error::{ApiError, Code};
-use crate::feed::Routine;
+use crate::feed::RecordOnlyFailure;
 use crate::observe::RouteLabel;
 use crate::route::Access;
 use crate::router;
@@ -26,7 +26,7 @@ const PREFIX: &str = "/ui/api";
 const SHOW_KEYS_HEADER: &str = "roost-show-keys";
 
 /// An authorized call, ready to be forwarded to its route.
-struct Admitted {
+struct AdmittedCall {
     uri: Uri,
     session: Session,
     response_handling: ResponseHandling,
@@ -39,7 +39,7 @@ struct Admitted {
     permit: Option<PoolPermit>,
 }
 
-pub(super) fn is_call(path: &str) -> bool {
+pub(super) fn is_api_path(path: &str) -> bool {
     path.strip_prefix(PREFIX)
         .is_some_and(|rest| rest.starts_with('/'))
 }
@@ -85,7 +85,7 @@ pub(super) async fn forward(
     Ok(response.map_body(|_, body| limits::with_permit(body, permit)))
 }
 
-fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiError> {
+fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<AdmittedCall, ApiError> {
     let target = request.uri().path_and_query();
     let target = target.and_then(|target| target.as_str().strip_prefix(PREFIX));
     let uri = target.and_then(|target| target.parse::<Uri>().ok());
@@ -98,7 +98,7 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
     })?;
     // The page polls these routes, and recording each request would flood the feed.
     if route.method == Method::GET || route.template == "/devices/query" {
-        request.extensions_mut().insert(Routine);
+        request.extensions_mut().insert(RecordOnlyFailure);
     }
     let operator = match route.access {
         Access::Operator => Session::of(dashboard, request, Scope::Cluster).filter(Result::is_ok),
@@ -127,7 +127,7 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<Admitted, ApiEr
         Scope::Hub => Some(dashboard.limits.admit_request(session.edge.unit().id())?),
         Scope::Cluster => None,
     };
-    Ok(Admitted {
+    Ok(AdmittedCall {
         uri,
         session,
         response_handling,

@@ -13,7 +13,7 @@ const SESSION_LIMITS: RangeInclusive<Duration> =
 
 /// Where a node serves the dashboard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Unchecked")]
+#[serde(try_from = "UncheckedConfig")]
 #[non_exhaustive]
 pub struct DashboardConfig {
     /// Addresses of the listener; none by default, which turns the dashboard off.
@@ -34,7 +34,7 @@ pub struct DashboardConfig {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Unchecked {
+struct UncheckedConfig {
     #[serde(default)]
     listen: Vec<SocketAddr>,
     tls: Option<bool>,
@@ -76,10 +76,10 @@ impl Default for DashboardConfig {
     }
 }
 
-impl TryFrom<Unchecked> for DashboardConfig {
+impl TryFrom<UncheckedConfig> for DashboardConfig {
     type Error = String;
 
-    fn try_from(raw: Unchecked) -> Result<Self, String> {
+    fn try_from(raw: UncheckedConfig) -> Result<Self, String> {
         let defaults = DashboardConfig::default();
         let tls = raw.tls.unwrap_or(defaults.tls);
         let session = raw.session.unwrap_or(defaults.session);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_setting_is_refused_by_name() {
+    fn the_error_names_an_invalid_setting() {
         for (text, expected) in [
             (r#"{"listen":["0.0.0.0:1"],"tls":false}"#, "0.0.0.0:1"),
             (r#"{"session":"0s"}"#, "session"),

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hub_with_all_its_requests_open_leaves_room_for_another() {
+    fn a_hub_at_its_request_limit_does_not_block_another_hub() {
         let limits = Limits::new();
         let open = |_| with_permit(BoxBody::new(()), limits.admit_request(UnitId(1)).ok());
         let mut bodies: Vec<_> = (0..MAX_REQUESTS).map(open).collect();

@@ -48,7 +48,7 @@ pub(crate) struct ThumbprintRequest {
 pub(crate) enum RequestedCredentials {
     /// SAS authentication with no keys specified: the identity keeps its keys, or gets new ones.
     SasWithAnyKeys,
-    Exactly(Authentication),
+    Explicit(Authentication),
 }
 
 impl AuthenticationRequest {
@@ -56,7 +56,7 @@ impl AuthenticationRequest {
     pub(crate) fn for_new(request: Option<Self>) -> Result<Option<Authentication>, ApiError> {
         match request.map(Self::parse).transpose()? {
             None | Some(RequestedCredentials::SasWithAnyKeys) => Ok(None),
-            Some(RequestedCredentials::Exactly(authentication)) => Ok(Some(authentication)),
+            Some(RequestedCredentials::Explicit(authentication)) => Ok(Some(authentication)),
         }
     }
 
@@ -107,10 +107,10 @@ impl AuthenticationRequest {
         match kind.as_str() {
             "sas" => sas(primary_key, secondary_key),
             "selfsigned" => self_signed(primary_thumbprint, secondary_thumbprint),
-            "certificateauthority" => Ok(RequestedCredentials::Exactly(
+            "certificateauthority" => Ok(RequestedCredentials::Explicit(
                 Authentication::CertificateAuthority,
             )),
-            "none" => Ok(RequestedCredentials::Exactly(Authentication::None)),
+            "none" => Ok(RequestedCredentials::Explicit(Authentication::None)),
             other => Err(ApiError::unknown_value(
                 "authentication.type",
                 other,
@@ -141,7 +141,7 @@ fn sas(
                 primary: key("primaryKey", &primary)?,
                 secondary: key("secondaryKey", &secondary)?,
             };
-            Ok(RequestedCredentials::Exactly(Authentication::Sas(keys)))
+            Ok(RequestedCredentials::Explicit(Authentication::Sas(keys)))
         }
         _ => Err(ApiError::missing(
             "give both primaryKey and secondaryKey, or neither",
@@ -163,7 +163,7 @@ fn self_signed(
         ));
     }
     Thumbprints::parse(primary.as_deref(), secondary.as_deref())
-        .map(|thumbprints| RequestedCredentials::Exactly(Authentication::SelfSigned(thumbprints)))
+        .map(|thumbprints| RequestedCredentials::Explicit(Authentication::SelfSigned(thumbprints)))
         .map_err(|error| ApiError::invalid(error.to_string()))
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct BulkError {
 }
 
 impl BulkError {
-    pub(crate) fn new(name: &LineName, error: &ApiError) -> Self {
+    pub(crate) fn new(name: &UncheckedIds, error: &ApiError) -> Self {
         BulkError {
             device_id: name.device.clone(),
             module_id: name.module.clone(),
@@ -51,7 +51,7 @@ impl BulkError {
 
 /// The ids in a bulk operation, before they are validated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LineName {
+pub(crate) struct UncheckedIds {
     pub(crate) device: String,
     pub(crate) module: Option<String>,
     pub(crate) mode: String,

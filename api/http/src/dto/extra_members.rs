@@ -5,7 +5,8 @@ use super::ImportMode;
 /// Rules for the fields that a type does not read.
 #[derive(Debug)]
 pub(crate) struct ExtraFields {
-    /// Read-only fields, which even Roost's own routes ignore, because clients send back the documents that they read.
+    /// Read-only fields, which even Roost's extension routes ignore, because clients send back the documents that they
+    /// read.
     pub(crate) ignored: &'static [&'static str],
     /// Fields that belong in a nested object, each with its correct path.
     pub(crate) nested: &'static [(&'static str, &'static str)],

@@ -4,7 +4,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::ImportProgress;
 use serde::Serialize;
 
-use super::LineName;
+use super::UncheckedIds;
 use crate::error::ApiError;
 
 /// Ids in reports are truncated to this length, because reports are queued and stored. No valid id is longer.
@@ -68,7 +68,7 @@ impl ImportReport {
         }
     }
 
-    pub(crate) fn error(line: u64, name: &LineName, error: &ApiError) -> Self {
+    pub(crate) fn error(line: u64, name: &UncheckedIds, error: &ApiError) -> Self {
         ImportReport::Error {
             line,
             device_id: format!("{:.MAX_ID_CHARS$}", name.device),

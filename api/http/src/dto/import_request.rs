@@ -8,7 +8,7 @@ use roost_model::twin::Object;
 use roost_model::{DeviceId, Identity, Limits, ModuleId, Precondition};
 use serde::Deserialize;
 
-use super::bulk_result::LineName;
+use super::bulk_result::UncheckedIds;
 use super::device_request::{DeviceRequest, managed_by};
 use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
@@ -55,9 +55,9 @@ pub(crate) struct ImportRequest {
 
 impl ImportRequest {
     /// Returns the ids in the line, for error messages.
-    pub(crate) fn name(&self) -> LineName {
+    pub(crate) fn name(&self) -> UncheckedIds {
         let mode = self.import_mode.clone();
-        LineName {
+        UncheckedIds {
             device: self.id.clone().unwrap_or_default(),
             module: self.module_id.clone().filter(|module| !module.is_empty()),
             mode: mode.unwrap_or_else(|| ImportMode::default().name().to_owned()),

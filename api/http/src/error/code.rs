@@ -30,7 +30,7 @@ pub(super) const CSHARP_SDK_NAMES: [&str; 23] = [
     "PartitionNotFound",
 ];
 
-/// The name, number and status of a refusal.
+/// The name, number and HTTP status of an error.
 ///
 /// Most come from [`ErrorCode`]. The constants here are generic HTTP errors, named in the same style. The C# SDK's
 /// enumeration lacks these and some of the others: it reports an unknown name as `InvalidErrorCode` and picks the

@@ -12,7 +12,7 @@ fn body_of(error: &ApiError) -> Value {
 }
 
 #[test]
-fn one_body_satisfies_every_parser() {
+fn the_error_body_has_the_format_that_all_sdks_parse() {
     let error = ApiError::new(ErrorCode::DeviceNotFound, "E2E_dev1");
     let body = body_of(&error);
     assert_eq!(body["Message"], "ErrorCode:DeviceNotFound;E2E_dev1");

@@ -57,7 +57,7 @@ mod tests {
     use super::Tracking;
 
     #[test]
-    fn the_tracking_line_has_the_american_date() {
+    fn the_tracking_line_formats_the_date_as_month_day_year() {
         let tracking = Tracking {
             id: Uuid::nil(),
             at: Timestamp(1_795_248_000_000),

@@ -53,7 +53,7 @@ mod tests {
     use super::parse;
 
     #[test]
-    fn a_range_is_clamped_ignored_or_refused() {
+    fn a_range_header_is_clamped_ignored_or_refused() {
         for (header, expected) in [
             ("bytes=0-0", Some(0..1)),
             ("bytes=2-33554431", Some(2..10)),

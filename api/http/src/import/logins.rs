@@ -8,21 +8,21 @@ use roost_actors::client::{BulkOperation, HubClient};
 use roost_broker::{LoginChange, change_login};
 use roost_model::{DeviceId, ErrorCode, Identity};
 
-use crate::dto::LineName;
+use crate::dto::UncheckedIds;
 use crate::error::ApiError;
 
 /// The maximum number of logins that wait for a lagging partition.
 const MAX_PENDING: usize = 200_000;
 const CONCURRENCY: usize = 128;
 
-type ByLine = BTreeMap<(u64, DeviceId), LoginChange>;
+type LoginsByLine = BTreeMap<(u64, DeviceId), LoginChange>;
 
 /// Logins that wait for their identities to be stored. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct PendingLogins(Arc<Mutex<ByLine>>);
+pub(crate) struct PendingLogins(Arc<Mutex<LoginsByLine>>);
 
 impl PendingLogins {
-    fn pending(&self) -> MutexGuard<'_, ByLine> {
+    fn pending(&self) -> MutexGuard<'_, LoginsByLine> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -56,8 +56,12 @@ impl PendingLogins {
         }
     }
 
-    /// Stores the logins of the lines up to `done`. Returns the failures.
-    pub(crate) async fn store(&self, hub: &HubClient, done: u64) -> Vec<(u64, LineName, ApiError)> {
+    /// Stores the logins of all lines up to line number `done`. Returns the failures.
+    pub(crate) async fn store(
+        &self,
+        hub: &HubClient,
+        done: u64,
+    ) -> Vec<(u64, UncheckedIds, ApiError)> {
         let mut due: BTreeMap<DeviceId, Vec<(u64, LoginChange)>> = BTreeMap::new();
         {
             let mut pending = self.pending();
@@ -78,13 +82,13 @@ async fn store_in_order(
     hub: HubClient,
     device: DeviceId,
     changes: Vec<(u64, LoginChange)>,
-) -> Vec<(u64, LineName, ApiError)> {
+) -> Vec<(u64, UncheckedIds, ApiError)> {
     let mut failures = Vec::new();
     for (line, change) in changes {
         if let Err(refusal) = Box::pin(change_login(&hub, &device, change)).await {
-            let name = LineName {
+            let name = UncheckedIds {
                 device: device.to_string(),
-                ..LineName::default()
+                ..UncheckedIds::default()
             };
             failures.push((line, name, refusal.into()));
         }

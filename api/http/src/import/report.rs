@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use super::logins::PendingLogins;
 use super::new_keys::NewKeys;
 use crate::audit::{ChangedItem, Effect, PendingItems};
-use crate::dto::{ImportReport, LineName};
+use crate::dto::{ImportReport, UncheckedIds};
 use crate::error::ApiError;
 
 /// The number of report lines buffered for a client that is not reading.
@@ -60,7 +60,7 @@ impl Reports {
                 .items
                 .fail(failure.line, &failure.identity, may_be_applied);
             reports.logins.cancel(failure.line, &failure.identity);
-            let name = LineName {
+            let name = UncheckedIds {
                 device: failure.identity.device.to_string(),
                 module: failure.identity.module.as_ref().map(ToString::to_string),
                 mode: String::new(),
@@ -69,7 +69,7 @@ impl Reports {
         })
     }
 
-    pub(super) fn error(&self, line: u64, name: &LineName, error: &ApiError) {
+    pub(super) fn error(&self, line: u64, name: &UncheckedIds, error: &ApiError) {
         let report = ImportReport::error(line, name, error);
         if self.lines.try_send(report.to_line()).is_err() {
             self.unlisted.fetch_add(1, Ordering::Relaxed);

@@ -15,7 +15,7 @@ use super::reader::{self, Content, Item, Reader};
 use super::report::Reports;
 use crate::audit::{Record, check_capacity};
 use crate::call::Caller;
-use crate::dto::{ImportRequest, LineName};
+use crate::dto::{ImportRequest, UncheckedIds};
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
 use crate::rights::check_twin;
@@ -155,11 +155,11 @@ pub(crate) fn operation(
     text: &str,
     limits: &Limits,
     can_write_twins: bool,
-) -> (LineName, Result<ParsedLine, ApiError>) {
+) -> (UncheckedIds, Result<ParsedLine, ApiError>) {
     let max_bytes = limits.max_tags_bytes + limits.max_desired_bytes + limits.max_reported_bytes;
     if let Err(error) = check_object_count(text, max_bytes) {
         return (
-            LineName::default(),
+            UncheckedIds::default(),
             Err(ApiError::invalid(error.to_string())),
         );
     }
@@ -167,7 +167,7 @@ pub(crate) fn operation(
         Ok(request) => request,
         Err(error) => {
             let error = reader::parse_error(text).unwrap_or(error);
-            return (LineName::default(), Err(error));
+            return (UncheckedIds::default(), Err(error));
         }
     };
     let name = request.name();
@@ -235,13 +235,13 @@ impl ImportTask {
         let text = match content {
             Content::Empty => return self.importer.skip(line),
             Content::Document(text) => text,
-            Content::Invalid(error) => return self.refuse(line, &LineName::default(), &error),
+            Content::Invalid(error) => return self.refuse(line, &UncheckedIds::default(), &error),
         };
         let size = text.len();
         let limits = self.hub.limits();
         let can_write_twins = self.can_write_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, can_write_twins))).await;
-        let (name, operation) = read.unwrap_or_else(|error| (LineName::default(), Err(error)));
+        let (name, operation) = read.unwrap_or_else(|error| (UncheckedIds::default(), Err(error)));
         let operation = resolve_line(&self.hub, operation).await;
         let operation = self.params.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
@@ -256,7 +256,7 @@ impl ImportTask {
         }
     }
 
-    fn refuse(&self, line: u64, name: &LineName, error: &ApiError) {
+    fn refuse(&self, line: u64, name: &UncheckedIds, error: &ApiError) {
         self.importer.refuse(line);
         self.reports.error(line, name, error);
     }

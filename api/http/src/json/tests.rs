@@ -17,7 +17,7 @@ fn refusal<T: DeserializeOwned>(json: &str) -> String {
 }
 
 #[test]
-fn own_routes_refuse_an_unknown_field_by_its_path() {
+fn extension_routes_refuse_an_unknown_field_and_name_its_path() {
     let cases = [
         (
             refusal::<ImportRequest>(r#"{"authentication":{"symetricKey":null}}"#),
@@ -163,7 +163,7 @@ fn arrays_for_objects_and_trailing_data_are_refused() {
 }
 
 #[test]
-fn a_body_may_be_a_file_that_windows_saved() {
+fn a_body_may_be_utf16_or_have_a_byte_order_mark() {
     #[derive(Debug, Deserialize)]
     struct City {
         name: String,

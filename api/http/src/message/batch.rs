@@ -70,7 +70,7 @@ pub(crate) fn parse_batch(body: &[u8], limits: &Limits) -> Result<Vec<Event>, Ap
 }
 
 /// Reads a batch that must hold exactly one message, whatever its size. Unknown fields are refused, because only
-/// Roost's own route accepts this form.
+/// a Roost extension route accepts this form.
 ///
 /// Errors: as [`parse_batch`].
 pub(super) fn parse_single_item(body: &[u8]) -> Result<Event, ApiError> {

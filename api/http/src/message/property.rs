@@ -20,7 +20,7 @@ pub(super) enum Property<'a> {
 const APPLICATION: &str = "iothub-app-";
 
 /// An example of the timestamp format that every SDK can parse.
-const EXACT_TIME: &str = "2026-11-21T08:00:00.0000000Z";
+const EXAMPLE_TIME: &str = "2026-11-21T08:00:00.0000000Z";
 
 /// Classifies a name. IoT Hub's names and prefixes are case-insensitive.
 pub(super) fn classify(name: &str) -> Property<'_> {
@@ -70,10 +70,12 @@ pub(super) fn system_value(
     match Timestamp::parse_iso(text) {
         Ok(at) if at.is_never() => Ok(None),
         // Keep the original, which may be more precise than the hub's timestamps.
-        Ok(_) if text.len() == EXACT_TIME.len() && text.ends_with('Z') => Ok(Some(text.to_owned())),
+        Ok(_) if text.len() == EXAMPLE_TIME.len() && text.ends_with('Z') => {
+            Ok(Some(text.to_owned()))
+        }
         Ok(at) => Ok(Some(at.to_iso())),
         Err(_) => Err(ApiError::invalid(format!(
-            "{name} must be a date and time like {EXACT_TIME}"
+            "{name} must be a date and time like {EXAMPLE_TIME}"
         ))),
     }
 }

@@ -56,7 +56,7 @@ mod tests {
     use super::mask_tokens;
 
     #[test]
-    fn a_link_is_masked_under_another_path_but_an_id_of_its_length_is_not() {
+    fn a_link_token_is_masked_in_any_path_but_an_equally_long_id_is_not() {
         let link = "/ota/AAAAAAAAAAAABAAAAaK8zlQlAAABor0FRrcAAAAAAAAAAAAAAAAAAAAAAA";
         assert_eq!(mask_tokens(link), "/ota/***");
         let device = format!("/devices/{}", "g".repeat(58));

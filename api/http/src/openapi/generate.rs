@@ -21,10 +21,11 @@ pub(super) fn generate() -> String {
         title = "Roost",
         description = "The HTTPS side of a Roost hub. Paths under `/devices`, `/twins` and \
             `/statistics` and the WebSocket are those of Azure IoT Hub, whose SDKs use them. Paths \
-            under `/messages/events` and `/admin`, and those that end in `/connection`, are Roost's \
-            own. A trailing slash is ignored; the query parameter `api-version` is accepted \
-            everywhere and ignored. Any other one that an operation does not name is ignored as IoT \
-            Hub does it, and refused by operations that are Roost's own. The roles beside SharedAccessSignature are the permissions that \
+            under `/messages/events` and `/admin`, and those that end in `/connection`, are Roost \
+            extensions, which IoT Hub does not have. A trailing slash is ignored; the query \
+            parameter `api-version` is accepted everywhere and ignored. IoT Hub's operations \
+            ignore unknown query parameters, and Roost extensions refuse them. The roles beside \
+            SharedAccessSignature are the permissions that \
             the policy behind a token must have; a device's own token has DeviceConnect for itself.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
@@ -32,10 +33,10 @@ pub(super) fn generate() -> String {
         (name = "registry", description = "The identity registry: RegistryRead or RegistryWrite"),
         (name = "service", description = "Back-end operations on devices: ServiceConnect"),
         (name = "device", description = "Operations that a device calls with its own credential"),
-        (name = "events", description = "Roost's own: the event stream for back ends without \
-            AMQP: ServiceConnect"),
-        (name = "admin", description = "Roost's own: a hub: every permission, as the policy \
-            iothubowner has; the cluster: the cluster key"),
+        (name = "events", description = "Roost extension. The event stream for back ends \
+            without AMQP: ServiceConnect"),
+        (name = "admin", description = "Roost extension. Managing a hub needs every permission, \
+            as the policy iothubowner has. Managing the cluster needs the cluster key"),
     ),
     modifiers(&Paths, &Security, &Permissions, &Descriptions),
 )]

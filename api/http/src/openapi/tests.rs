@@ -132,8 +132,8 @@ fn routes_that_iot_hub_lacks_are_marked_in_their_summary() {
         let is_marked = operation["summary"]
             .as_str()
             .unwrap_or_default()
-            .contains("Roost's own");
-        assert_eq!(is_marked, route.is_own(), "{route:?}");
+            .contains("Roost extension");
+        assert_eq!(is_marked, route.is_extension(), "{route:?}");
     }
 }
 

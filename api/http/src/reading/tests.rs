@@ -16,10 +16,10 @@ fn position(query: &str) -> Position {
 
 #[test]
 fn an_empty_query_reads_from_the_start_without_waiting() {
-    let reading = read("").unwrap();
-    assert_eq!(reading.position, Position::Earliest);
-    assert_eq!((reading.max, reading.wait), (100, Duration::ZERO));
-    assert_eq!(reading.group, "$Default");
+    let options = read("").unwrap();
+    assert_eq!(options.position, Position::Earliest);
+    assert_eq!((options.max, options.wait), (100, Duration::ZERO));
+    assert_eq!(options.group, "$Default");
 }
 
 #[test]

@@ -7,11 +7,11 @@ use super::row::routes;
 
 routes! {
     GET    "/alarms"              ReadTwins => open::list ["rule" "device" "max" "cursor"]
-        {own, bounds(Empty, Query, Nothing)},
-    GET    "/alarms/rules"        ReadTwins => rule::list {own, bounds(Empty, Query, Nothing)},
-    GET    "/alarms/rules/{name}" ReadTwins => rule::get {own, bounds(Empty, Query, Nothing)},
+        {extension, bounds(Empty, Query, Nothing)},
+    GET    "/alarms/rules"        ReadTwins => rule::list {extension, bounds(Empty, Query, Nothing)},
+    GET    "/alarms/rules/{name}" ReadTwins => rule::get {extension, bounds(Empty, Query, Nothing)},
     PUT    "/alarms/rules/{name}" WriteConfigurations => rule::put
-        {own, audit("put alarm rule"), bounds(Buffered, Query, Documents)},
+        {extension, audit("put alarm rule"), bounds(Buffered, Query, Documents)},
     DELETE "/alarms/rules/{name}" WriteConfigurations => rule::delete
-        {own, audit("delete alarm rule"), bounds(Empty, Query, Nothing)},
+        {extension, audit("delete alarm rule"), bounds(Empty, Query, Nothing)},
 }

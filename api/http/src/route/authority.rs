@@ -17,7 +17,7 @@ use crate::headers::if_match;
 use crate::respond::HandlerResult;
 use crate::{offload, respond};
 
-/// Lists the certificate authorities of devices. Roost's own.
+/// Lists the certificate authorities of devices. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/certificates", tag = "admin",
     operation_id = "listCertificates",
     responses(
@@ -29,7 +29,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Reads a certificate authority. Roost's own.
+/// Reads a certificate authority. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "getCertificate",
     params(("name" = String, Path, description = "Name of the CA, case-sensitive")),
@@ -41,7 +41,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     authority_response(&call.hub().authority(call.params.get("name"))?)
 }
 
-/// Registers a CA or replaces its certificate. It is not trusted until possession of its key is proven. Roost's own.
+/// Registers a CA or replaces its certificate. It is not trusted until possession of its key is proven.
+/// Roost extension.
 ///
 /// The body may also be the JSON document of a response, in which only `certificate` is writable.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}", tag = "admin",
@@ -79,7 +80,7 @@ async fn put_certificate(
     Ok(hub.put_authority(&name, &file, precondition).await?)
 }
 
-/// Deletes a certificate authority; connections of its devices end. Roost's own.
+/// Deletes a certificate authority; connections of its devices end. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/certificates/{name}", tag = "admin",
     operation_id = "deleteCertificate",
     params(
@@ -96,7 +97,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Generates a new verification code for a proof of possession. A verified CA becomes unverified. Roost's own.
+/// Generates a new verification code for a proof of possession. A verified CA becomes unverified. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verification-code", tag = "admin",
     operation_id = "generateVerificationCode",
     params(
@@ -114,7 +115,7 @@ pub(crate) async fn new_code(call: Call) -> HandlerResult {
 }
 
 /// Proves possession with a certificate that the CA has signed and whose common name is the verification code.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/certificates/{name}/verify", tag = "admin",
     operation_id = "verifyCertificate",
     params(
@@ -134,7 +135,7 @@ pub(crate) async fn verify(call: Call) -> HandlerResult {
     .await
 }
 
-/// Installs a CA's revocation list, and disconnects the revoked devices. Roost's own.
+/// Installs a CA's revocation list, and disconnects the revoked devices. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/certificates/{name}/crl", tag = "admin",
     operation_id = "putRevocationList",
     params(

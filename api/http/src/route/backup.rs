@@ -24,7 +24,7 @@ use crate::respond::HandlerResult;
 const OCTET_STREAM: &str = "application/octet-stream";
 const MAX_HOLD_SECONDS: u64 = 600;
 
-/// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost's own.
+/// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost extension.
 ///
 /// The body is a sequence of chunks, each prefixed with its length (32 bits, little-endian). An empty chunk marks it as
 /// complete.
@@ -44,7 +44,8 @@ pub(crate) async fn hub(call: Call) -> HandlerResult {
     stream_part(&call, BackupPart::Hub).await
 }
 
-/// Like `/admin/backup/hub`, plus the hub's documents, home and addresses, which release 0.2 cannot read. Roost's own.
+/// Like `/admin/backup/hub`, plus the hub's documents, home and addresses, which release 0.2 cannot read.
+/// Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
@@ -56,7 +57,7 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
     stream_part(&call, BackupPart::HubWithDocuments).await
 }
 
-/// Reads a consistent snapshot of a partition without its events, for `roost backup`. Roost's own.
+/// Reads a consistent snapshot of a partition without its events, for `roost backup`. Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", tag = "admin",
@@ -81,14 +82,15 @@ pub(crate) async fn rows(call: Call) -> HandlerResult {
     ))
 }
 
-/// Reads events of a partition as they are stored, for `roost backup`. Roost's own.
+/// Reads events of a partition as they are stored, for `roost backup`. Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/events", tag = "admin",
     operation_id = "backUpEvents",
     params(("p" = u16, Path, description = "Number of the partition, from 0"),
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
-        ("to" = Option<u64>, Query, description = "The end of the stream, from its rows; no events when absent")),
+        ("to" = Option<u64>, Query,
+            description = "The end of the stream, as recorded in the snapshot; no events when absent")),
     responses(
         (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -102,7 +104,7 @@ pub(crate) async fn events(call: Call) -> HandlerResult {
     .await
 }
 
-/// Reads the bytes of files that a partition's rows name, for `roost backup`. Roost's own.
+/// Reads the contents of the files that a partition's snapshot refers to, for `roost backup`. Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/files", tag = "admin",
@@ -132,7 +134,7 @@ pub(crate) async fn files(call: Call) -> HandlerResult {
     Ok(respond(&call, pieces))
 }
 
-/// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost's own.
+/// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/backup/hold", tag = "admin", operation_id = "holdFiles",
     params(("id" = Option<u64>, Query, description = "Chosen by the caller; another call replaces the hold"),
         ("seconds" = Option<u64>, Query, description = "At most 600; 0 ends the hold")),

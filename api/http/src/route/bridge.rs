@@ -29,7 +29,7 @@ use crate::transport::{Takeover, connection};
         (status = 401, description = "The token is wrong, used or expired", body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn open(call: Call) -> HandlerResult {
-    let head = switching_protocols(&call)?;
+    let head = handshake_response(&call)?;
     let unknown = || ApiError::new(Code::NOT_FOUND, "this is not the URL of a device stream");
     let segments = ["hub", "node", "stream", "side"].map(|name| call.params.get(name));
     let path = BridgePath::from_segments(segments).ok_or_else(unknown)?;
@@ -65,7 +65,7 @@ pub(crate) async fn open(call: Call) -> HandlerResult {
 }
 
 /// Builds the handshake response. It echoes the first subprotocol, only because some clients require that.
-fn switching_protocols(call: &Call) -> Result<String, ApiError> {
+fn handshake_response(call: &Call) -> Result<String, ApiError> {
     ws::verify_handshake(call.request.head()).map_err(|error| {
         ApiError::invalid("expected a WebSocket handshake (RFC 6455, version 13)").because(error)
     })?;

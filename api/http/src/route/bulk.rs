@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use crate::audit::{ChangedItem, Record};
 use crate::call::Call;
-use crate::dto::{BulkError, BulkResult, ErrorBody, ImportMode, ImportRequest, LineName};
+use crate::dto::{BulkError, BulkResult, ErrorBody, ImportMode, ImportRequest, UncheckedIds};
 use crate::error::ApiError;
 use crate::json::UnknownFields;
 use crate::login_guard::LoginGuard;
@@ -74,7 +74,7 @@ pub(crate) async fn post(mut call: Call) -> HandlerResult {
 
 /// One validated or refused operation, with its twin encoded.
 struct Item {
-    name: LineName,
+    name: UncheckedIds,
     has_chosen_type: bool,
     operation: Result<BulkOperation, ApiError>,
 }
@@ -148,7 +148,7 @@ fn refuse_oversized(text: &str, limits: &Limits) -> Option<Item> {
         .into_iter()
         .find_map(|(section, max_bytes)| check_object_count(section?.get(), max_bytes).err())?;
     Some(Item {
-        name: LineName {
+        name: UncheckedIds {
             device: raw.id.unwrap_or_default(),
             module: raw.module_id.filter(|module| !module.is_empty()),
             mode,
@@ -160,10 +160,10 @@ fn refuse_oversized(text: &str, limits: &Limits) -> Option<Item> {
 
 /// The operations of a bulk call.
 struct Operations {
-    names: Vec<LineName>,
+    names: Vec<UncheckedIds>,
     operations: Vec<BulkOperation>,
     /// The operations whose caller chose the type of the credentials.
-    with_chosen_type: Vec<LineName>,
+    with_chosen_type: Vec<UncheckedIds>,
     /// The errors of the operations that failed validation.
     errors: Vec<BulkError>,
 }
@@ -229,7 +229,11 @@ impl Operations {
     }
 }
 
-async fn run(call: &Call, operations: Vec<BulkOperation>, names: &[LineName]) -> Vec<BulkError> {
+async fn run(
+    call: &Call,
+    operations: Vec<BulkOperation>,
+    names: &[UncheckedIds],
+) -> Vec<BulkError> {
     let requested = Vec::from_iter(operations.iter().map(ChangedItem::of));
     Record::set_items(&call.request, requested.clone());
     let outcomes = call.hub().bulk(operations).await;

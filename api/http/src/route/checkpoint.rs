@@ -10,7 +10,7 @@ use crate::error::{ApiError, Code};
 use crate::respond::HandlerResult;
 use crate::{group, respond};
 
-/// Reads a consumer group's checkpoint in a partition. Roost's own.
+/// Reads a consumer group's checkpoint in a partition. Roost extension.
 #[cfg_attr(test, utoipa::path(get, tag = "events", operation_id = "getCheckpoint",
     path = "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint",
     params(
@@ -34,7 +34,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     }
 }
 
-/// Sets a consumer group's checkpoint in a partition; it may move backwards. Roost's own.
+/// Sets a consumer group's checkpoint in a partition; it may move backwards. Roost extension.
 #[cfg_attr(test, utoipa::path(put, tag = "events", operation_id = "putCheckpoint",
     path = "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint",
     params(

@@ -78,7 +78,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }
 
-/// Creates a configuration, or with `If-Match` updates all of it but its content.
+/// Creates a configuration, or with `If-Match` updates everything except its content.
 #[cfg_attr(test, utoipa::path(put, path = "/configurations/{id}", tag = "service", operation_id = "putConfiguration",
     params(("id" = String, Path, description = "Configuration id, in lower case"),
         ("If-Match" = Option<String>, Header, description = "An entity tag or `*`, for an update"),
@@ -194,7 +194,7 @@ fn check_queries(queries: ConfigurationQueries) -> Result<Vec<u8>, ApiError> {
     serde_json::to_vec(&document).map_err(ApiError::internal)
 }
 
-/// Shows which configuration set each path of a device's twin, and which ones it overrides. Roost's own.
+/// Shows which configuration set each path of a device's twin, and which ones it overrides. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/configurations", tag = "service", operation_id = "explainDeviceConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
     responses(
@@ -204,7 +204,7 @@ pub(crate) async fn explain_device(call: Call) -> HandlerResult {
     explain(&call, call.device()?).await
 }
 
-/// Shows which configuration set each path of a module's twin, and which ones it overrides. Roost's own.
+/// Shows which configuration set each path of a module's twin, and which ones it overrides. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}/modules/{mid}/configurations", tag = "service",
     operation_id = "explainModuleConfigurations",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path)),

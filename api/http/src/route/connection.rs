@@ -66,7 +66,7 @@ pub(crate) struct ConnectionHistoryEntry {
 }
 
 /// Shows whether a device is connected, since when, where, how its last 20 connections ended, and its recent errors.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/connection", tag = "registry",
     operation_id = "getDeviceConnection",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -80,7 +80,7 @@ pub(crate) async fn device(call: Call) -> HandlerResult {
 }
 
 /// Shows whether a module is connected, since when, where, how its last 20 connections ended, and its recent errors.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/connection", tag = "registry",
     operation_id = "getModuleConnection",
     params(

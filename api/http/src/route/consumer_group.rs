@@ -11,7 +11,7 @@ use crate::error::{ApiError, Code};
 use crate::respond::HandlerResult;
 use crate::{group, respond};
 
-/// Checks whether a consumer group exists. Roost's own.
+/// Checks whether a consumer group exists. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "getConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
@@ -23,7 +23,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&ConsumerGroupDocument { name })
 }
 
-/// Creates a consumer group unless it exists. Roost's own.
+/// Creates a consumer group unless it exists. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "putConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),
@@ -46,7 +46,7 @@ pub(crate) async fn put(call: Call) -> HandlerResult {
     respond::with_status(StatusCode::CREATED, &document)
 }
 
-/// Deletes a consumer group with its checkpoints. Roost's own.
+/// Deletes a consumer group with its checkpoints. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/messages/events/consumerGroups/{cg}", tag = "events",
     operation_id = "deleteConsumerGroup",
     params(("cg" = String, Path, description = "Name of the group, not case-sensitive")),

@@ -21,7 +21,9 @@ const MAX_TOP: u64 = i32::MAX as u64;
 /// The estimated size of a device's document in bytes.
 const DOCUMENT_BYTES: usize = 800;
 
-/// Lists devices, ordered by id. The pagination headers are a Roost extension.
+/// Lists devices, ordered by id.
+///
+/// The pagination headers are a Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices", tag = "registry", operation_id = "listDevices",
     params(
         ("top" = Option<u64>, Query, minimum = 1,
@@ -39,7 +41,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let after = continuation(call.headers())?;
     let views = call.hub().identities(after, top).await?;
     let views_bytes = views.len() * DOCUMENT_BYTES;
-    // A full page may be the last one: then the next is empty.
+    // A full page always gets a continuation token, so the next page may be empty.
     let last = views.last().filter(|_| views.len() == top);
     let last = last.map(|last| last.record.identity.device.clone());
     let with_keys = call.allows(Action::ReadKeys);

@@ -24,7 +24,7 @@ pub(crate) async fn purge(call: Call) -> HandlerResult {
     respond::document(&PurgeDocument::new(&device, purged))
 }
 
-/// Lists the messages queued for a device, in order, without locking them. Roost's own.
+/// Lists the messages queued for a device, in order, without locking them. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/queue", tag = "service",
     operation_id = "listDeviceMessages",
     params(
@@ -47,7 +47,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::large_document(size, documents).await
 }
 
-/// Lists the dead letters of a device, oldest message first. Roost's own.
+/// Lists the dead letters of a device, oldest message first. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/messages/deadletters", tag = "service",
     operation_id = "listDeadLetters",
     params(
@@ -70,7 +70,7 @@ pub(crate) async fn dead_letters(call: Call) -> HandlerResult {
     respond::large_document(size, documents).await
 }
 
-/// Deletes all dead letters of a device. Roost's own.
+/// Deletes all dead letters of a device. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/messages/deadletters", tag = "service",
     operation_id = "deleteDeadLetters",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -83,7 +83,7 @@ pub(crate) async fn delete_all(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Deletes a dead letter. Roost's own.
+/// Deletes a dead letter. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/devices/{id}/messages/deadletters/{sequence}", tag = "service",
     operation_id = "deleteDeadLetter",
     params(
@@ -106,7 +106,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
 }
 
 /// Puts a dead letter back into its device's queue, to be delivered as if it had just been sent.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/deadletters/{sequence}/resubmit",
     tag = "service", operation_id = "resubmitDeadLetter",
     params(

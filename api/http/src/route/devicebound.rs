@@ -23,7 +23,7 @@ use crate::{certificate, offload, respond};
 /// The header or query parameter with the lock duration that a device requests.
 const LOCK_TIMEOUT_PARAMETER: &str = "iothub-messagelocktimeout";
 
-/// Sends a message to a device. Roost's own, for back ends without AMQP.
+/// Sends a message to a device. Roost extension for back ends without AMQP.
 ///
 /// The body is the message; its properties are headers, as those of messages that devices send, with
 /// `iothub-ack` (`none`, `positive`, `negative` or `full`) and `iothub-expiry` (ISO 8601). A batch of
@@ -33,8 +33,8 @@ const LOCK_TIMEOUT_PARAMETER: &str = "iothub-messagelocktimeout";
     operation_id = "sendDeviceMessage",
     params(
         ("id" = String, Path, description = "Device id, case-sensitive"),
-        ("iothub-ack" = Option<String>, Header, description = "For which outcomes a record of \
-            feedback is kept: `none` (default), `positive`, `negative`, `full`"),
+        ("iothub-ack" = Option<String>, Header, description = "Which outcomes produce a feedback \
+            record: `none` (default), `positive`, `negative`, `full`"),
         ("iothub-expiry" = Option<String>, Header, description = "When the message expires; \
             after an hour by default"),
         ("iothub-messageid" = Option<String>, Header, description = "The id by which feedback refers to the \

@@ -16,7 +16,7 @@ use crate::reading::{self, ReadOptions};
 use crate::respond::HandlerResult;
 use crate::{group, headers, respond, sse};
 
-/// Reads events of a partition. Roost's own, for back ends without AMQP.
+/// Reads events of a partition. Roost extension for back ends without AMQP.
 ///
 /// A request with `Accept: text/event-stream` gets a stream of server-sent events instead of a
 /// page: the id of each is its sequence number, its data an event as in a page; a comment comes
@@ -44,19 +44,19 @@ use crate::{group, headers, respond, sse};
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
     let partition = call.partition()?;
-    let mut reading = ReadOptions::parse(&call.query)?;
-    reading.group = group::existing(call.hub(), &reading.group)?;
+    let mut options = ReadOptions::parse(&call.query)?;
+    options.group = group::existing(call.hub(), &options.group)?;
     if headers::wants_event_stream(call.headers()) {
-        stream(&call, partition, &reading).await
+        stream(&call, partition, &options).await
     } else {
-        page(&call, partition, &reading).await
+        page(&call, partition, &options).await
     }
 }
 
-async fn page(call: &Call, partition: PartitionId, reading: &ReadOptions) -> HandlerResult {
-    let from = reading::resolve(call.hub(), partition, reading).await?;
-    let max = reading.max;
-    let wait = reading.wait;
+async fn page(call: &Call, partition: PartitionId, options: &ReadOptions) -> HandlerResult {
+    let from = reading::resolve(call.hub(), partition, options).await?;
+    let max = options.max;
+    let wait = options.wait;
     let read = reading::read(call.hub(), partition, from, max, wait);
     let caller = call.caller();
     let page = tokio::select! {
@@ -68,7 +68,7 @@ async fn page(call: &Call, partition: PartitionId, reading: &ReadOptions) -> Han
     };
     let EventPage { events, next, .. } = page;
     let size = reading::size(&events);
-    let next_page = reading.next_page(partition, next);
+    let next_page = options.next_page(partition, next);
     let document = move || {
         let events = events
             .iter()
@@ -84,20 +84,20 @@ async fn page(call: &Call, partition: PartitionId, reading: &ReadOptions) -> Han
     respond::large_document(size, document).await
 }
 
-async fn stream(call: &Call, partition: PartitionId, reading: &ReadOptions) -> HandlerResult {
+async fn stream(call: &Call, partition: PartitionId, options: &ReadOptions) -> HandlerResult {
     let from = match headers::last_event_id(call.headers())? {
         Some(sequence) => ReadFrom::After(sequence),
-        None => reading::resolve(call.hub(), partition, reading).await?,
+        None => reading::resolve(call.hub(), partition, options).await?,
     };
     // Resolve to a concrete position, so that an interruption before the first event skips nothing.
     let from = call.hub().resolve_start(partition, from).await?;
     let events = sse::EventSource::new(
         call.hub().clone(),
         call.caller(),
-        &reading.group,
+        &options.group,
         partition,
         from,
-        reading.max,
+        options.max,
         call.shutdown().clone(),
     );
     Ok(HttpResponse::Ok()

@@ -12,7 +12,7 @@ use crate::respond::{self, HandlerResult};
 /// The number of partitions queried concurrently.
 const CONCURRENCY: usize = 16;
 
-/// Shows the partitions of the event stream and its consumer groups. Roost's own.
+/// Shows the partitions of the event stream and its consumer groups. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events", tag = "events", operation_id = "getEventStream",
     responses(
         (status = 200, body = EventStreamDocument), (status = 400, body = ErrorBody),

@@ -16,9 +16,9 @@ use crate::respond::{self, HandlerResult};
 /// The default and maximum page size.
 const PAGE_FILES: u64 = 250;
 
-/// Lists files by name. Roost's own.
+/// Lists files by name. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/files", tag = "service", operation_id = "listFiles",
-    params(("prefix" = Option<String>, Query, description = "The beginning of the names, such as `camera-1/`"),
+    params(("prefix" = Option<String>, Query, description = "A name prefix, such as `camera-1/`"),
         ("after" = Option<String>, Query, description = "`next` of the previous page"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 250, description = "250 by default")),
     responses(
@@ -41,7 +41,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     })
 }
 
-/// Reads a file or a range of it. Roost's own.
+/// Reads a file or a range of it. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/files/{path}", tag = "service", operation_id = "getFile",
     params(("path" = String, Path, description = "The file's name, with slashes"),
         ("Range" = Option<String>, Header, description = "One range of bytes")),
@@ -57,7 +57,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     Ok(files::download(&call, &file).await?)
 }
 
-/// Stores a file, in place of any of the same name. Roost's own.
+/// Stores a file, replacing any file of the same name. Roost extension.
 ///
 /// The body may take any time, but times out after 60 s without data. No notification is sent.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/files/{path}", tag = "service", operation_id = "putFile",
@@ -67,7 +67,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     request_body(content((RawBody = "application/octet-stream"))),
     responses(
         (status = 201, body = File), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 403, description = "The hub has no room", body = ErrorBody), (status = 409, body = ErrorBody),
+        (status = 403, description = "The hub's file storage is full", body = ErrorBody),
+        (status = 409, body = ErrorBody),
         (status = 412, body = ErrorBody), (status = 413, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let mut body = StreamingBody::take(&mut call)?;
@@ -86,7 +87,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     respond::tagged(StatusCode::CREATED, &file.etag, &file)
 }
 
-/// Deletes a file. Its copy in an object store stays there. Roost's own.
+/// Deletes a file. Its copy in an object store stays there. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/files/{path}", tag = "service", operation_id = "deleteFile",
     params(("path" = String, Path, description = "The file's name, with slashes")),
     responses(

@@ -47,7 +47,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     params(("lock" = String, Path, description = "The token from `ETag`")),
     responses(
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
-        (status = 412, description = "The notification is not, or no longer, locked under the token",
+        (status = 412, description = "The lock token is unknown, or its lock has expired",
             body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     settle(&call, Settlement::Complete).await

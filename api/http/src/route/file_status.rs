@@ -7,7 +7,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::respond::{self, HandlerResult};
 
-/// Reads the totals of the hub's files, and the health of their replicas and of the object store. Roost's own.
+/// Reads the totals of the hub's files, and the health of their replicas and of the object store. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/files-status", tag = "service", operation_id = "getFileStatus",
     responses(
         (status = 200, body = FileReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),

@@ -15,7 +15,7 @@ use crate::filter;
 use crate::headers::if_match;
 use crate::respond::{self, HandlerResult};
 
-/// Reads the configuration of the hub. Roost's own.
+/// Reads the configuration of the hub. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hub", tag = "admin", operation_id = "getHub",
     responses(
         (status = 200, body = HubSchema, headers(("ETag" = String))),
@@ -25,7 +25,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     hub_response(&call.hub().settings()?)
 }
 
-/// Changes the hub's configuration atomically. Every node has applied it before the response. Roost's own.
+/// Changes the hub's configuration atomically. Every node has applied it before the response. Roost extension.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/hub", tag = "admin", operation_id = "updateHub",
     params(("If-Match" = Option<String>, Header, description = "The ETag of the version to change"),
         ("force" = Option<bool>, Query, description = "Accepts `access` settings that lock the caller out")),
@@ -85,7 +85,7 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
         )
     } else if let Some(name) = policies.names().iter().find(is_unknown) {
         format!("access.service_policies names the policy {name:?}, which does not exist")
-    } else if has_operator(call, &before) && !has_operator(call, &after) {
+    } else if is_cluster_manageable(call, &before) && !is_cluster_manageable(call, &after) {
         "access.service_policies would exclude every policy that can manage the cluster: \
          run `roost cluster key` first"
             .to_owned()
@@ -98,7 +98,7 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
 }
 
 /// Returns whether any credential is authorized for the cluster routes under `access`.
-fn has_operator(call: &Call, access: &AccessSettings) -> bool {
+fn is_cluster_manageable(call: &Call, access: &AccessSettings) -> bool {
     let meta = call.edge().unit().cluster().meta();
     let has_cluster_key = meta.borrow().cluster_key.is_some();
     has_cluster_key

@@ -10,7 +10,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Describes the hub's own server certificate; its key is never shown. Roost's own.
+/// Describes the hub's own server certificate; its key is never shown. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "getHubCertificate",
     responses(
@@ -25,7 +25,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&describe(summary))
 }
 
-/// Describes the hub's own server certificate, or else that of the responding node. Roost's own.
+/// Describes the hub's own server certificate, or else that of the responding node. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hub/served-certificate", tag = "admin",
     operation_id = "getServedCertificate",
     responses((status = 200, body = HubCertificate), (status = 400, body = ErrorBody),
@@ -37,7 +37,7 @@ pub(crate) async fn get_served(call: Call) -> HandlerResult {
     respond::document(&describe(summary))
 }
 
-/// Sets the hub's own server certificate. Roost's own.
+/// Sets the hub's own server certificate. Roost extension.
 ///
 /// New handshakes see it if their server name (SNI) is the hub's name, or an alias that the node's certificate does not
 /// cover. It must be valid now and for one of these; with its key it has at most 32 KiB.
@@ -66,7 +66,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     respond::document(&describe(summary))
 }
 
-/// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost's own.
+/// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hub/certificate", tag = "admin",
     operation_id = "deleteHubCertificate",
     responses(

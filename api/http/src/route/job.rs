@@ -168,7 +168,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     Ok(response)
 }
 
-/// Cancels a job. No device starts after the response.
+/// Cancels a job. After the response it starts on no more devices.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/cancel", tag = "service", operation_id = "cancelJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
@@ -179,7 +179,7 @@ pub(crate) async fn cancel(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().cancel_job(&id(&call)?).await?)
 }
 
-/// Pauses a job. No device starts after the response; those that have started continue. Roost's own.
+/// Pauses a job. After the response it starts on no more devices, but continues where it has started. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/pause", tag = "service", operation_id = "pauseJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(
@@ -190,7 +190,7 @@ pub(crate) async fn pause(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().pause_job(&id(&call)?).await?)
 }
 
-/// Resumes a paused job. A rollout's failure count is reset. Roost's own.
+/// Resumes a paused job. A rollout's failure count is reset. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(

@@ -10,7 +10,7 @@ use crate::error::ApiError;
 use crate::files;
 use crate::respond::{self, HandlerResult};
 
-/// Issues a new link to a file that a job has handed to the device. Roost's own.
+/// Issues a new link to a file that a job has handed to the device. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/jobs/{jobId}/files/{path}", tag = "device", operation_id = "renewDeviceLink",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("jobId" = String, Path),
         ("path" = String, Path, description = "The file's name, with slashes")),
@@ -22,7 +22,7 @@ pub(crate) async fn device(call: Call) -> HandlerResult {
     renew(&call, call.device()?).await
 }
 
-/// Issues a new link to a file that a job has handed to the module. Roost's own.
+/// Issues a new link to a file that a job has handed to the module. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}", tag = "device",
     operation_id = "renewModuleLink",
     params(("id" = String, Path, description = "Device id, case-sensitive"), ("mid" = String, Path),

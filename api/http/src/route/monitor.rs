@@ -18,33 +18,33 @@ use crate::error::{ApiError, Code};
 
 routes! {
     GET "/devices/{id}/telemetry" ReadEvents => device_telemetry::device_page
-        ["from" "to" "order" "max" "source" "cursor"] {own, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
-        {own, bounds(Empty, Query, Nothing)},
+        {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
-        ["field" "from" "to" "step" "aggregate"] {own, bounds(Empty, Query, Nothing)},
+        ["field" "from" "to" "step" "aggregate"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
-        ["from" "to" "order" "max" "source" "cursor"] {own, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
-        {own, bounds(Empty, Query, Nothing)},
+        {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series
-        ["field" "from" "to" "step" "aggregate"] {own, bounds(Empty, Query, Nothing)},
+        ["field" "from" "to" "step" "aggregate"] {extension, bounds(Empty, Query, Nothing)},
     GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview"         ReadDevices    => overview::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview/history" ReadDevices    => samples::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/problems"         ReadDevices    => problems::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/limits"           ReadDevices    => limits::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get
         ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"]
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
 }
 
 impl From<MonitorError> for ApiError {

@@ -14,7 +14,7 @@ use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, HandlerResult};
 
-/// Lists the shared access policies, without their keys. Roost's own.
+/// Lists the shared access policies, without their keys. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies", tag = "admin", operation_id = "listPolicies",
     responses(
         (status = 200, body = Vec<PolicyDocument>),
@@ -25,7 +25,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Reads a shared access policy with its keys. Roost's own.
+/// Reads a shared access policy with its keys. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies/{name}", tag = "admin", operation_id = "getPolicy",
     params(("name" = String, Path, description = "Name of the policy, case-sensitive")),
     responses(
@@ -37,7 +37,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 }
 
 /// Creates or changes a shared access policy. Omitted keys are kept or generated. Before the response, every node has
-/// applied the change and closed the sessions that it revokes. Roost's own.
+/// applied the change and closed the sessions that it revokes. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/policies/{name}", tag = "admin", operation_id = "putPolicy",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -65,7 +65,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     policy_response(&call, status, &policy)
 }
 
-/// Deletes a shared access policy; the last one with all permissions cannot be deleted. Roost's own.
+/// Deletes a shared access policy; the last one with all permissions cannot be deleted. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/policies/{name}", tag = "admin",
     operation_id = "deletePolicy",
     params(
@@ -83,7 +83,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
 }
 
 /// Regenerates one key of a shared access policy. Device sessions that were opened with the old key are closed before
-/// the response. Roost's own.
+/// the response. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/policies/{name}/keys/{key}/regenerate", tag = "admin",
     operation_id = "regeneratePolicyKey",
     params(

@@ -57,15 +57,15 @@ routes! {
     POST   "/registrations/{id}/query"                 ReadDevices    => registration::query
         {provisioning_errors, bounds(Buffered, Query, Nothing)},
     GET    "/admin/provisioning"                       ReadDevices    => settings::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     PATCH  "/admin/provisioning"                       ManageHub      => settings::patch
-        {own, audit("change provisioning"), bounds(Buffered, Exempt, Nothing)},
+        {extension, audit("change provisioning"), bounds(Buffered, Exempt, Nothing)},
     PUT    "/admin/provisioning/links/{name}"          ManageHub      => settings::link
-        {own, audit("link hub"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("link hub"), bounds(Buffered, Exempt, Documents)},
     DELETE "/admin/provisioning/links/{name}"          ManageHub      => settings::unlink
-        {own, audit("unlink hub"), bounds(Empty, Exempt, Nothing)},
+        {extension, audit("unlink hub"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/provisioning/registrations"         ReadDevices    => registration::list
-        ["group" "after" "max"] {own, bounds(Empty, Query, Nothing)},
+        ["group" "after" "max"] {extension, bounds(Empty, Query, Nothing)},
     PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put
         {bounds(Buffered, PerItem, Enrollments)},
     GET    "/{scope}/registrations/{id}/operations/{operation}"

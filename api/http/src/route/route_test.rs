@@ -45,7 +45,7 @@ enum TestMessage {
     Stored(Box<Message>),
 }
 
-/// Tests a route without saving it. Roost's own.
+/// Tests a route without saving it. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testnew", tag = "admin", operation_id = "testRoute",
     request_body = TestRequest,
     responses(
@@ -75,7 +75,7 @@ fn test_route(route: &Route, input: &TestMessage, twin: &Json) -> RouteTestResul
     }
 }
 
-/// Tests all enabled routes of the hub. Roost's own.
+/// Tests all enabled routes of the hub. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/routes/$testall", tag = "admin", operation_id = "testAllRoutes",
     request_body = TestRequest,
     responses(

@@ -12,7 +12,7 @@ use crate::headers::if_match;
 use crate::offload;
 use crate::respond::{self, HandlerResult};
 
-/// Reads the hub's routing. Roost's own.
+/// Reads the hub's routing. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing", tag = "admin", operation_id = "getRouting",
     responses(
         (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
@@ -21,7 +21,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     routing_response(&call.hub().routing())
 }
 
-/// Replaces the hub's routing. Every partition has applied it before the response. Roost's own.
+/// Replaces the hub's routing. Every partition has applied it before the response. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/routing", tag = "admin", operation_id = "putRouting",
     params(("If-Match" = Option<String>, Header, description = "The ETag of the version to replace")),
     request_body = roost_admin::Routing,

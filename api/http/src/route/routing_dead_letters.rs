@@ -11,12 +11,12 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Dead-letters a pending event, so that the endpoint continues with the next one. Roost's own.
+/// Dead-letters a pending event, so that the endpoint continues with the next one. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/skip", tag = "admin", operation_id = "skipRoutedEvent",
     params(("name" = String, Path, description = "The endpoint"),
         ("event" = String, Query, description = "Partition and sequence number, as in 2-1041")),
     responses(
-        (status = 204, description = "The event is a dead letter"), (status = 400, body = ErrorBody),
+        (status = 204, description = "The event was dead-lettered"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody),
         (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn skip(call: Call) -> HandlerResult {
@@ -29,7 +29,7 @@ pub(crate) async fn skip(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Lists an endpoint's dead letters whose events are still retained. Roost's own.
+/// Lists an endpoint's dead letters whose events are still retained. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/endpoints/{name}/deadLetters", tag = "admin", operation_id = "listEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
         ("from" = Option<String>, Query, description = "`next` of the previous page")),
@@ -56,10 +56,10 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     })
 }
 
-/// Resends an endpoint's dead letters. Each is removed from the list once it is delivered. Roost's own.
+/// Resends an endpoint's dead letters. Each is removed from the list once it is delivered. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/routing/endpoints/{name}/deadLetters/resend", tag = "admin", operation_id = "resendEndpointDeadLetters",
     params(("name" = String, Path, description = "The endpoint"),
-        ("event" = Option<String>, Query, description = "One of them, as in 2-1041; all if absent")),
+        ("event" = Option<String>, Query, description = "One dead letter, such as 2-1041; all if absent")),
     responses(
         (status = 204, description = "They are being sent"), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 404, description = "There is no such dead letter", body = ErrorBody),

@@ -17,13 +17,13 @@ use crate::dto::ErrorBody;
 use crate::respond::{self, HandlerResult};
 
 /// The Unix time at the end of the year 9999, the latest time that an HTTP date can express.
-const LAST_SECOND: u64 = 253_402_300_799;
+const MAX_HTTP_DATE_SECONDS: u64 = 253_402_300_799;
 
 /// The text that callers other than owners see instead of a delivery's failure reason, which can quote the endpoint's
 /// URL or response.
 pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
 
-/// Reports the health of each routing endpoint. Roost's own.
+/// Reports the health of each routing endpoint. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/health", tag = "admin", operation_id = "getRoutingHealth",
     responses(
         (status = 200, body = RoutingHealth), (status = 400, body = ErrorBody),
@@ -118,7 +118,7 @@ fn http_date(time: Option<Timestamp>) -> Option<String> {
     let seconds = time
         .filter(|time| !time.is_never())?
         .as_secs()
-        .min(LAST_SECOND);
+        .min(MAX_HTTP_DATE_SECONDS);
     Some(httpdate::fmt_http_date(
         UNIX_EPOCH + Duration::from_secs(seconds),
     ))

@@ -1,7 +1,8 @@
 //! A row of a table of routes, and the macro that writes a table.
 //!
 //! ```text
-//! PUT "/things/{id}" ManageHub => thing::put ["dryRun"] {own, audit("put thing"), bounds(Buffered, Registry, Documents)},
+//! PUT "/things/{id}" ManageHub => thing::put ["dryRun"]
+//!     {extension, audit("put thing"), bounds(Buffered, Registry, Documents)},
 //! ```
 //!
 //! The word after the path is the [`Action`] that the caller needs, or another kind of [`Access`].
@@ -31,7 +32,7 @@ pub(crate) struct Route {
 /// The options in a row's braces.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
-    is_own: bool,
+    is_extension: bool,
     audit: Option<&'static str>,
     audit_update: Option<&'static str>,
     bounds: Option<Bounds>,
@@ -40,7 +41,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) const NONE: Options = Options {
-        is_own: false,
+        is_extension: false,
         audit: None,
         audit_update: None,
         bounds: None,
@@ -48,8 +49,8 @@ impl Options {
     };
 
     /// Marks the route as a Roost extension, on which unknown query parameters and fields are refused.
-    pub(crate) const fn own(mut self) -> Self {
-        self.is_own = true;
+    pub(crate) const fn extension(mut self) -> Self {
+        self.is_extension = true;
         self
     }
 
@@ -80,8 +81,8 @@ impl Options {
 
 impl Route {
     /// Returns whether the route is a Roost extension.
-    pub(crate) fn is_own(&self) -> bool {
-        self.options.is_own
+    pub(crate) fn is_extension(&self) -> bool {
+        self.options.is_extension
     }
 
     /// Returns the name of the action, if the route is audited.
@@ -104,7 +105,7 @@ impl Route {
 
     /// Returns how the route treats unknown fields in the request body.
     pub(crate) fn unknown_fields(&self) -> UnknownFields {
-        if self.is_own() {
+        if self.is_extension() {
             UnknownFields::Refuse
         } else {
             UnknownFields::Ignore

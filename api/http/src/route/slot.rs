@@ -19,7 +19,7 @@ use crate::respond::{self, HandlerResult};
 
 const MAX_WAIT_SECONDS: u64 = 30;
 
-/// Lists the slots of continuous backups, ordered by name. Roost's own.
+/// Lists the slots of continuous backups, ordered by name. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots", tag = "admin", operation_id = "listSlots",
     responses((status = 200, body = Vec<Slot>),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
@@ -31,7 +31,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&Vec::from_iter(slots.into_iter().map(describe)))
 }
 
-/// Reads a slot. Roost's own.
+/// Reads a slot. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "getSlot",
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     responses((status = 200, body = Slot), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
@@ -45,7 +45,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&describe(slot))
 }
 
-/// Creates a slot or takes it over. With `timeline`, renews and advances it. Roost's own.
+/// Creates a slot or takes it over. With `timeline`, renews and advances it. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "putSlot",
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     request_body = SlotRequest,
@@ -88,7 +88,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     respond::document(&describe(slot))
 }
 
-/// Deletes a slot, which frees the log that it retains. Roost's own.
+/// Deletes a slot, which frees the log that it retains. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/backup/slots/{name}", tag = "admin", operation_id = "deleteSlot",
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     responses((status = 204), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
@@ -101,7 +101,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Reads a page of a partition's log, for `roost backup --follow`. Roost's own.
+/// Reads a page of a partition's log, for `roost backup --follow`. Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/log", tag = "admin",

@@ -66,7 +66,7 @@ pub(crate) async fn request_module(call: Call) -> HandlerResult {
     request(call, module).await
 }
 
-/// Lists the hub's open streams, the oldest first. Roost's own.
+/// Lists the hub's open streams, the oldest first. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/streams", tag = "service", operation_id = "listStreams",
     responses(
         (status = 200, body = Vec<DeviceStream>), (status = 400, body = ErrorBody),
@@ -76,7 +76,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&Vec::from_iter(streams.map(DeviceStream::from)))
 }
 
-/// Closes both ends of a stream. Roost's own.
+/// Closes both ends of a stream. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/streams/{stream}", tag = "service", operation_id = "closeStream",
     params(("stream" = String, Path, description = "The stream's id")),
     responses(

@@ -20,7 +20,7 @@ const OMITTED_HEADER: HeaderName = HeaderName::from_static("roost-left-out");
 /// parameters.
 const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
 
-/// Exports all devices and modules in the format of `devices.txt`, one per line. Roost's own.
+/// Exports all devices and modules in the format of `devices.txt`, one per line. Roost extension.
 ///
 /// Each partition is a consistent snapshot, unless its leader changes during the export. If the export fails, the
 /// connection is closed before the body ends. Twins are included only if the policy also has ServiceConnect.
@@ -54,7 +54,7 @@ pub(crate) async fn export(mut call: Call) -> HandlerResult {
     Ok(response.streaming(stream))
 }
 
-/// Runs any number of registry operations, one per line of the body, in large batches. Roost's own.
+/// Runs any number of registry operations, one per line of the body, in large batches. Roost extension.
 ///
 /// The response starts immediately and streams until the import ends. A failed line is reported and counted, and does
 /// not stop the others. Lines about one device and its modules run in order. Lines with a twin also need

@@ -25,7 +25,7 @@ const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
 const COPY_SPEEDUP: usize = 64;
 /// The characters to escape in the plan header. Header values must be visible ASCII, but property names may contain
 /// anything.
-const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
+const ESCAPED_IN_PLAN: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Queries twins of devices or modules. Roost extends IoT Hub's query language with ORDER BY, LIKE and TOP.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/query", tag = "service",
@@ -40,7 +40,7 @@ const UNPRINTABLE: &AsciiSet = &CONTROLS.add(b'%');
         (status = 200, description = "Rows: twins, or objects with a field for each column that \
             is defined", body = Vec<serde_json::Value>, headers(
             ("x-ms-item-type" = String, description = "`Twin` for whole twins, `DeviceJob` for whole job records, else `Raw`"),
-            ("x-ms-continuation" = String, description = "Only if there is more"),
+            ("x-ms-continuation" = String, description = "Present if there is another page"),
             ("roost-query-plan" = String,
                 description = "Roost extension: how rows were found, and how many were looked at"))),
         (status = 400, body = ErrorBody,
@@ -108,7 +108,7 @@ fn plan_header(plan: &QueryExplanation) -> HeaderValue {
     let plans: Vec<_> = plan
         .plans
         .keys()
-        .map(|plan| utf8_percent_encode(plan, UNPRINTABLE).to_string())
+        .map(|plan| utf8_percent_encode(plan, ESCAPED_IN_PLAN).to_string())
         .collect();
     let text = format!("{}; looked-at={}", plans.join(", "), plan.looked_at);
     HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static("unprintable"))

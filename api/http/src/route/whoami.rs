@@ -8,7 +8,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Describes the calling policy or user, with its roles and actions. Needs no permission. Roost's own.
+/// Describes the calling policy or user, with its roles and actions. Needs no permission. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/whoami", tag = "admin", operation_id = "whoAmI",
     responses(
         (status = 200, body = WhoAmI),

@@ -51,7 +51,7 @@ async fn an_unknown_path_and_a_wrong_method_get_the_error_body_on_one_connection
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_framework_gets_the_error_body_too() {
+async fn framework_errors_get_the_standard_error_body() {
     let listener = start(|service| {
         service.route("/json", web::post().to(|_: web::Json<u32>| async { "" }));
     });

@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::{
-    DEVICES_BLOB, JobError, MAX_LISTED, POLL_INTERVAL, configurations, io_error, save, write_small,
+    DEVICES_BLOB, JobError, MAX_LISTED, POLL_INTERVAL, configurations, io_error, save,
+    write_output_file,
 };
 use crate::audit::{JobAudit, PendingItems, check_capacity};
-use crate::dto::{ImportReport, LineName};
+use crate::dto::{ImportReport, UncheckedIds};
 use crate::error::ApiError;
 use crate::import::{Content, Item, PendingLogins, Reader, operation};
 use crate::login_guard::LoginGuard;
@@ -32,13 +33,13 @@ const WARNINGS_BLOB: &str = "importWarnings.log";
 
 struct RefusedLine {
     line: u64,
-    name: LineName,
+    name: UncheckedIds,
     error: ApiError,
     is_warning: bool,
 }
 
 impl RefusedLine {
-    fn new(line: u64, name: LineName, error: ApiError) -> Self {
+    fn new(line: u64, name: UncheckedIds, error: ApiError) -> Self {
         Self {
             line,
             name,
@@ -80,7 +81,7 @@ struct Import<'a> {
     repeated_until: u64,
     batch: Vec<Item>,
     batch_bytes: usize,
-    seen: u64,
+    items_read: u64,
 }
 
 pub(super) async fn run(
@@ -111,7 +112,7 @@ pub(super) async fn run(
         repeated_until,
         batch: Vec::new(),
         batch_bytes: 0,
-        seen: 0,
+        items_read: 0,
     };
     let mut reader = Reader::new(1);
     let mut offset = 0;
@@ -141,16 +142,16 @@ pub(super) async fn run(
         .listed
         .extend(configurations::import(hub, import.job).await?);
     if !warnings.listed.is_empty() {
-        write_small(hub, import.job, WARNINGS_BLOB, warnings.lines()).await?;
+        write_output_file(hub, import.job, WARNINGS_BLOB, warnings.lines()).await?;
     }
-    write_small(hub, import.job, ERRORS_BLOB, errors.lines()).await
+    write_output_file(hub, import.job, ERRORS_BLOB, errors.lines()).await
 }
 
 impl Import<'_> {
     async fn add_items(&mut self, items: Vec<Item>) -> Result<(), JobError> {
         for item in items {
-            self.seen += 1;
-            if self.seen <= self.checkpoint.done {
+            self.items_read += 1;
+            if self.items_read <= self.checkpoint.done {
                 continue;
             }
             if let Content::Document(text) = &item.content {
@@ -170,7 +171,7 @@ impl Import<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let is_repeated = self.checkpoint.done < self.repeated_until;
-        self.checkpoint.begun = self.seen;
+        self.checkpoint.begun = self.items_read;
         self.save().await?;
         let batch = std::mem::take(&mut self.batch);
         let limits = self.hub.limits();
@@ -181,7 +182,7 @@ impl Import<'_> {
             Content::Document(text) => {
                 Some((line, text.len(), operation(&text, &limits, can_write_twins)))
             }
-            Content::Invalid(error) => Some((line, 0, (LineName::default(), Err(error)))),
+            Content::Invalid(error) => Some((line, 0, (UncheckedIds::default(), Err(error)))),
         };
         let lines =
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
@@ -218,7 +219,7 @@ impl Import<'_> {
             }
             let may_be_replay_conflict = matches!(error.code().number() / 1000, 404 | 409 | 412)
                 && error.code() != ErrorCode::IotHubNotFound;
-            let name = LineName {
+            let name = UncheckedIds {
                 device: identity.device.to_string(),
                 module: identity.module.as_ref().map(ToString::to_string),
                 mode: String::new(),
@@ -239,7 +240,7 @@ impl Import<'_> {
         }
         metrics::imported(succeeded, refused.len() as u64);
         self.record_refusals(refused);
-        self.checkpoint.done = self.seen;
+        self.checkpoint.done = self.items_read;
         Ok(())
     }
 

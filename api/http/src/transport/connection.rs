@@ -18,7 +18,7 @@ use crate::metrics;
 pub(crate) type ConnectionError = TlsError<io::Error, DispatchError>;
 
 /// The framework's clock may lag by this much, so its timeouts may fire early.
-const CLOCK_STEP: Duration = Duration::from_millis(500);
+const CLOCK_RESOLUTION: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
     /// The connection that is being served.
@@ -55,7 +55,8 @@ pub(crate) fn continue_with(successor: LocalBoxFuture<'static, ()>) {
     let _ = CONNECTION.try_with(|connection| connection.successor.set(Some(successor)));
 }
 
-/// Returns this connection's [`Accepted::is_spare`]. A spare connection serves one request, and never a device's.
+/// Returns whether this connection uses a [reserved file descriptor](Accepted::is_spare). If so, it serves only one
+/// request, and none from a device.
 pub(crate) fn is_spare() -> bool {
     CONNECTION.try_with(|connection| connection.is_spare) == Ok(true)
 }
@@ -101,7 +102,8 @@ pub(crate) async fn watch(
         successor.await;
         return Ok(());
     }
-    let is_late = !connection.requested.get() && started.elapsed() + CLOCK_STEP >= request_timeout;
+    let is_late =
+        !connection.requested.get() && started.elapsed() + CLOCK_RESOLUTION >= request_timeout;
     let arrival = connection.arrival.get();
     if let Some((kind, reason)) = refusal(&outcome, is_late, arrival) {
         let peer = arrival.map_or(peer, |arrival| Ok(arrival.client));

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn output_that_does_not_begin_with_a_head_stays_as_it_is() {
+    fn output_that_does_not_start_with_a_response_head_is_unchanged() {
         for bytes in [
             &b"etag: 1\r\n\r\n"[..],
             b"HTTP/1.1 200 OK\r\netag: 1\r\n",

@@ -130,7 +130,7 @@ async fn connect(protocol: &str) -> Pair {
 }
 
 #[tokio::test]
-async fn the_protocol_is_echoed_as_offered_and_the_peer_announced() {
+async fn the_subprotocol_is_echoed_and_the_peer_address_is_forwarded() {
     for protocol in ["mqtt", "MQTT"] {
         let pair = connect(protocol).await;
         let peer = pair.client.stream.local_addr().unwrap();

@@ -228,7 +228,7 @@ mod tests {
     use roost_model::feed::{Category, Operation};
 
     #[test]
-    fn a_stored_change_stays_readable() {
+    fn the_stored_format_of_an_audit_entry_still_decodes() {
         let stored =
             br#"{"time":"2026-01-01T00:00:00.0000000Z","node":2,"category":"Administrative",
             "operation":"put policy","level":"Information","properties":{"name":"reader"}}"#;

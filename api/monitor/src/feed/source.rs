@@ -15,7 +15,7 @@ use crate::merge::{Chunk, Entry, Source};
 const SEQUENCE_BITS: u32 = 40;
 const SEQUENCE_MASK: u64 = (1 << SEQUENCE_BITS) - 1;
 /// Maximum number of records that a node keeps.
-const NODE_RECORDS: u64 = 10_000;
+const MAX_RECORDS_PER_NODE: u64 = 10_000;
 /// The estimated memory use of a record.
 const RECORD_BYTES: usize = 512;
 /// How often an audit log is polled for new changes.
@@ -36,7 +36,7 @@ impl FeedSource {
                     .read_feed(*node, FeedPosition::END, Duration::ZERO)
                     .await?;
                 let end = encode_position(page.next);
-                Ok((end - page.next.sequence.min(NODE_RECORDS), end))
+                Ok((end - page.next.sequence.min(MAX_RECORDS_PER_NODE), end))
             }
             FeedSource::Audit(log) => log.head().await.map(|head| (head.first, head.next)),
         }

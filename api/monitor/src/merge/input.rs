@@ -137,7 +137,8 @@ impl<S: Source> Input<S> {
                 return self.source.distance(oldest, before);
             };
             before = chunk.next;
-            // The range begins at 0, so `missed` equals the position of the oldest retained entry.
+            // The range begins at 0, so the count of dropped entries (`missed`) equals the position of the oldest
+            // retained entry.
             oldest = chunk.missed;
             max_bytes = max_bytes.saturating_sub(chunk.bytes());
             self.prepend(

@@ -7,7 +7,7 @@ use roost_model::{Authentication, CertificateChain, DeviceId};
 use crate::attest::Proof;
 use crate::catalog::Catalog;
 use crate::error::Error;
-use crate::level::is_upgraded;
+use crate::level::has_v0_4_features;
 use crate::registration::Operation;
 
 /// Returns the authentication of the device in `hub`. `own_hub` is the provisioning hub.
@@ -23,7 +23,7 @@ pub(super) async fn prepare_authentication(
     let options = Catalog::of(own_hub)?.group_options;
     let mut authentication =
         proof.authentication(device, &Catalog::of(hub)?.trust, options, hub.now());
-    if !is_upgraded(hub) {
+    if !has_v0_4_features(hub) {
         return Ok(authentication);
     }
     match (&mut authentication, proof) {

@@ -16,7 +16,7 @@ use crate::attest::Proof;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::id::Id;
-use crate::registration::{Operation, Placed, Registration, Substatus};
+use crate::registration::{Operation, PlacedIdentity, Registration, Substatus};
 use crate::settings::Settings;
 use crate::store::{Row, Store};
 
@@ -166,9 +166,9 @@ impl Placement<'_> {
         hub: &Edge,
         record: &IdentityRecord,
         twin: Option<TwinUpdate>,
-    ) -> Result<(Placed, bool), Error> {
+    ) -> Result<(PlacedIdentity, bool), Error> {
         let device = &self.operation.device;
-        let mut placed = Placed {
+        let mut placed = PlacedIdentity {
             generation: record.generation,
             substatus: Substatus::Initial,
         };

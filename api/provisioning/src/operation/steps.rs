@@ -8,7 +8,7 @@ use super::identity::{
 };
 use crate::assignment::Assignment;
 use crate::error::Error;
-use crate::registration::{Operation, Placed, Progress, Registration, Step, Substatus};
+use crate::registration::{Operation, PlacedIdentity, Progress, Registration, Step, Substatus};
 use crate::service::Service;
 use crate::webhook::WebhookCall;
 
@@ -16,7 +16,7 @@ use crate::webhook::WebhookCall;
 enum Next {
     Step(Step),
     Allocated(Box<Operation>),
-    Assigned(Placed),
+    Assigned(PlacedIdentity),
     Failed(Error),
 }
 
@@ -139,7 +139,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
             let substatus = moved.unwrap_or(placed.substatus);
             return Ok(after_enabling(
                 placement,
-                Placed {
+                PlacedIdentity {
                     substatus,
                     ..placed
                 },
@@ -162,7 +162,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
         Some((_, old)) => (Status::Disabled, old.status_reason),
         None => (Status::Enabled, None),
     };
-    let placed = Placed {
+    let placed = PlacedIdentity {
         generation: record.generation,
         substatus: moved.unwrap_or(Substatus::Initial),
     };
@@ -175,7 +175,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
 
 async fn enable(
     placement: Placement<'_>,
-    placed: Placed,
+    placed: PlacedIdentity,
     status: Status,
     reason: Option<String>,
 ) -> Result<Next, Error> {
@@ -192,14 +192,14 @@ async fn enable(
     Ok(after_enabling(placement, placed))
 }
 
-fn after_enabling(placement: Placement<'_>, placed: Placed) -> Next {
+fn after_enabling(placement: Placement<'_>, placed: PlacedIdentity) -> Next {
     match placement.previous_assignment() {
         Some(_) => Next::Step(Step::DeleteOld(placed)),
         None => Next::Assigned(placed),
     }
 }
 
-async fn delete_old(placement: Placement<'_>, placed: Placed) -> Result<Next, Error> {
+async fn delete_old(placement: Placement<'_>, placed: PlacedIdentity) -> Result<Next, Error> {
     let Some((hub, old)) = placement.old_identity().await? else {
         return Ok(Next::Assigned(placed));
     };
@@ -255,7 +255,7 @@ impl Placement<'_> {
         }
     }
 
-    pub(crate) fn assignment(&self, placed: Placed) -> Assignment {
+    pub(crate) fn assignment(&self, placed: PlacedIdentity) -> Assignment {
         Assignment {
             hub: self.operation.target.clone(),
             device: self.operation.device.clone(),
@@ -265,7 +265,9 @@ impl Placement<'_> {
 
     /// Assigns the device in a single write if that cannot create a second identity: the identity already exists, or
     /// there is no other hub. Returns the identity and whether it was written, or `None` if the full steps are needed.
-    pub(crate) async fn try_assign_directly(&self) -> Result<Option<(Placed, bool)>, Error> {
+    pub(crate) async fn try_assign_directly(
+        &self,
+    ) -> Result<Option<(PlacedIdentity, bool)>, Error> {
         if self.previous_assignment().is_some() {
             return Ok(None);
         }
@@ -278,7 +280,7 @@ impl Placement<'_> {
                 let record = self
                     .create(&target, self.operation.twin.update(), None, false)
                     .await?;
-                let placed = Placed {
+                let placed = PlacedIdentity {
                     generation: record.generation,
                     substatus: Substatus::Initial,
                 };

@@ -14,12 +14,12 @@ fn parse(json: &str) -> Result<RequestedCredentials, u32> {
 fn kind(json: &str) -> &'static str {
     match parse(json) {
         Ok(RequestedCredentials::SasWithAnyKeys) => "any keys",
-        Ok(RequestedCredentials::Exactly(Authentication::Sas(_))) => "sas",
-        Ok(RequestedCredentials::Exactly(Authentication::SelfSigned(_))) => "selfSigned",
-        Ok(RequestedCredentials::Exactly(Authentication::CertificateAuthority)) => {
+        Ok(RequestedCredentials::Explicit(Authentication::Sas(_))) => "sas",
+        Ok(RequestedCredentials::Explicit(Authentication::SelfSigned(_))) => "selfSigned",
+        Ok(RequestedCredentials::Explicit(Authentication::CertificateAuthority)) => {
             "certificateAuthority"
         }
-        Ok(RequestedCredentials::Exactly(Authentication::None)) => "none",
+        Ok(RequestedCredentials::Explicit(Authentication::None)) => "none",
         Err(400_004) => "invalid",
         Err(400_005) => "missing",
         Err(_) => "another error",

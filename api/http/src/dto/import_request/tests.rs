@@ -140,7 +140,7 @@ fn a_line_of_an_export_carries_its_twin_with_versions() {
 }
 
 #[test]
-fn a_twin_can_be_changed_alone() {
+fn a_twin_can_be_updated_without_its_identity() {
     let json = r#"{"id":"d","importMode":"updateTwinIfMatchETag","twinETag":"AAAAAAAAAAI=",
         "tags":{"a":1},"properties":{"desired":{"b":null},"reported":{"c":1}}}"#;
     match operation(json).unwrap() {

@@ -7,7 +7,7 @@ use roost_actors::client::ReceivedMessage;
 use roost_model::{Acknowledge, Identity, SystemProperty};
 
 /// The ASCII characters that a header name cannot contain (RFC 9110, 5.6.2).
-const NOT_IN_NAMES: &AsciiSet = &CONTROLS
+const ESCAPED_IN_NAMES: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
     .add(b'(')
@@ -26,7 +26,7 @@ const NOT_IN_NAMES: &AsciiSet = &CONTROLS
     .add(b']')
     .add(b'{')
     .add(b'}');
-const NOT_IN_ENCODED_VALUES: &AsciiSet = &CONTROLS.add(b'%');
+const ESCAPED_IN_VALUES: &AsciiSet = &CONTROLS.add(b'%');
 /// The prefix of the Node SDK's `User-Agent`. Node decodes header values as Latin-1.
 const NODE_SDK: &[u8] = b"azure-iot-device/";
 
@@ -64,7 +64,7 @@ pub(crate) fn describe(
     }
     for (name, value) in &message.content.properties {
         let value = value.as_deref().unwrap_or_default();
-        let name = utf8_percent_encode(name, NOT_IN_NAMES);
+        let name = utf8_percent_encode(name, ESCAPED_IN_NAMES);
         set(&format!("iothub-app-{name}"), value);
     }
     header_names
@@ -106,7 +106,7 @@ fn encode_header(name: &str, value: &str, in_latin_1: bool) -> Option<(HeaderNam
     };
     let exact = exact.and_then(|bytes| HeaderValue::from_bytes(&bytes).ok());
     let encoded = || {
-        utf8_percent_encode(value, NOT_IN_ENCODED_VALUES)
+        utf8_percent_encode(value, ESCAPED_IN_VALUES)
             .to_string()
             .parse()
             .ok()

@@ -44,7 +44,7 @@ fn headers_become_a_message() {
 }
 
 #[test]
-fn no_expiry_and_an_expiry_of_zero_are_none() {
+fn an_absent_or_zero_expiry_is_parsed_as_none() {
     for pairs in [&[][..], &[("iothub-expiry", "0")], &[("iothub-expiry", "")]] {
         let draft = parse(pairs).unwrap();
         assert_eq!(
@@ -74,7 +74,7 @@ fn an_invalid_expiry_or_acknowledgement_is_refused() {
 }
 
 #[test]
-fn a_batch_of_one_keeps_the_case_of_names() {
+fn a_single_item_batch_keeps_the_case_of_property_names() {
     let body = br#"[{"body":"go","base64Encoded":false,"properties":{"iothub-app-Color":"red"}}]"#;
     let draft = parse_devicebound_item(&headers(&[("iothub-ack", "positive")]), body).unwrap();
     assert_eq!(draft.content.properties[0].0, "Color");

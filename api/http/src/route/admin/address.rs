@@ -1,4 +1,4 @@
-//! The IP addresses of hubs: the operator lists, adds, removes and moves them.
+//! Floating IPs: the operator lists, adds, removes and moves them.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Lists the addresses of all hubs. Roost's own.
+/// Lists the floating IPs of all hubs. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/addresses", tag = "admin", operation_id = "listAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody),
@@ -30,7 +30,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&Vec::from_iter(addresses))
 }
 
-/// Adds a floating IP to a hub; returns all addresses once a node holds it. Roost's own.
+/// Adds a floating IP to a hub; returns all addresses once a node holds it. Roost extension.
 ///
 /// Refused with 409 if none of the hub's nodes may hold it, or another machine or hub has it.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "addAddress",
@@ -40,11 +40,11 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn add(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let ip = address_from_path(&call)?;
     call.on_cluster(|cluster| async move {
         cluster
-            .add_address(unit, ip)
+            .add_address(hub_id, ip)
             .await
             .map_err(|error| cluster.name_the_holder(error))
     })
@@ -52,7 +52,7 @@ pub(crate) async fn add(mut call: Call) -> HandlerResult {
     list(call).await
 }
 
-/// Removes a floating IP from a hub, and closes the connections to it. Roost's own.
+/// Removes a floating IP from a hub, and closes the connections to it. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/addresses/{ip}", tag = "admin", operation_id = "removeAddress",
     params(("name" = String, Path, description = "Name or alias of the hub"),
         ("ip" = String, Path, description = "An IPv4 or IPv6 address")),
@@ -60,14 +60,14 @@ pub(crate) async fn add(mut call: Call) -> HandlerResult {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let ip = address_from_path(&call)?;
-    call.on_cluster(|cluster| async move { cluster.remove_address(unit, ip).await })
+    call.on_cluster(|cluster| async move { cluster.remove_address(hub_id, ip).await })
         .await??;
     respond::no_content()
 }
 
-/// Moves an address to another of its hub's nodes; returns all addresses once it is there. Roost's own.
+/// Moves a floating IP to another of its hub's nodes; returns all addresses once it is there. Roost extension.
 ///
 /// The connections to it end, so a request that came over this address gets no response.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/addresses/{ip}/move", tag = "admin", operation_id = "moveAddress",
@@ -78,18 +78,18 @@ pub(crate) async fn remove(mut call: Call) -> HandlerResult {
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn relocate(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let ip = address_from_path(&call)?;
     let to = call.json::<AddressMove>().await?.to.map(NodeId);
     if let Some(to) = to {
         Record::set_details(&call.request, &format!("to={to}"));
     }
-    call.on_cluster(|cluster| async move { cluster.move_address(unit, ip, to).await })
+    call.on_cluster(|cluster| async move { cluster.move_address(hub_id, ip, to).await })
         .await??;
     list(call).await
 }
 
-/// Spreads the addresses evenly over the nodes of their hubs; returns all addresses. Roost's own.
+/// Spreads the floating IPs evenly over the nodes of their hubs; returns all addresses. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/addresses/spread", tag = "admin", operation_id = "spreadAddresses",
     responses(
         (status = 200, body = Vec<AddressStatus>), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),

@@ -17,7 +17,7 @@ use crate::respond::{self, HandlerResult};
 /// Longest `host:port`: a DNS name of 253 characters, a colon and five digits.
 const MAX_ADDRESS_CHARS: usize = 259;
 
-/// Returns the cluster's status, as reported by the leaders of its Raft groups. Roost's own.
+/// Returns the cluster's status, as reported by the leaders of its Raft groups. Roost extension.
 ///
 /// `problems` lists faults, and `notes` lists warnings. `needed` says why a node must not be stopped now, and is null
 /// if it may be.
@@ -32,7 +32,7 @@ pub(crate) async fn status(mut call: Call) -> HandlerResult {
     respond::document(&call.admin()?.status().await?)
 }
 
-/// Compares all replicas of a partition. Roost's own.
+/// Compares all replicas of a partition. Roost extension.
 ///
 /// Returns each node's checksum of all rows at the same log entry, or null for a node that does not respond. Identical
 /// replicas have equal checksums. This is slow, because every replica reads all its rows.
@@ -50,7 +50,7 @@ pub(crate) async fn compare(mut call: Call) -> HandlerResult {
     respond::document(&call.admin()?.compare(partition).await?)
 }
 
-/// Adds a running node to the cluster; returns the new status. Roost's own.
+/// Adds a running node to the cluster; returns the new status. Roost extension.
 ///
 /// Refused with 409 when the node does not answer at the address.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/nodes", tag = "admin", operation_id = "joinNode",
@@ -72,7 +72,7 @@ pub(crate) async fn join(mut call: Call) -> HandlerResult {
     respond::document(&call.admin()?.join(NodeId(id), address).await?)
 }
 
-/// Removes a node from the cluster. Roost's own.
+/// Removes a node from the cluster. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/cluster/nodes/{id}", tag = "admin",
     operation_id = "removeNode",
     params(("id" = u64, Path, description = "Id of the node")),
@@ -89,7 +89,7 @@ pub(crate) async fn remove(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Finishes an upgrade; returns the cluster's new level. Roost's own.
+/// Finishes an upgrade; returns the cluster's new level. Roost extension.
 ///
 /// Refused with 409 until every node runs the new release. Afterwards no node can roll back.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/upgrade", tag = "admin",
@@ -102,7 +102,7 @@ pub(crate) async fn upgrade(call: Call) -> HandlerResult {
     respond::document(&call.admin()?.upgrade().await?)
 }
 
-/// Creates or replaces the cluster key. Roost's own.
+/// Creates or replaces the cluster key. Roost extension.
 ///
 /// From then on `/admin/cluster`, `/admin/hubs` and `/admin/addresses` accept only this key. It is shown once.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/key", tag = "admin", operation_id = "replaceClusterKey",

@@ -12,7 +12,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Reads the setting for self-healing. Roost's own.
+/// Reads the setting for self-healing. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/healing", tag = "admin", operation_id = "getHealing",
     responses(
         (status = 200, body = Healing), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
@@ -20,7 +20,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&healing_document(call.edge().unit().cluster().healing()))
 }
 
-/// Turns self-healing on or off, or changes its delay; returns the whole setting. Roost's own.
+/// Turns self-healing on or off, or changes its delay; returns the whole setting. Roost extension.
 ///
 /// Refused with 409 until an upgrade is finished.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/cluster/healing", tag = "admin", operation_id = "setHealing",

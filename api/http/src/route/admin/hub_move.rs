@@ -16,7 +16,7 @@ use crate::respond::{self, HandlerResult};
 /// The minimum copy rate in bytes per second. A smaller number was probably meant in another unit, such as MiB.
 const MIN_RATE: u64 = 64 << 10;
 
-/// Reports the progress of a hub's move. Roost's own.
+/// Reports the progress of a hub's move. Roost extension.
 ///
 /// 404 when the hub is not moving.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "getHubMove",
@@ -25,8 +25,8 @@ const MIN_RATE: u64 = 64 << 10;
         (status = 200, body = MoveProgress), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
-    let progress = call.on_cluster(|cluster| async move { cluster.move_progress(unit).await });
+    let hub_id = select_hub_from_path(&mut call)?;
+    let progress = call.on_cluster(|cluster| async move { cluster.move_progress(hub_id).await });
     let progress = progress
         .await?
         .ok_or(HubAdminError::Rejected(MetaRejection::NotMoving))?;
@@ -42,7 +42,7 @@ pub(crate) async fn get(mut call: Call) -> HandlerResult {
     })
 }
 
-/// Starts moving a hub and its floating IPs to other nodes, while it stays online. Roost's own.
+/// Starts moving a hub and its floating IPs to other nodes, while it stays online. Roost extension.
 ///
 /// Refused with 409 while another move is in progress, if a partition has no leader, and if a new node is down or lacks
 /// room. The same `to` with a `rate` changes the rate of the move that is in progress. If the hub is already on these
@@ -54,7 +54,7 @@ pub(crate) async fn get(mut call: Call) -> HandlerResult {
         (status = 202, body = AcceptedMove), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn begin(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let request: HubMove = call.json().await?;
     if request.to.is_none() {
         return Err(ApiError::missing(
@@ -75,19 +75,19 @@ pub(crate) async fn begin(mut call: Call) -> HandlerResult {
         let is_same_move = cluster
             .meta()
             .borrow()
-            .move_of(unit)
+            .move_of(hub_id)
             .is_some_and(|moving| moving.to == to);
         if is_same_move && has_rate {
-            cluster.set_move_rate(unit, rate).await
+            cluster.set_move_rate(hub_id, rate).await
         } else {
-            cluster.begin_move(unit, to, rate).await
+            cluster.begin_move(hub_id, to, rate).await
         }
     })
     .await??;
     respond::with_status(StatusCode::ACCEPTED, &AcceptedMove { rate, to: nodes })
 }
 
-/// Aborts a move; the new nodes discard the copied data. Roost's own.
+/// Aborts a move; the new nodes discard the copied data. Roost extension.
 ///
 /// Refused with 409 once the move has switched to them.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/move", tag = "admin", operation_id = "abortHubMove",
@@ -96,8 +96,8 @@ pub(crate) async fn begin(mut call: Call) -> HandlerResult {
         (status = 204), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn abort(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
-    call.on_cluster(|cluster| async move { cluster.abort_move(unit).await })
+    let hub_id = select_hub_from_path(&mut call)?;
+    call.on_cluster(|cluster| async move { cluster.abort_move(hub_id).await })
         .await??;
     respond::no_content()
 }

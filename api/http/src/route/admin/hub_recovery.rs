@@ -30,15 +30,15 @@ const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of body chunks that are buffered while waiting for the disk.
 const READ_AHEAD: usize = 16;
 
-/// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost's own.
+/// Adds a hub to the cluster from the bytes of its backup, which must not be encrypted. Roost extension.
 ///
 /// Refused with 400 if the backup is damaged or contains data that fails validation, and with 409 if another hub has
 /// one of its names. The cluster is unchanged then.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/restore", tag = "admin", operation_id = "restoreHub",
-    params(("name" = Option<String>, Query, description = "Another name; the hub then has no aliases"),
+    params(("name" = Option<String>, Query, description = "A new name for the hub; its aliases are dropped"),
         ("nodes" = Option<String>, Query, description = "The nodes that may host it, such as `4,5,6`"),
-        ("homes" = Option<bool>, Query, description = "Confines it to the nodes that the backup names"),
-        ("addresses" = Option<bool>, Query, description = "Gives it the floating IPs that the backup names"),
+        ("homes" = Option<bool>, Query, description = "Confines the hub to the nodes recorded in the backup"),
+        ("addresses" = Option<bool>, Query, description = "Restores the floating IPs recorded in the backup"),
         ("pauseRoutes" = Option<bool>, Query, description = "Pauses all its endpoints")),
     request_body(content_type = "application/octet-stream"),
     responses(
@@ -86,7 +86,7 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
     })
 }
 
-/// Reports what a rescue of the hub would do, and changes nothing. Roost's own.
+/// Reports what a rescue of the hub would do, and changes nothing. Roost extension.
 ///
 /// Refused with 409 if the hub has its quorum.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "planHubRescue",
@@ -95,13 +95,13 @@ fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn plan_rescue(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let plan =
-        call.on_cluster(|cluster| async move { recovery::HubRescue::plan(&cluster, unit).await });
+        call.on_cluster(|cluster| async move { recovery::HubRescue::plan(&cluster, hub_id).await });
     respond::document(&describe(plan.await??))
 }
 
-/// Retires the lost nodes, and resumes each partition without a quorum from its best replica. Roost's own.
+/// Retires the lost nodes, and resumes each partition without a quorum from its best replica. Roost extension.
 ///
 /// Writes that only the lost nodes had are lost. Refused with 409 unless the body matches the plan.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/rescue", tag = "admin", operation_id = "rescueHub",
@@ -111,7 +111,7 @@ pub(crate) async fn plan_rescue(mut call: Call) -> HandlerResult {
         (status = 200, body = RescuePlan), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn rescue(mut call: Call) -> HandlerResult {
-    let unit = select_hub_from_path(&mut call)?;
+    let hub_id = select_hub_from_path(&mut call)?;
     let request: HubRescue = call.json().await?;
     let missing = || {
         ApiError::missing("a rescue needs `lost`, the list of the nodes that are permanently lost")
@@ -123,7 +123,7 @@ pub(crate) async fn rescue(mut call: Call) -> HandlerResult {
         &format!("lost={lost:?}; acceptLoss={accepted:?}"),
     );
     let outcome = call.on_cluster(|cluster| async move {
-        recovery::HubRescue::run(&cluster, unit, &lost, &accepted).await
+        recovery::HubRescue::run(&cluster, hub_id, &lost, &accepted).await
     });
     respond::document(&describe(outcome.await??))
 }

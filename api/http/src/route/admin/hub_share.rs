@@ -14,7 +14,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Reads the highest retention and limits that the hub's owner may set, by the names of the settings. Roost's own.
+/// Reads the highest retention and limits that the hub's owner may set, by the names of the settings. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "getHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     responses(
@@ -25,7 +25,7 @@ pub(crate) async fn get_ceilings(mut call: Call) -> HandlerResult {
     ceilings_response(call.hub().ceilings()?.to_json())
 }
 
-/// Sets ceilings, and lowers the hub's settings that are above them; `null` removes one. Roost's own.
+/// Sets ceilings, and lowers the hub's settings that are above them; `null` removes one. Roost extension.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/hubs/{name}/ceilings", tag = "admin", operation_id = "setHubCeilings",
     params(("name" = String, Path, description = "Name or alias of the hub")),
     request_body(content = CeilingChanges, example = json!({"retention.partition_size": "20 GiB", "limits.max_identities": 10000})),
@@ -47,7 +47,7 @@ fn ceilings_response(ceilings: Map<String, Value>) -> HandlerResult {
     respond::document(&ceilings.map_err(ApiError::internal)?)
 }
 
-/// Removes an alias from a hub, so that another hub can use the name. Roost's own.
+/// Removes an alias from a hub, so that another hub can use the name. Roost extension.
 ///
 /// A hub's name can be removed, too, if it has an alias: the first one becomes its name.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}/aliases/{alias}", tag = "admin", operation_id = "removeHubAlias",

@@ -18,7 +18,7 @@ use crate::dto::check_new_hub;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Lists the hubs of the cluster. Roost's own.
+/// Lists the hubs of the cluster. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs", tag = "admin", operation_id = "listHubs",
     responses(
         (status = 200, body = Vec<HubStatus>), (status = 400, body = ErrorBody),
@@ -28,7 +28,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&status_document(survey.await?).hubs)
 }
 
-/// Creates a hub with the default policies and settings. Roost's own.
+/// Creates a hub with the default policies and settings. Roost extension.
 ///
 /// Refused with 409 if another hub has the name or an alias, and until the cluster key exists.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs", tag = "admin", operation_id = "createHub",
@@ -40,26 +40,26 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let mut request: NewHub = call.json().await?;
     let home = node_set(request.nodes.take());
-    let unit = check_new_hub(request, first_hub_replication(&call)?, new_policies()?)?;
-    let name = &unit.settings.configuration.name;
+    let new_hub = check_new_hub(request, first_hub_replication(&call)?, new_policies()?)?;
+    let name = &new_hub.settings.configuration.name;
     Record::set_subject(&call.request, name.as_str());
     Record::set_hub(&call.request, name.as_str());
     let details = format!(
         "partitions={}; replication={}",
-        unit.partitions, unit.replication
+        new_hub.partitions, new_hub.replication
     );
     Record::set_details(&call.request, &details);
-    let policies = unit.settings.policies.values();
+    let policies = new_hub.settings.policies.values();
     let created = CreatedHub {
         name: name.to_string(),
-        partitions: unit.partitions,
+        partitions: new_hub.partitions,
         connection_strings: policies
             .map(|policy| (policy.name.clone(), connection_string(name, policy)))
             .collect(),
     };
     call.on_cluster(|cluster| async move {
         cluster
-            .create_hub_on(unit, home)
+            .create_hub_on(new_hub, home)
             .await
             .map_err(|error| cluster.name_the_holder(error))
     })
@@ -67,7 +67,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     respond::with_status(StatusCode::CREATED, &created)
 }
 
-/// Deletes a hub with its devices, twins, messages and events, and ends its connections. Roost's own.
+/// Deletes a hub with its devices, twins, messages and events, and ends its connections. Roost extension.
 ///
 /// Refused with 409 for the first hub.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/hubs/{name}", tag = "admin", operation_id = "deleteHub",
@@ -108,6 +108,6 @@ fn first_hub_replication(call: &Call) -> Result<u8, ApiError> {
         .borrow()
         .units
         .get(&first.id())
-        .map(|unit| unit.replication);
+        .map(|hub| hub.replication);
     replication.ok_or_else(|| ApiError::internal("an operator was authorized without a first hub"))
 }

@@ -11,7 +11,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Lists the open alarms. Roost's own.
+/// Lists the open alarms. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms", tag = "service", operation_id = "listAlarms",
     params(
         ("rule" = Option<String>, Query, description = "Only the alarms of this rule"),

@@ -17,7 +17,7 @@ use crate::respond::{self, HandlerResult};
 /// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
 const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "openAlarms"];
 
-/// Lists the alarm rules, ordered by name. Roost's own.
+/// Lists the alarm rules, ordered by name. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules", tag = "service", operation_id = "listAlarmRules",
     responses(
         (status = 200, body = Vec<AlarmRule>), (status = 400, body = ErrorBody),
@@ -31,7 +31,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&Vec::from_iter(rules))
 }
 
-/// Reads an alarm rule and its counts. Roost's own.
+/// Reads an alarm rule and its counts. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules/{name}", tag = "service", operation_id = "getAlarmRule",
     params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
     responses(
@@ -44,7 +44,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&describe(name, &rule, &counts))
 }
 
-/// Creates or replaces an alarm rule. Roost's own.
+/// Creates or replaces an alarm rule. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/alarms/rules/{name}", tag = "service", operation_id = "putAlarmRule",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -74,7 +74,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     respond::document(&describe(name, &rule, &counts))
 }
 
-/// Deletes an alarm rule, and clears its alarms. Roost's own.
+/// Deletes an alarm rule, and clears its alarms. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/alarms/rules/{name}", tag = "service", operation_id = "deleteAlarmRule",
     params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
     responses(

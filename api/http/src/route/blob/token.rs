@@ -54,13 +54,13 @@ fn is_url_form_of(path: &str, name: &str) -> bool {
         decode(&segments.join("/")),
         decode(&String::from_iter(name.bytes().map(char::from))),
     ];
-    variants
-        .iter()
-        .any(|name| is_same(&path, name) || in_container.is_some_and(|path| is_same(path, name)))
+    variants.iter().any(|name| {
+        names_match(&path, name) || in_container.is_some_and(|path| names_match(path, name))
+    })
 }
 
 /// Compares decoded names. Form encoding turns a space into a plus sign, and URL parsers a backslash into a slash.
-fn is_same(path: &str, name: &str) -> bool {
+fn names_match(path: &str, name: &str) -> bool {
     let mut pairs = path.bytes().zip(name.bytes());
     path.len() == name.len()
         && pairs.all(|pair| pair.0 == pair.1 || matches!(pair, (b'+', b' ') | (b'/', b'\\')))

@@ -17,7 +17,7 @@ use crate::route::module::{module_response, store};
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ListModulesOnBehalf {
-    /// From the modules' device up to the caller, with `;` between the ids.
+    /// The chain of device ids from the modules' device up to the calling gateway, separated by `;`.
     auth_chain: String,
 }
 
@@ -25,7 +25,7 @@ struct ListModulesOnBehalf {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct GetModuleOnBehalf {
-    /// From the module's device up to the caller, with `;` between the ids.
+    /// The chain of device ids from the module's device up to the calling gateway, separated by `;`.
     auth_chain: String,
     target_module_id: String,
 }
@@ -34,7 +34,7 @@ struct GetModuleOnBehalf {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct PutModuleOnBehalf {
-    /// From the module's device up to the caller, with `;` between the ids.
+    /// The chain of device ids from the module's device up to the calling gateway, separated by `;`.
     auth_chain: String,
     /// It must have `moduleId`.
     module: ModuleRequest,
@@ -44,7 +44,7 @@ struct PutModuleOnBehalf {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct DeleteModuleOnBehalf {
-    /// From the module's device up to the caller, with `;` between the ids.
+    /// The chain of device ids from the module's device up to the calling gateway, separated by `;`.
     auth_chain: String,
     module_id: String,
 }

@@ -24,7 +24,7 @@ const PAGE_SIZE: usize = 1_000;
 struct ScopeRequest {
     /// The device ids from the target gateway up to the caller, separated by `;`.
     auth_chain: String,
-    /// From the previous page.
+    /// The continuation token from the previous page.
     continuation_link: Option<String>,
 }
 
@@ -32,7 +32,7 @@ struct ScopeRequest {
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "camelCase")]
 struct ScopeIdentityRequest {
-    /// From the gateway that wants the identity up to the caller, with `;` between the ids.
+    /// The device ids from the gateway that wants the identity up to the caller, separated by `;`.
     auth_chain: String,
     target_device_id: String,
     target_module_id: Option<String>,

@@ -207,7 +207,7 @@ fn start_time(text: &str) -> Result<Timestamp, ApiError> {
 fn rollout(raw: &RawValue) -> Result<Rollout, ApiError> {
     let invalid =
         |error: &dyn std::fmt::Display| ApiError::invalid(format!("invalid rollout: {error}"));
-    crate::json::check_own_objects("the rollout", raw.get())?;
+    crate::json::check_extension_object_count("the rollout", raw.get())?;
     match serde_json::from_str(raw.get()) {
         Ok(rollout) => return Ok(rollout),
         // Errors about unknown, missing or duplicate fields already name the field.

@@ -63,7 +63,7 @@ struct SeriesQuery {
     aggregate: Option<String>,
 }
 
-/// Reads a device's stored events. Roost's own.
+/// Reads a device's stored events. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry", tag = "service",
     operation_id = "getDeviceTelemetry",
     params(("id" = String, Path, description = "Device id, case-sensitive"), PageQuery),
@@ -75,7 +75,7 @@ pub(crate) async fn device_page(call: Call) -> HandlerResult {
     page(&call, &call.device()?).await
 }
 
-/// Reads a module's stored events. Roost's own.
+/// Reads a module's stored events. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry", tag = "service",
     operation_id = "getModuleTelemetry",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
@@ -88,7 +88,7 @@ pub(crate) async fn module_page(call: Call) -> HandlerResult {
     page(&call, &call.module()?).await
 }
 
-/// Reads the newest value of each field in a device's last 100 messages. Roost's own.
+/// Reads the newest value of each field in a device's last 100 messages. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/latest", tag = "service",
     operation_id = "getDeviceLatestTelemetry",
     params(("id" = String, Path, description = "Device id, case-sensitive")),
@@ -100,7 +100,7 @@ pub(crate) async fn device_latest(call: Call) -> HandlerResult {
     latest(&call, &call.device()?).await
 }
 
-/// Reads the newest value of each field in a module's last 100 messages. Roost's own.
+/// Reads the newest value of each field in a module's last 100 messages. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/latest", tag = "service",
     operation_id = "getModuleLatestTelemetry",
     params(("id" = String, Path, description = "Device id, case-sensitive"),
@@ -113,7 +113,7 @@ pub(crate) async fn module_latest(call: Call) -> HandlerResult {
     latest(&call, &call.module()?).await
 }
 
-/// Aggregates fields of a device's messages in steps of equal length. Roost's own.
+/// Aggregates fields of a device's messages in steps of equal length. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/series", tag = "service",
     operation_id = "getDeviceTelemetrySeries",
     params(("id" = String, Path, description = "Device id, case-sensitive"), SeriesQuery),
@@ -125,7 +125,7 @@ pub(crate) async fn device_series(call: Call) -> HandlerResult {
     series(&call, &call.device()?).await
 }
 
-/// Aggregates fields of a module's messages in steps of equal length. Roost's own.
+/// Aggregates fields of a module's messages in steps of equal length. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/modules/{mid}/telemetry/series", tag = "service",
     operation_id = "getModuleTelemetrySeries",
     params(("id" = String, Path, description = "Device id, case-sensitive"),

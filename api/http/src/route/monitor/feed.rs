@@ -19,7 +19,7 @@ use crate::respond::HandlerResult;
 
 const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severity::Error];
 
-/// Reads the feed of operations of all nodes: connections, refusals, requests and operators' changes. Roost's own.
+/// Reads the feed of operations of all nodes: connections, refusals, requests and operators' changes. Roost extension.
 ///
 /// RegistryRead shows the categories `Connections`, `DeviceTelemetry` and `DeviceIdentityOperations`. `Routes`,
 /// `Provisioning` and `Administrative` require all rights, the others ServiceConnect as well.

@@ -8,7 +8,7 @@ use crate::dto::ErrorBody;
 use crate::group;
 use crate::respond::{self, HandlerResult};
 
-/// Shows each consumer group's unread events, and the age of the oldest, for each partition. Roost's own.
+/// Shows each consumer group's unread events, and the age of the oldest, for each partition. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/events/lag", tag = "events", operation_id = "getConsumerLag",
     params(("consumerGroup" = Option<String>, Query, description = "Only this group")),
     responses(

@@ -21,7 +21,7 @@ pub(crate) struct HubLimit {
     used: Option<u64>,
 }
 
-/// Lists the limits of the section `throttle` that are set. Roost's own.
+/// Lists the limits of the section `throttle` that are set. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/limits", tag = "registry", operation_id = "listLimits",
     responses((status = 200, body = Vec<HubLimit>), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]

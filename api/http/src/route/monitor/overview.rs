@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::respond::{self, HandlerResult};
 
-/// Shows the hub's devices, events, nodes, partitions, consumer lag and recent refusals. Roost's own.
+/// Shows the hub's devices, events, nodes, partitions, consumer lag and recent refusals. Roost extension.
 ///
 /// The numbers are at most a second old. The route works without a quorum, using data from the reachable nodes.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/overview", tag = "registry", operation_id = "getOverview",

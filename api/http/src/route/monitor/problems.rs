@@ -17,7 +17,7 @@ use crate::route::routing_health::WITHHELD_REASON;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Lists the problems that the caller may see, and the state of each node. Needs no quorum. Roost's own.
+/// Lists the problems that the caller may see, and the state of each node. Needs no quorum. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/problems", tag = "registry", operation_id = "listProblems",
     responses((status = 200, body = HubProblems), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]

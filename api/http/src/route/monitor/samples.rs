@@ -33,7 +33,7 @@ pub(crate) struct OverviewSample {
     unread_events: Option<u64>,
 }
 
-/// Shows connected devices, the rate of events, fsync times and consumer lag over the last 24 hours. Roost's own.
+/// Shows connected devices, the rate of events, fsync times and consumer lag over the last 24 hours. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/overview/history", tag = "registry", operation_id = "getOverviewHistory",
     responses((status = 200, body = OverviewHistory), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody))))]

@@ -26,7 +26,7 @@ pub(crate) struct MergedEventPage {
     position: StreamPosition,
 }
 
-/// Reads the events of all partitions as one stream, filtered at the server. Roost's own.
+/// Reads the events of all partitions as one stream, filtered at the server. Roost extension.
 ///
 /// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
 /// and an event named `position` follows each batch. Without `rate` no retained event is skipped or repeated.

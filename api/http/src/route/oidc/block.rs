@@ -10,7 +10,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Lists the blocked users. Roost's own.
+/// Lists the blocked users. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/blocked-users", tag = "admin", operation_id = "listBlockedUsers",
     responses(
         (status = 200, body = Vec<BlockedUser>),
@@ -29,7 +29,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Blocks a user at all issuers with the same URL. Before the response, every node refuses the user. Roost's own.
+/// Blocks a user at all issuers with the same URL. Before the response, every node refuses the user. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/blocked-users", tag = "admin", operation_id = "blockUser",
     request_body = BlockedUser,
     responses(
@@ -47,7 +47,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Unblocks a user. Roost's own.
+/// Unblocks a user. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/blocked-users", tag = "admin", operation_id = "unblockUser",
     params(
         ("issuer" = String, Query, description = "Name of the issuer"),

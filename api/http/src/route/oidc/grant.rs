@@ -12,7 +12,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Lists the grants of roles. Roost's own.
+/// Lists the grants of roles. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/roles", tag = "admin", operation_id = "listRoleGrants",
     responses(
         (status = 200, body = Vec<RoleGrant>),
@@ -36,7 +36,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Grants a role to a group or a user. Repeating it has no effect. Roost's own.
+/// Grants a role to a group or a user. Repeating it has no effect. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/roles", tag = "admin", operation_id = "grantRole",
     request_body = RoleGrant,
     responses(
@@ -55,7 +55,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Revokes a role. Before the response, every node refuses requests that need it. Roost's own.
+/// Revokes a role. Before the response, every node refuses requests that need it. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/roles", tag = "admin", operation_id = "revokeRole",
     params(
         ("role" = String, Query, description = "Name of the role"),

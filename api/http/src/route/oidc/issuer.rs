@@ -12,7 +12,7 @@ use crate::dto::ErrorBody;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
 
-/// Lists the issuers. Roost's own.
+/// Lists the issuers. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/issuers", tag = "admin", operation_id = "listIssuers",
     responses(
         (status = 200, body = Vec<Issuer>),
@@ -27,7 +27,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Reads an issuer, without its client secret. Roost's own.
+/// Reads an issuer, without its client secret. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/issuers/{name}", tag = "admin", operation_id = "getIssuer",
     params(("name" = String, Path, description = "Name of the issuer, case-sensitive")),
     responses(
@@ -41,7 +41,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 }
 
 /// Creates or replaces an issuer, and fetches its provider's metadata and keys. Grants and blocks are kept. A new
-/// audience, client id or groups claim ends its users' sessions. Roost's own.
+/// audience, client id or groups claim ends its users' sessions. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/issuers/{name}", tag = "admin", operation_id = "putIssuer",
     params(("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`")),
     request_body = IssuerUpdate,
@@ -72,7 +72,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     respond::with_status(status, &describe(name, &settings, &provider))
 }
 
-/// Deletes an issuer with its grants. Before the response, every node refuses its users. Roost's own.
+/// Deletes an issuer with its grants. Before the response, every node refuses its users. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/issuers/{name}", tag = "admin", operation_id = "deleteIssuer",
     params(("name" = String, Path, description = "Name of the issuer, case-sensitive")),
     responses(
@@ -89,7 +89,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Reports the claims and roles of a bearer token, or why it is refused. Roost's own.
+/// Reports the claims and roles of a bearer token, or why it is refused. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/token-test", tag = "admin", operation_id = "testToken",
     request_body = TokenTest,
     responses(
@@ -126,7 +126,7 @@ pub(crate) async fn test_token(mut call: Call) -> HandlerResult {
     respond::document(&result)
 }
 
-/// Lists the issuers at which people can sign in. It needs no credential; `Host` selects the hub. Roost's own.
+/// Lists the issuers at which people can sign in. It needs no credential; `Host` selects the hub. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/sign-in", tag = "admin", operation_id = "listSignInIssuers",
     responses(
         (status = 200, body = Vec<SignInIssuer>),

@@ -80,7 +80,7 @@ fn password_change<'de, D: Deserializer<'de>>(
     }
 }
 
-/// Reads a device's profile for plain MQTT, and which passwords it has. Roost's own.
+/// Reads a device's profile for plain MQTT, and which passwords it has. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "getMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     responses(
@@ -93,7 +93,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 }
 
 /// Sets a device's profile and passwords for plain MQTT. Connections that depend on a changed value are closed before
-/// the response. A profile with `children` makes the device an Edge device. Roost's own.
+/// the response. A profile with `children` makes the device an Edge device. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/devices/{id}/mqtt", tag = "registry", operation_id = "putMqttLogin",
     params(("id" = String, Path, description = "The device's id")),
     request_body = LoginUpdate,

@@ -54,7 +54,7 @@ impl From<NamedProfile> for ProfileDocument {
     }
 }
 
-/// Lists the profiles of plain MQTT devices, the built-in ones included. Roost's own.
+/// Lists the profiles of plain MQTT devices, the built-in ones included. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/profiles", tag = "registry", operation_id = "listProfiles",
     responses(
         (status = 200, body = Vec<ProfileDocument>),
@@ -63,7 +63,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::array(iter_profiles(call.hub()).map(|named| Ok(ProfileDocument::from(named?)))).await
 }
 
-/// Reads a profile of plain MQTT devices. Roost's own.
+/// Reads a profile of plain MQTT devices. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/profiles/{name}", tag = "registry", operation_id = "getProfile",
     params(("name" = String, Path, description = "Name of the profile, case-sensitive")),
     responses(
@@ -75,7 +75,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 }
 
 /// Creates or replaces a profile of plain MQTT devices. A change of its rules closes the connections that use it.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/profiles/{name}", tag = "admin", operation_id = "putProfile",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
@@ -104,7 +104,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     response(status, existing(&call).await?)
 }
 
-/// Deletes a profile that no device has. Roost's own.
+/// Deletes a profile that no device has. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/profiles/{name}", tag = "admin", operation_id = "deleteProfile",
     params(
         ("name" = String, Path, description = "Name of the profile, case-sensitive"),

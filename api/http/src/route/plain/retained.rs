@@ -64,7 +64,7 @@ impl From<RetainedMessage> for RetainedDocument {
     }
 }
 
-/// Lists the retained messages that match a topic filter. Roost's own.
+/// Lists the retained messages that match a topic filter. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/messages/retained", tag = "service", operation_id = "listRetained",
     params(
         ("filter" = Option<String>, Query, description = "An MQTT topic filter, percent-encoded; `#` by default"),
@@ -108,7 +108,7 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
     Ok(page)
 }
 
-/// Deletes the retained message of a topic. Subscribers are not notified. Roost's own.
+/// Deletes the retained message of a topic. Subscribers are not notified. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/messages/retained", tag = "service", operation_id = "deleteRetained",
     params(("topic" = String, Query, description = "The topic, percent-encoded")),
     responses(

@@ -46,7 +46,7 @@ impl From<SessionSummary> for MqttSession {
 }
 
 /// Lists up to 100 connected and 100 offline persistent sessions of a plain MQTT device, with their subscriptions.
-/// Roost's own.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/mqtt/subscriptions", tag = "registry",
     operation_id = "listMqttSubscriptions",
     params(("id" = String, Path, description = "Device id, case-sensitive")),

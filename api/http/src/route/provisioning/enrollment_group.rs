@@ -21,7 +21,8 @@ use crate::respond::{self, HandlerResult};
         ("includeKeys" = Option<bool>, Query, description = "Roost extension: adds credentials; needs RegistryWrite")),
     request_body = EnrollmentQuery,
     responses(
-        (status = 200, body = Vec<Enrollment>, headers(("x-ms-continuation" = String, description = "If there may be more"))),
+        (status = 200, body = Vec<Enrollment>,
+            headers(("x-ms-continuation" = String, description = "Present if there may be another page"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(call: Call) -> HandlerResult {
     serve_query(call, EnrollmentKind::Group).await

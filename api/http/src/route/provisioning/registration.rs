@@ -46,7 +46,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
         ("x-ms-continuation" = Option<String>, Header, description = "From the previous response")),
     responses(
         (status = 200, body = Vec<RegistrationState>,
-            headers(("x-ms-continuation" = String, description = "If there may be more"))),
+            headers(("x-ms-continuation" = String, description = "Present if there may be another page"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn query(mut call: Call) -> HandlerResult {
     let (continuation, size) = paging(&call)?;
@@ -62,9 +62,9 @@ pub(crate) async fn query(mut call: Call) -> HandlerResult {
     .await
 }
 
-/// Lists registrations, partition by partition. Roost's own.
+/// Lists registrations, partition by partition. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning/registrations", tag = "registry", operation_id = "listRegistrations",
-    params(("group" = Option<String>, Query, description = "Only those of this enrollment group"),
+    params(("group" = Option<String>, Query, description = "Only registrations of this enrollment group"),
         ("after" = Option<String>, Query, description = "`next` of the previous page"),
         ("max" = Option<u64>, Query, description = "100 by default, 1,000 at most")),
     responses(

@@ -10,7 +10,7 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::respond::{self, HandlerResult};
 
-/// Reads the provisioning settings and counts. The first request generates the id scope. Roost's own.
+/// Reads the provisioning settings and counts. The first request generates the id scope. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/provisioning", tag = "registry", operation_id = "getProvisioning",
     responses(
         (status = 200, body = ProvisioningReport), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
@@ -19,7 +19,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&service(&call).report().await?)
 }
 
-/// Changes the id scope, or how registrations write identities. Roost's own.
+/// Changes the id scope, or how registrations write identities. Roost extension.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/provisioning", tag = "admin", operation_id = "changeProvisioning",
     request_body = ProvisioningChange,
     responses(
@@ -31,7 +31,7 @@ pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     get(call).await
 }
 
-/// Links a hub, so that devices can be assigned to it. Roost's own.
+/// Links a hub, so that devices can be assigned to it. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "linkHub",
     params(("name" = String, Path, description = "Another hub of the cluster")),
     request_body = NewLink,
@@ -46,7 +46,7 @@ pub(crate) async fn link(mut call: Call) -> HandlerResult {
     get(call).await
 }
 
-/// Removes the link to a hub. That hub's identities are kept. Roost's own.
+/// Removes the link to a hub. That hub's identities are kept. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/provisioning/links/{name}", tag = "admin", operation_id = "unlinkHub",
     params(("name" = String, Path, description = "Another hub of the cluster")),
     responses(

@@ -57,9 +57,9 @@ routes! {
     POST   "/twins/{id}/modules/{mid}/streams/{name}"  OpenTunnels    => stream::request_module
         {audit("request device stream"), bounds(Buffered, Exempt, Tunnels)},
     GET    "/devices/{id}/connection"                  ReadDevices    => connection::device
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/modules/{mid}/connection"    ReadDevices    => connection::module
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     POST   "/devices/keys/regenerate"                  WriteDevices   => keys::regenerate
         {audit("regenerate device keys"), bounds(Buffered, Registry, Nothing)},
     GET    "/statistics/devices"                       ReadDevices    => statistics::devices
@@ -81,21 +81,21 @@ routes! {
                                                        Device         => devicebound::abandon
         {bounds(Buffered, Exempt, Nothing)},
     POST   "/devices/{id}/messages/devicebound"        SendMessages   => devicebound::post
-        {own, bounds(Buffered, Message, Queue)},
+        {extension, bounds(Buffered, Message, Queue)},
     DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge
         {bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/messages/queue"              ReadMessages   => device_queue::list
-        ["after" "max"] {own, bounds(Empty, Exempt, Nothing)},
+        ["after" "max"] {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/messages/deadletters"        ReadMessages   => device_queue::dead_letters
-        ["after" "max"] {own, bounds(Empty, Exempt, Nothing)},
+        ["after" "max"] {extension, bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/deadletters"        SendMessages   => device_queue::delete_all
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     DELETE "/devices/{id}/messages/deadletters/{sequence}"
                                                        SendMessages   => device_queue::delete
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     POST   "/devices/{id}/messages/deadletters/{sequence}/resubmit"
                                                        SendMessages   => device_queue::resubmit
-        {own, bounds(Buffered, Message, Queue)},
+        {extension, bounds(Buffered, Message, Queue)},
     GET    "/messages/serviceBound/feedback"           ReceiveFeedback => feedback::get
         {bounds(Empty, Exempt, Nothing)},
     DELETE "/messages/serviceBound/feedback/{lock}"    ReceiveFeedback => feedback::delete
@@ -135,14 +135,14 @@ routes! {
     POST   "/jobs/v2/{id}/cancel"                      WriteJobs      => job::cancel
         {audit("cancel job"), bounds(Buffered, Job, Nothing)},
     POST   "/jobs/v2/{id}/pause"                       WriteJobs      => job::pause
-        {own, audit("pause job"), bounds(Buffered, Job, Nothing)},
+        {extension, audit("pause job"), bounds(Buffered, Job, Nothing)},
     POST   "/jobs/v2/{id}/resume"                      WriteJobs      => job::resume
-        {own, audit("resume job"), bounds(Buffered, Job, Nothing)},
+        {extension, audit("resume job"), bounds(Buffered, Job, Nothing)},
     GET    "/devices/{id}/jobs/{jobId}/files/{path}"   Device         => job_link::device
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/devices/{id}/modules/{mid}/jobs/{jobId}/files/{path}"
                                                        Device         => job_link::module
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     POST   "/jobs/create"                              ExportDevices  => transfer_job::create
         {audit("create import or export job"), bounds(Buffered, Job, Jobs)},
     GET    "/jobs"                                     ReadDevices    => transfer_job::list
@@ -164,25 +164,25 @@ routes! {
     POST   "/devices/{id}/applyConfigurationContent"   WriteConfigurations => configuration::apply
         {audit("set modules"), bounds(Buffered, Job, Identities)},
     GET    "/twins/{id}/configurations"                ReadConfigurations => configuration::explain_device
-        {own, bounds(Empty, Job, Nothing)},
+        {extension, bounds(Empty, Job, Nothing)},
     GET    "/twins/{id}/modules/{mid}/configurations"  ReadConfigurations => configuration::explain_module
-        {own, bounds(Empty, Job, Nothing)},
+        {extension, bounds(Empty, Job, Nothing)},
     GET    "/messages/events"                          ReadEvents     => event_stream::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/partitions/{p}"           ReadEvents     => event_page::get
-        ["from" "value" "consumerGroup" "max" "wait"] {own, bounds(Empty, Exempt, Nothing)},
+        ["from" "value" "consumerGroup" "max" "wait"] {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/consumerGroups/{cg}"      ReadEvents     => consumer_group::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     PUT    "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::put
-        {own, audit("create consumer group"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("create consumer group"), bounds(Buffered, Exempt, Documents)},
     DELETE "/messages/events/consumerGroups/{cg}"      WriteConsumerGroups => consumer_group::delete
-        {own, audit("delete consumer group"), bounds(Empty, Exempt, Nothing)},
+        {extension, audit("delete consumer group"), bounds(Empty, Exempt, Nothing)},
     GET    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ReadEvents     => checkpoint::get
-        {own, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(Empty, Exempt, Nothing)},
     PUT    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ConsumeEvents  => checkpoint::put
-        {own, bounds(Buffered, Exempt, Nothing)},
+        {extension, bounds(Buffered, Exempt, Nothing)},
     GET    "/$iothub/websocket"                        Tunnel         => web_socket::open
         {bounds(Streamed, PerItem, Nothing)},
     GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers

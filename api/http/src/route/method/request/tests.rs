@@ -42,7 +42,7 @@ fn timeouts_are_accepted_up_to_their_bounds() {
 }
 
 #[test]
-fn a_name_is_needed_and_has_a_limit() {
+fn the_method_name_is_required_and_limited_in_length() {
     assert_eq!(call("{}"), Err(400_005));
     assert_eq!(call(r#"{"methodName":""}"#), Err(400_005));
     let named = |chars: usize| call(&format!(r#"{{"methodName":"{}"}}"#, "m".repeat(chars)));
