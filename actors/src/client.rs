@@ -134,8 +134,8 @@ impl HubClient {
         self.context.runtime.spawn(task)
     }
 
-    fn home(&self, identity: &Identity) -> Result<PartitionId, HubError> {
-        self.context.home(identity)
+    fn try_partition_of(&self, identity: &Identity) -> Result<PartitionId, HubError> {
+        self.context.try_partition_of(identity)
     }
 
     async fn ask<R: Request<Address = PartitionId>>(

@@ -77,7 +77,7 @@ struct TermState {
     actor: OnceLock<ActorRef<PartitionMessage>>,
     leases: TermLeases,
     indexing: Indexing,
-    lanes: RouteWorkerTable,
+    route_workers: RouteWorkerTable,
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
     alarm_counts: alarms::RuleCounts,
@@ -105,7 +105,7 @@ impl Leadership {
             actor: OnceLock::new(),
             leases: TermLeases::new(&context, term),
             indexing: Indexing::default(),
-            lanes: RouteWorkerTable::default(),
+            route_workers: RouteWorkerTable::default(),
             copy_failure: Default::default(),
             jobs: Default::default(),
             alarm_counts: Default::default(),
@@ -153,7 +153,7 @@ impl Leadership {
     }
 
     /// Whether another node is about to lead.
-    pub(crate) fn is_handed_over(&self) -> bool {
+    pub(crate) fn is_transferring_leadership(&self) -> bool {
         self.handle.has_handed_over(self.term)
     }
 

@@ -365,7 +365,7 @@ impl Context {
     }
 
     /// Returns the partition that stores an identity.
-    pub(crate) fn home(&self, identity: &Identity) -> Result<PartitionId, HubError> {
+    pub(crate) fn try_partition_of(&self, identity: &Identity) -> Result<PartitionId, HubError> {
         self.partition_of(identity)
             .ok_or_else(|| self.missing_hub_error())
     }

@@ -60,7 +60,7 @@ impl Cluster {
             binary: PathBuf::new(),
         };
         for node in cluster.nodes() {
-            let Process(pid) = cluster.running(node)?;
+            let Process(pid) = cluster.running_process(node)?;
             cluster.binary = std::fs::read_link(format!("/proc/{pid}/exe"))?;
         }
         Ok(cluster)
@@ -92,7 +92,7 @@ impl Cluster {
             .map(Process)
     }
 
-    pub(crate) fn running(&self, node: usize) -> anyhow::Result<Process> {
+    pub(crate) fn running_process(&self, node: usize) -> anyhow::Result<Process> {
         let process = self.process(node);
         process.with_context(|| format!("node {} is not running", self.id(node)))
     }
@@ -128,11 +128,11 @@ impl Cluster {
     }
 
     pub(crate) fn signal(&self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        send(self.running(node)?, signal)
+        send(self.running_process(node)?, signal)
     }
 
     pub(crate) fn pause(&self, node: usize) -> anyhow::Result<Paused> {
-        let process = self.running(node)?;
+        let process = self.running_process(node)?;
         send(process, Signal::STOP)?;
         Ok(Paused(process))
     }
@@ -178,7 +178,7 @@ impl Cluster {
     }
 
     /// Returns the number of connections that the first node's limit of open files allows.
-    pub(crate) async fn connections_allowed(&self) -> anyhow::Result<usize> {
+    pub(crate) async fn max_connections(&self) -> anyhow::Result<usize> {
         Ok(self
             .probes(0)?
             .metric("roost_connection_files_allowed")
@@ -276,7 +276,7 @@ impl Cluster {
     }
 
     /// Returns the number of events that the hub has stored since it was created.
-    pub(crate) async fn events(&self) -> anyhow::Result<u64> {
+    pub(crate) async fn event_count(&self) -> anyhow::Result<u64> {
         until(
             "the ends of the partitions",
             Patience::seconds(60),

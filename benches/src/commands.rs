@@ -64,7 +64,7 @@ async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Mea
     let mut stored = Recorder::new(phases)?;
     let mut delivered = Recorder::new(phases)?;
     while Instant::now() < phases.until {
-        let (number, arrival) = target.expect();
+        let (number, arrival) = target.expect_delivery();
         let begin = Instant::now();
         if let Err(error) = target.send(number, size).await {
             stored.failed(format!("{error:#}"));
@@ -89,7 +89,7 @@ async fn send(target: Target, size: usize, phases: Phases) -> anyhow::Result<Mea
 async fn count_queued(targets: &[Target]) -> anyhow::Result<u64> {
     let deadline = Instant::now() + DRAIN_TIMEOUT;
     loop {
-        let waiting = try_join_all(targets.iter().map(Target::waiting)).await?;
+        let waiting = try_join_all(targets.iter().map(Target::queue_length)).await?;
         let left = waiting.into_iter().sum();
         if left == 0 || Instant::now() >= deadline {
             return Ok(left);

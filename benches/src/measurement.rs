@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_time_after_the_warm_up_counts() {
+    fn latencies_during_the_warm_up_are_not_recorded() {
         let now = Instant::now();
         let hour = Duration::from_secs(3600);
         let early = Phases {

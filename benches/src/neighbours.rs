@@ -29,7 +29,7 @@ use self::report::{Measured, Report};
 use self::request::{Request, Size};
 use crate::options::Neighbours;
 
-/// Measures one kind of request after the other at the hub's first node, and prints the tables.
+/// Measures each kind of request in turn at the hub's first node, and prints the tables.
 ///
 /// # Errors
 /// The hub or its process cannot be used. A request that the hub refuses is only recorded in the report.

@@ -44,7 +44,7 @@ pub(crate) enum Action {
     /// Attach a large fleet to the cluster of `roost dev`, apply a failure or overload, and measure the effect on
     /// devices. Exits with 1 if a goal is missed.
     Fleet(Fleet),
-    /// One process of `fleet`.
+    /// Run one worker process; started by `fleet`.
     #[command(hide = true)]
     FleetWorker,
 }
@@ -65,7 +65,7 @@ pub(crate) struct Broker {
     /// Speak plain MQTT to the hub, with the client id as user name and this password. The devices must exist.
     #[arg(long, requires = "hub")]
     pub(crate) password: Option<String>,
-    /// Client id, and device id at a hub; {n} is the connection's number.
+    /// Client id, which a hub also uses as the device id; {n} is the connection's number.
     #[arg(long, default_value = "load-{n}")]
     pub(crate) client_id: String,
     /// Topic to publish to. Used only with --target or --password.
@@ -74,7 +74,7 @@ pub(crate) struct Broker {
     /// Number of connections.
     #[arg(long, short = 'c', default_value_t = 50, value_parser = at_least_one)]
     pub(crate) connections: usize,
-    /// New connections per second, at most.
+    /// Maximum new connections per second.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) connect_rate: u32,
 }
@@ -122,7 +122,7 @@ pub(crate) struct AmqpPublish {
     /// connect to its nodes in turn.
     #[arg(long, value_name = "FILE")]
     pub(crate) hub: PathBuf,
-    /// Connections, each with a thread of its own.
+    /// Number of connections; each has its own thread.
     #[arg(long, short = 'c', default_value_t = 50, value_parser = at_least_one)]
     pub(crate) connections: usize,
     #[command(flatten)]
@@ -217,7 +217,7 @@ pub(crate) struct Neighbours {
     /// `dev.json` of a new hub that `roost dev` serves. Its first node is measured.
     #[arg(long, value_name = "FILE")]
     pub(crate) hub: PathBuf,
-    /// Number of devices to import, export and query. 10,000 reach a query's group limit.
+    /// Number of devices to import, export and query. With 10,000, the `groups` query reaches the limit on groups.
     #[arg(long, default_value_t = 10_000, value_parser = fleet)]
     pub(crate) fleet: usize,
     /// Measure only these requests.
@@ -262,7 +262,7 @@ pub(crate) struct Register {
     /// The number of the first device.
     #[arg(long, default_value_t = 0)]
     pub(crate) first: usize,
-    /// Devices, each of which registers once.
+    /// Number of devices; each registers once.
     #[arg(long, default_value_t = 1_000, value_parser = at_least_one)]
     pub(crate) devices: usize,
     /// Concurrent registrations.

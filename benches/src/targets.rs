@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_take_the_targets_in_turn() {
+    fn targets_are_assigned_round_robin() {
         let targets: Targets = "127.0.0.1:1,[::1]:2".parse().unwrap();
         let ports: Vec<u16> = (0..4).map(|number| targets.of(number).port()).collect();
         assert_eq!(ports, [1, 2, 1, 2]);

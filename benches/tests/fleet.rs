@@ -7,7 +7,7 @@ use std::process::Command;
 use roost_chaos::harness::DevCluster;
 
 #[test]
-fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
+fn gateways_reconnect_after_a_node_is_killed_and_no_acknowledged_message_is_lost() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fleet");
     let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 64, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
@@ -33,7 +33,7 @@ fn gateways_return_without_a_refused_link_and_nothing_is_lost() {
     let report = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     for goal in [
         "all are back",
-        "bystanders thrown out",
+        "bystanders disconnected",
         "still unacknowledged",
         "messages stored",
     ] {

@@ -36,9 +36,16 @@ impl<'a> Gateways<'a> {
     /// Returns the device if it is an enabled Edge device.
     pub(crate) async fn get(&mut self, id: &DeviceId) -> Result<Option<&GatewayView>, HubError> {
         if !self.cache.contains_key(id) {
-            let home = self.context.home(&Identity::device(id.clone()))?;
-            let view =
-                super::leader(self.context, home, ReadGateway(id.clone()), READ_TIMEOUT).await?;
+            let partition = self
+                .context
+                .try_partition_of(&Identity::device(id.clone()))?;
+            let view = super::leader(
+                self.context,
+                partition,
+                ReadGateway(id.clone()),
+                READ_TIMEOUT,
+            )
+            .await?;
             self.cache.insert(id.clone(), view);
         }
         Ok(self.cache.get(id).and_then(Option::as_ref))
@@ -155,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chain_names_each_device_from_the_target_up_to_the_caller() {
+    fn an_auth_chain_must_list_each_device_from_the_target_up_to_the_gateway() {
         let scopes = ["child", "top"].map(|id| format!("ms-azure-iot-edge://{id}-1"));
         let is_accepted = |chain, target: &str, scopes| {
             check_chain(Some(chain), &target.parse().unwrap(), scopes).is_ok()

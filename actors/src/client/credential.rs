@@ -42,9 +42,9 @@ impl HubClient {
             return Ok(());
         }
         let identity = Identity::device(device.clone());
-        let home = self.home(&identity)?;
+        let partition = self.try_partition_of(&identity)?;
         self.ask(
-            home,
+            partition,
             BindUpload {
                 identity,
                 upload,

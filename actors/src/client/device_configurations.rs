@@ -260,7 +260,7 @@ impl HubClient {
             .require_documents("supports jobs and configurations")?;
         let (matches, twin) = self
             .ask(
-                self.home(identity)?,
+                self.try_partition_of(identity)?,
                 ReadAppliedConfigurations(identity.clone()),
             )
             .await?;
@@ -300,13 +300,15 @@ impl HubClient {
         {
             return Ok(Vec::new());
         }
-        let home = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let (mut all, _) = self
-            .ask(home, ReadAppliedConfigurations(identity.clone()))
+            .ask(partition, ReadAppliedConfigurations(identity.clone()))
             .await?;
         if let Some(module) = &identity.module {
             let device = Identity::device(identity.device.clone());
-            let (mut deployed, _) = self.ask(home, ReadAppliedConfigurations(device)).await?;
+            let (mut deployed, _) = self
+                .ask(partition, ReadAppliedConfigurations(device))
+                .await?;
             deployed.retain(|config| config.is_deployed_to(module.as_str()));
             all.extend(deployed);
         }

@@ -47,7 +47,7 @@ impl HubClient {
         }
     }
 
-    /// Returns up to `most` entries (about 1 MiB at most) whose keys start with `prefix` and follow `after`. Only an
+    /// Returns up to `limit` entries (about 1 MiB at most) whose keys start with `prefix` and follow `after`. Only an
     /// empty list marks the end.
     pub async fn list_entries(
         &self,
@@ -55,7 +55,7 @@ impl HubClient {
         keyspace: Keyspace,
         prefix: &[u8],
         after: Option<&[u8]>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<Entry>, HubError> {
         if !self.context.has_documents() {
             return Ok(Vec::new());
@@ -63,7 +63,7 @@ impl HubClient {
         let request = ListEntries {
             prefix: Key::new(keyspace, prefix),
             after: after.map(<[u8]>::to_vec),
-            most: most.try_into().unwrap_or(u32::MAX),
+            most: limit.try_into().unwrap_or(u32::MAX),
         };
         self.ask(partition, request).await
     }

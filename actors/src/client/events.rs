@@ -110,7 +110,8 @@ impl HubClient {
 
     /// Continues reading a stream: as [`HubClient::read_events`], but without asking the leader for the end of the
     /// stream, so the page has only the events that a replica has applied. The leader is asked only for `Latest` and
-    /// `EnqueuedAfter`. A position past the end is waited for; [`HubClient::resolve_start`] checks that it exists.
+    /// `EnqueuedAfter`. If the position is past the end, the call waits for it; [`HubClient::resolve_start`] checks
+    /// that it exists.
     ///
     /// # Errors
     /// 503003 when there is no such partition.

@@ -59,7 +59,9 @@ impl HubClient {
             return Ok(CloseCauses::new());
         }
         let key = Key::new(Keyspace::CloseCauses, identity_key(identity));
-        let mut entries = self.read_entries(self.home(identity)?, vec![key]).await?;
+        let mut entries = self
+            .read_entries(self.try_partition_of(identity)?, vec![key])
+            .await?;
         let Some(entry) = entries.pop().flatten() else {
             return Ok(CloseCauses::new());
         };
@@ -76,8 +78,11 @@ impl HubClient {
         identity: &Identity,
     ) -> Result<Vec<Connection>, HubError> {
         if self.context.has_documents() {
-            self.ask(self.home(identity)?, ReadHistory(identity.clone()))
-                .await
+            self.ask(
+                self.try_partition_of(identity)?,
+                ReadHistory(identity.clone()),
+            )
+            .await
         } else {
             Ok(Vec::new())
         }

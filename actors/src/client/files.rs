@@ -54,7 +54,7 @@ impl HubClient {
             .await
     }
 
-    /// Returns up to `most` files (250 at most) whose names start with `prefix` and follow `after`, sorted by name. An
+    /// Returns up to `limit` files (250 at most) whose names start with `prefix` and follow `after`, sorted by name. An
     /// empty page marks the end.
     ///
     /// # Errors
@@ -63,16 +63,16 @@ impl HubClient {
         &self,
         prefix: &str,
         after: Option<&FileName>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<StoredFile>, HubError> {
         if !self.context.has_documents() {
             return Ok(Vec::new());
         }
-        let most = most.min(MAX_PAGE_FILES);
+        let limit = limit.min(MAX_PAGE_FILES);
         let request = ListFiles {
             prefix: prefix.to_owned(),
             after: after.cloned(),
-            most: most as u32,
+            most: limit as u32,
         };
         let count = self.partition_count().max(1);
         let folder_partition = prefix
@@ -84,7 +84,7 @@ impl HubClient {
         let pages = try_join_all(partitions.map(|id| self.ask(id, request.clone()))).await?;
         let mut files = pages.concat();
         files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        files.truncate(most);
+        files.truncate(limit);
         Ok(files)
     }
 

@@ -40,7 +40,7 @@ impl HubClient {
         check_chain(claimed, target, &scopes)
     }
 
-    /// Returns up to `most` direct children with ids after `after`, sorted by id. Includes disabled ones.
+    /// Returns up to `limit` direct children with ids after `after`, sorted by id. Includes disabled ones.
     ///
     /// # Errors
     /// 404001 when there is no such device.
@@ -48,7 +48,7 @@ impl HubClient {
         &self,
         device: &DeviceId,
         after: Option<&DeviceId>,
-        most: usize,
+        limit: usize,
     ) -> Result<Vec<IdentityView>, HubError> {
         let Some(scope) = self.scope_of(device).await? else {
             return Ok(Vec::new());
@@ -56,7 +56,7 @@ impl HubClient {
         let request = ListChildren {
             scope,
             after: after.cloned(),
-            most: most.try_into().unwrap_or(u32::MAX),
+            most: limit.try_into().unwrap_or(u32::MAX),
         };
         let requests = Vec::from_iter(
             self.all_partitions()
@@ -64,7 +64,7 @@ impl HubClient {
         );
         let mut all = try_join_all(requests).await?.concat();
         all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
-        all.truncate(most);
+        all.truncate(limit);
         Ok(all)
     }
 
@@ -83,9 +83,10 @@ impl HubClient {
                 .map(|partition| self.ask(partition, CountChildren(scope.clone()))),
         );
         let count = try_join_all(requests).await?.into_iter().sum::<u64>();
-        let most = self.mqtt_settings().max_children;
-        if count >= most.into() {
-            let reason = format!("{gateway} has {count} children, and mqtt.max_children is {most}");
+        let limit = self.mqtt_settings().max_children;
+        if count >= limit.into() {
+            let reason =
+                format!("{gateway} has {count} children, and mqtt.max_children is {limit}");
             return Err(HubError::new(ErrorCode::IotHubQuotaExceeded, reason));
         }
         let draft = IdentityDraft {
@@ -112,8 +113,11 @@ impl HubClient {
             device: device.clone(),
             content: content.to_owned(),
         };
-        self.ask(self.home(&Identity::device(device.clone()))?, request)
-            .await
+        self.ask(
+            self.try_partition_of(&Identity::device(device.clone()))?,
+            request,
+        )
+        .await
     }
 
     async fn scope_of(&self, device: &DeviceId) -> Result<Option<String>, HubError> {

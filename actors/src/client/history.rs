@@ -36,7 +36,7 @@ impl HubClient {
     /// # Errors
     /// 404001 or 404010 if it is not registered.
     pub async fn history_queries(&self, identity: &Identity) -> Result<Vec<EventQuery>, HubError> {
-        let partition = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let read = ReadIdentity {
             identity: identity.clone(),
         };
@@ -186,12 +186,12 @@ impl HubClient {
             };
             async move {
                 if Instant::now() >= deadline + SCAN_TIMEOUT {
-                    return Err(ReplicaError::Unfit);
+                    return Err(ReplicaError::Unavailable);
                 }
                 let response = ask::node(context, node, request, SCAN_TIMEOUT).await;
                 response.map_err(|refused| match refused {
                     Refused::Rejected { .. } => ReplicaError::Damaged(refused.into()),
-                    Refused::NotLeader(_) | Refused::Unknown => ReplicaError::Unfit,
+                    Refused::NotLeader(_) | Refused::Unknown => ReplicaError::Unavailable,
                 })
             }
         });

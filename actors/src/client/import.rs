@@ -122,23 +122,23 @@ impl Importer {
         let is_revocation = matches!(operation, BulkOperation::Delete { .. });
         if !is_revocation && !self.hub.context.try_pace(OperationClass::Registry) {
             // At a low rate, a group would take minutes to fill.
-            for lane in &mut self.workers {
-                lane.send().await;
+            for worker in &mut self.workers {
+                worker.send().await;
             }
             self.hub.pace(OperationClass::Registry).await;
         }
         let identity: &Identity = operation.identity();
         // Use the worker count, not the hub's partition count, so that a deleted hub still reports each line as failed.
-        let home = usize::from(partition_of(&identity.device, self.workers.len() as u16).get());
-        let lane = &mut self.workers[home];
-        self.tracker.record_queued(home, line);
-        lane.group.lines.push(line);
-        lane.group.operations.push(operation);
-        lane.group.bytes += bytes;
-        if lane.group.lines.len() >= self.budget.batch_size(GROUP_OPERATIONS)
-            || lane.group.bytes >= self.budget.batch_size(GROUP_BYTES)
+        let index = usize::from(partition_of(&identity.device, self.workers.len() as u16).get());
+        let worker = &mut self.workers[index];
+        self.tracker.record_queued(index, line);
+        worker.group.lines.push(line);
+        worker.group.operations.push(operation);
+        worker.group.bytes += bytes;
+        if worker.group.lines.len() >= self.budget.batch_size(GROUP_OPERATIONS)
+            || worker.group.bytes >= self.budget.batch_size(GROUP_BYTES)
         {
-            lane.send().await;
+            worker.send().await;
         }
     }
 
@@ -160,7 +160,7 @@ impl Importer {
     /// Sends the buffered operations, and waits until all are done.
     pub async fn finish(mut self) -> ImportProgress {
         join_all(self.workers.iter_mut().map(PartitionWorker::send)).await;
-        let tasks = self.workers.drain(..).map(|lane| lane.task);
+        let tasks = self.workers.drain(..).map(|worker| worker.task);
         // A worker that panicked did not count its lines as done.
         join_all(tasks).await;
         self.tracker.progress()

@@ -108,7 +108,7 @@ impl HubClient {
         Ok(view)
     }
 
-    /// Returns up to `most` jobs [numbered](Job::number) below `before`, newest first. Only an empty page marks the
+    /// Returns up to `limit` jobs [numbered](Job::number) below `before`, newest first. Only an empty page marks the
     /// end.
     ///
     /// # Errors
@@ -116,13 +116,21 @@ impl HubClient {
     pub async fn list_jobs(
         &self,
         before: Option<u64>,
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<JobView>, HubError> {
         if !self.context.has_documents() {
             return Ok(Vec::new());
         }
         let before = before.unwrap_or(u64::MAX);
-        let mut views = self.ask(CATALOG, ListJobs { before, most }).await?;
+        let mut views = self
+            .ask(
+                CATALOG,
+                ListJobs {
+                    before,
+                    most: limit,
+                },
+            )
+            .await?;
         self.sync_jobs(views.iter_mut().map(|view| &mut view.job).collect())
             .await?;
         Ok(views)

@@ -64,7 +64,7 @@ impl HubClient {
         identity: &Identity,
         call: MethodCall,
     ) -> Result<MethodAnswer, HubError> {
-        let home = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let mut pending = self.context.invocations.begin();
         let timeout = call.connect_timeout + call.response_timeout + RESULT_MARGIN;
         let invocation = Invocation {
@@ -79,7 +79,7 @@ impl HubClient {
             identity: identity.clone(),
             invocation,
         };
-        self.ask(home, request).await?;
+        self.ask(partition, request).await?;
         let result = tokio::select! {
             biased;
             result = &mut pending.result => result.unwrap_or(InvocationResult::TimedOut),

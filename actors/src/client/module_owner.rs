@@ -25,7 +25,7 @@ impl HubClient {
             credential: credential.clone(),
             session: None,
         };
-        let response = self.ask(self.home(&identity)?, request).await;
+        let response = self.ask(self.try_partition_of(&identity)?, request).await;
         let refused = |error| conceal_identity(&self.context, &identity, &credential, error);
         let proved = response.map_err(refused)?;
         if proved.auth.scope != AuthScope::Device {

@@ -38,7 +38,7 @@ impl HubClient {
         let identity = Identity::device(device.clone());
         if self.context.has_documents() {
             return self
-                .ask(self.home(&identity)?, ReadLogin(device.clone()))
+                .ask(self.try_partition_of(&identity)?, ReadLogin(device.clone()))
                 .await;
         }
         let record = self.identity(&identity).await?.record;
@@ -63,17 +63,18 @@ impl HubClient {
             .enumerate()
             .filter(|(position, _)| results[*position].is_ok())
         {
-            let home = by_partition
+            let group = by_partition
                 .entry(self.partition_of_name(login.0.as_str()))
                 .or_default();
-            home.0.push(position);
-            home.1.push(login);
+            group.0.push(position);
+            group.1.push(login);
         }
-        let requests = by_partition
-            .into_iter()
-            .map(|(home, (positions, logins))| async move {
-                (positions, self.ask(home, SetLogins(logins)).await)
-            });
+        let requests =
+            by_partition
+                .into_iter()
+                .map(|(partition, (positions, logins))| async move {
+                    (positions, self.ask(partition, SetLogins(logins)).await)
+                });
         for (positions, response) in join_all(Vec::from_iter(requests)).await {
             for (index, position) in positions.into_iter().enumerate() {
                 let failure = response

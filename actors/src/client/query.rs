@@ -154,7 +154,7 @@ impl HubClient {
         };
         let mut partitions = devices
             .into_iter()
-            .map(|device| self.home(&Identity::device(device)))
+            .map(|device| self.try_partition_of(&Identity::device(device)))
             .collect::<Result<Vec<_>, _>>()?;
         partitions.sort_unstable();
         partitions.dedup();

@@ -27,10 +27,10 @@ impl HubClient {
             tag: InnerTag,
             draft,
         };
-        self.ask(self.home(identity)?, request).await
+        self.ask(self.try_partition_of(identity)?, request).await
     }
 
-    /// Peeks at a device's queued messages after sequence number `after`: up to `most` messages or about 1 MiB.
+    /// Peeks at a device's queued messages after sequence number `after`: up to `limit` messages or about 1 MiB.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -38,17 +38,17 @@ impl HubClient {
         &self,
         identity: &Identity,
         after: Option<u64>,
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<WaitingMessage>, HubError> {
         let request = ListMessages {
             identity: identity.clone(),
             after,
-            most,
+            most: limit,
         };
-        self.ask(self.home(identity)?, request).await
+        self.ask(self.try_partition_of(identity)?, request).await
     }
 
-    /// Returns a device's dead letters after sequence number `after`: up to `most` messages or about 1 MiB.
+    /// Returns a device's dead letters after sequence number `after`: up to `limit` messages or about 1 MiB.
     ///
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
@@ -56,14 +56,14 @@ impl HubClient {
         &self,
         identity: &Identity,
         after: Option<u64>,
-        most: u32,
+        limit: u32,
     ) -> Result<Vec<DeadLetterView>, HubError> {
         let request = ListDeadLetters {
             identity: identity.clone(),
             after,
-            most,
+            most: limit,
         };
-        self.ask(self.home(identity)?, request).await
+        self.ask(self.try_partition_of(identity)?, request).await
     }
 
     /// Deletes one dead letter of a device, or all if `sequence` is `None`. Returns the number deleted.
@@ -79,7 +79,7 @@ impl HubClient {
             identity: identity.clone(),
             sequence,
         };
-        self.ask(self.home(identity)?, request).await
+        self.ask(self.try_partition_of(identity)?, request).await
     }
 
     /// Moves a dead letter back to the device's queue. Returns `false` if it does not exist.
@@ -92,7 +92,7 @@ impl HubClient {
             tag: InnerTag,
             sequence,
         };
-        Ok(self.ask(self.home(identity)?, request).await? > 0)
+        Ok(self.ask(self.try_partition_of(identity)?, request).await? > 0)
     }
 
     /// Removes a device's queued messages that are not locked, and returns their number.
@@ -103,7 +103,7 @@ impl HubClient {
         let request = PurgeMessages {
             identity: identity.clone(),
         };
-        self.ask(self.home(identity)?, request).await
+        self.ask(self.try_partition_of(identity)?, request).await
     }
 
     /// Locks and returns the next feedback batch from any partition, or `None` if there is none.

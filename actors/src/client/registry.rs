@@ -23,9 +23,9 @@ impl HubClient {
     /// 409001 or 409301 if it exists, 404001 if a module's device does not, 413002 or 413003 at the identity limit of
     /// the hub or device, 400028 for an invalid parent.
     pub async fn create_identity(&self, draft: IdentityDraft) -> Result<IdentityView, HubError> {
-        let home = self.home(&draft.identity)?;
+        let partition = self.try_partition_of(&draft.identity)?;
         self.check_parent(&draft).await?;
-        self.ask(home, RegisterIdentity { draft }).await
+        self.ask(partition, RegisterIdentity { draft }).await
     }
 
     /// Updates an identity. Sessions that the change revokes are closed before this returns.
@@ -37,10 +37,10 @@ impl HubClient {
         draft: IdentityDraft,
         precondition: Precondition,
     ) -> Result<IdentityView, HubError> {
-        let home = self.home(&draft.identity)?;
+        let partition = self.try_partition_of(&draft.identity)?;
         self.check_parent(&draft).await?;
         self.ask(
-            home,
+            partition,
             ChangeIdentity {
                 draft,
                 precondition,
@@ -54,9 +54,9 @@ impl HubClient {
     /// # Errors
     /// 404001 or 404010 for an unknown identity.
     pub async fn identity(&self, identity: &Identity) -> Result<IdentityView, HubError> {
-        let home = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let identity = identity.clone();
-        self.ask(home, ReadIdentity { identity }).await
+        self.ask(partition, ReadIdentity { identity }).await
     }
 
     /// Deletes an identity, including a device's modules. Their sessions are closed before this returns.
@@ -68,12 +68,12 @@ impl HubClient {
         identity: &Identity,
         precondition: Precondition,
     ) -> Result<(), HubError> {
-        let home = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let request = RemoveIdentity {
             identity: identity.clone(),
             precondition,
         };
-        self.ask(home, request).await
+        self.ask(partition, request).await
     }
 
     /// Returns up to `top` devices with ids after `after`, sorted by id. Modules are not listed.
@@ -110,9 +110,9 @@ impl HubClient {
     /// # Errors
     /// 404001 or 404010 when there is no such identity.
     pub async fn connection(&self, identity: &Identity) -> Result<ConnectionView, HubError> {
-        let home = self.home(identity)?;
+        let partition = self.try_partition_of(identity)?;
         let identity = identity.clone();
-        self.ask(home, ReadConnection { identity }).await
+        self.ask(partition, ReadConnection { identity }).await
     }
 
     /// The modules of a device.
@@ -120,9 +120,9 @@ impl HubClient {
     /// # Errors
     /// 404001 when there is no such device.
     pub async fn modules(&self, device: &Identity) -> Result<Vec<IdentityView>, HubError> {
-        let home = self.home(device)?;
+        let partition = self.try_partition_of(device)?;
         let device = device.clone();
-        self.ask(home, ListModules { device }).await
+        self.ask(partition, ListModules { device }).await
     }
 
     /// Returns the device and module counts of the whole registry.

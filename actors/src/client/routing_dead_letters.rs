@@ -89,8 +89,9 @@ impl HubClient {
                 "no enabled route leads to an endpoint {endpoint:.64}"
             ))
         })?;
-        let upgraded = self.context.cluster.require_level(Level::DOCUMENTS).await;
-        upgraded.map_err(|error| HubError::new(ErrorCode::GenericConflict, error.to_string()))?;
+        let level_check = self.context.cluster.require_level(Level::DOCUMENTS).await;
+        level_check
+            .map_err(|error| HubError::new(ErrorCode::GenericConflict, error.to_string()))?;
         Ok(start.id)
     }
 }

@@ -47,7 +47,7 @@ impl HubClient {
         let request = ReadTwin {
             identity: identity.clone(),
         };
-        view(self.ask(self.home(identity)?, request).await?)
+        view(self.ask(self.try_partition_of(identity)?, request).await?)
     }
 
     /// Atomically updates tags and desired properties, and notifies the device if it is subscribed.
@@ -64,7 +64,7 @@ impl HubClient {
             identity: identity.clone(),
             change,
         };
-        view(self.ask(self.home(identity)?, request).await?)
+        view(self.ask(self.try_partition_of(identity)?, request).await?)
     }
 }
 

@@ -250,7 +250,7 @@ impl LinkTask {
     }
 
     fn ready_event(&self) -> LinkEvent<Submission> {
-        let has_sessions = self.context.sessions.has_any_of(self.partition);
+        let has_sessions = self.context.sessions.has_any_in(self.partition);
         LinkEvent::Ready { has_sessions }
     }
 
@@ -266,7 +266,7 @@ impl LinkTask {
         let deadline = Instant::now() + timeout;
         let small_set = context
             .sessions
-            .of_partition_up_to(partition, MAX_INLINE_CONFIRMATIONS);
+            .in_partition_up_to(partition, MAX_INLINE_CONFIRMATIONS);
         let confirmed = tokio::select! {
             confirmed = confirm_sessions(context, partition, small_set.as_deref().unwrap_or_default(), deadline) => confirmed,
             () = self.leader_changed(leader) => return LinkEvent::AttachFailed(AttachFailure::NotLeader),

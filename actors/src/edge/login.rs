@@ -65,7 +65,7 @@ impl DeviceClient {
             self.refused(&identity, TroubleKind::ConnectionRefused, &error);
             error
         };
-        let partition = context.home(&identity)?;
+        let partition = context.try_partition_of(&identity)?;
         let permit = context.connect_permit(partition).await?;
         let view = match ask::leader(context, partition, ReadLogin(device.clone()), READ_TIMEOUT)
             .await

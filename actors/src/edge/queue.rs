@@ -42,8 +42,8 @@ impl DeviceClient {
             credential: credential.clone(),
             hold,
         };
-        let home = self.context.home(identity)?;
-        let response = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
+        let partition = self.context.try_partition_of(identity)?;
+        let response = ask::leader(&self.context, partition, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
         response.map_err(refused)
     }
@@ -67,8 +67,8 @@ impl DeviceClient {
             lock,
             how,
         };
-        let home = self.context.home(identity)?;
-        let response = ask::leader(&self.context, home, request, REQUEST_TIMEOUT).await;
+        let partition = self.context.try_partition_of(identity)?;
+        let response = ask::leader(&self.context, partition, request, REQUEST_TIMEOUT).await;
         let refused = |error| conceal_identity(&self.context, identity, &credential, error);
         response.map_err(refused)
     }

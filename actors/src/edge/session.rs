@@ -73,11 +73,11 @@ impl DeviceClient {
 
     /// Returns a permit to connect if one is available without waiting.
     pub fn free_turn(&self, identity: &Identity) -> Option<Turn> {
-        let home = self
+        let partition = self
             .context
             .partition_of(identity)
             .filter(|_| !self.context.is_throttling());
-        self.context.try_connect_permit(home?)
+        self.context.try_connect_permit(partition?)
     }
 
     /// Waits until the hub's limits and the leader's load let a device connect. Cancelling the wait costs nothing.
@@ -87,7 +87,7 @@ impl DeviceClient {
     pub async fn wait_for_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
         self.context
-            .connect_permit(self.context.home(identity)?)
+            .connect_permit(self.context.try_partition_of(identity)?)
             .await
     }
 
@@ -97,7 +97,7 @@ impl DeviceClient {
     /// 429001 if a rate limit or quota is exceeded.
     pub async fn wait_for_multiplexed_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.throttle_connect(identity).await?;
-        let partition = self.context.home(identity)?;
+        let partition = self.context.try_partition_of(identity)?;
         Ok(self.context.multiplexed_permit(partition).await)
     }
 
@@ -109,7 +109,7 @@ impl DeviceClient {
     pub async fn wait_for_login_turn(&self, identity: &Identity) -> Result<Turn, HubError> {
         self.context.check_quota(&Demand::connect(identity))?;
         self.context
-            .connect_permit(self.context.home(identity)?)
+            .connect_permit(self.context.try_partition_of(identity)?)
             .await
     }
 
@@ -145,7 +145,7 @@ impl DeviceClient {
     ) -> Result<Arc<EdgeSession>, HubError> {
         let context = &self.context;
         let identity = options.identity.clone();
-        let partition = context.home(&identity)?;
+        let partition = context.try_partition_of(&identity)?;
         let model_id = options.model_id.as_deref();
         let will = options
             .will
@@ -241,11 +241,13 @@ impl DeviceClient {
 
 impl ServeAtNode for CloseSession {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
-        let is_closed = context.partition_of(&self.identity).is_some_and(|home| {
-            context
-                .sessions
-                .close(home, &self.identity, self.epoch, self.reason)
-        });
+        let is_closed = context
+            .partition_of(&self.identity)
+            .is_some_and(|partition| {
+                context
+                    .sessions
+                    .close(partition, &self.identity, self.epoch, self.reason)
+            });
         reply.send(if is_closed {
             EdgeResponse::Accepted
         } else {
@@ -277,6 +279,6 @@ impl ServeAtNode for PromptConfirmation {
 
 impl ServeAtNode for CheckSessionsHeld {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
-        reply.send(context.sessions.hold(self.partition, &self.sessions));
+        reply.send(context.sessions.are_open(self.partition, &self.sessions));
     }
 }

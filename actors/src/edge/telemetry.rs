@@ -175,7 +175,7 @@ impl DeviceClient {
         credential: Credential,
         events: &[Event],
     ) -> Result<(), HubError> {
-        let partition = self.context.home(identity)?;
+        let partition = self.context.try_partition_of(identity)?;
         let events = events.to_vec();
         let request = SendEvents {
             identity: identity.clone(),

@@ -43,13 +43,13 @@ impl DeviceClient {
         };
         self.context
             .troubles
-            .claim_refused(identity, incident, self.now());
+            .record_claim_refusal(identity, incident, self.now());
     }
 
     /// Attaches the log's `tracking_id` to the identity's latest refusal with `code`, if there is one.
     pub fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         let troubles = &self.context.troubles;
-        troubles.name_refusal(identity, code, tracking_id);
+        troubles.set_tracking_id(identity, code, tracking_id);
     }
 
     /// Adds a refusal to the feed of operations.

@@ -87,7 +87,7 @@ impl ServeAtDevice for SettleReceived {
         let myself = device.myself.clone();
         device.spawn(async move {
             let is_requeued = match settle_message(&leadership, self).await {
-                Ok(fate) => fate == Fate::Requeued,
+                Ok(outcome) => outcome == Fate::Requeued,
                 Err(refused) => return reply.refuse(refused),
             };
             reply.send(());
@@ -169,8 +169,8 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
         how: request.how,
         limits: leadership.queue_limits(),
     };
-    let fate = leadership.propose(command).await?;
-    if let Fate::DeadLettered(reason) = &fate {
+    let outcome = leadership.propose(command).await?;
+    if let Fate::DeadLettered(reason) = &outcome {
         let (name, description) = match reason {
             DeadLetterReason::Rejected => ("messageRejected", "was rejected"),
             DeadLetterReason::Expired => ("messageExpired", "expired"),
@@ -184,7 +184,7 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
             .context
             .record(operation.because(Severity::Warning, &reason));
     }
-    Ok(fate)
+    Ok(outcome)
 }
 
 /// Refuses a message because the pump's command queue is full.

@@ -65,7 +65,7 @@ pub(super) async fn revalidate_on_change(leadership: Leadership) {
 /// Ends the sessions that this node's current settings do not grant. Returns when their edges have
 /// closed them or are unreachable.
 async fn revalidate_sessions(leadership: &Leadership) -> Result<(), Refused> {
-    // One pass at a time: a second one finds little left to do.
+    // Run one revalidation at a time, so that a concurrent one does not repeat its work.
     let _guard = leadership.state.revalidation.lock().await;
     let settings = leadership.settings().ok_or(Refused::NotLeader(None))?;
     let trust = leadership.context.trust.of(&settings);

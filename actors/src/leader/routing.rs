@@ -49,12 +49,12 @@ pub(super) async fn run_route_workers(leadership: Leadership) {
     let mut meta = context.meta.clone();
     loop {
         let running = current();
-        let mut lanes = JoinSet::new();
+        let mut tasks = JoinSet::new();
         if let Some((routing, hub)) = &running
-            && let Err(refused) = start_route_workers(&leadership, routing, hub, &mut lanes).await
+            && let Err(refused) = start_route_workers(&leadership, routing, hub, &mut tasks).await
         {
             tracing::debug!(partition = %leadership.partition(), ?refused, "route workers cannot start yet");
-            lanes.shutdown().await;
+            tasks.shutdown().await;
             tokio::time::sleep(TICK_INTERVAL).await;
             continue;
         }
@@ -63,7 +63,7 @@ pub(super) async fn run_route_workers(leadership: Leadership) {
                 return;
             }
         }
-        lanes.shutdown().await;
+        tasks.shutdown().await;
     }
 }
 
@@ -71,22 +71,22 @@ async fn start_route_workers(
     leadership: &Leadership,
     routing: &HubRouting,
     hub: &HubName,
-    lanes: &mut JoinSet<()>,
+    tasks: &mut JoinSet<()>,
 ) -> Result<(), Refused> {
     // Once leadership is confirmed, the tables contain the event range of every file that earlier leaders committed.
     leadership.barrier().await?;
     let stored = leadership.reader().lanes().map_err(damaged)?;
-    if stored.iter().any(|lane| lane.routing > routing.etag) {
+    if stored.iter().any(|worker| worker.routing > routing.etag) {
         return Err(Refused::Unknown);
     }
     let active: BTreeSet<LaneId> = routing
         .routed_endpoints()
         .map(|(start, ..)| start.id)
         .collect();
-    let table = &leadership.state.lanes;
+    let table = &leadership.state.route_workers;
     table.retain(&active);
-    for lane in stored.iter().filter(|lane| !active.contains(&lane.id)) {
-        leadership.propose(DeleteLane(lane.id)).await?;
+    for worker in stored.iter().filter(|worker| !active.contains(&worker.id)) {
+        leadership.propose(DeleteLane(worker.id)).await?;
     }
     for (start, kind, endpoint) in routing.routed_endpoints() {
         let record = stored_or_initial_record(leadership, start, &stored).await?;
@@ -102,7 +102,7 @@ async fn start_route_workers(
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };
-        lanes.spawn(RouteWorker::new(leadership.clone(), start.id, routing, destination).run());
+        tasks.spawn(RouteWorker::new(leadership.clone(), start.id, routing, destination).run());
     }
     Ok(())
 }
@@ -112,8 +112,8 @@ async fn stored_or_initial_record(
     start: LaneStart,
     stored: &[StoredLane],
 ) -> Result<LaneRecord, Refused> {
-    if let Some(lane) = stored.iter().find(|lane| lane.id == start.id) {
-        return Ok(lane.record.clone());
+    if let Some(worker) = stored.iter().find(|worker| worker.id == start.id) {
+        return Ok(worker.record.clone());
     }
     let first = read(leadership, move |reader| {
         reader.sequence_at_or_after(start.from)
@@ -126,14 +126,14 @@ async fn stored_or_initial_record(
 
 /// Leader task: saves the route workers' changed records, together and at most once a second.
 pub(super) async fn save_route_workers(leadership: Leadership) {
-    let table = &leadership.state.lanes;
+    let table = &leadership.state.route_workers;
     loop {
         let changed = table.take_changed().await;
         // Save dead letters first: a stored cursor must never be past an unsaved dead letter.
         let has_failed = dead_letters::save(&leadership).await.is_err();
-        let saves = changed.into_iter().map(async |lane| {
-            let id = lane.id;
-            if has_failed || leadership.propose(SaveLane(lane)).await.is_err() {
+        let saves = changed.into_iter().map(async |worker| {
+            let id = worker.id;
+            if has_failed || leadership.propose(SaveLane(worker)).await.is_err() {
                 table.update(id, |_| ());
             }
         });
@@ -148,7 +148,7 @@ impl ServeAtLeader for ReadLanes {
         leadership.barrier().await?;
         let routing = leadership.context.routing().unwrap_or_default();
         // A worker is not yet in memory just after its creation or the start of the term.
-        let mut existing = leadership.state.lanes.all();
+        let mut existing = leadership.state.route_workers.all();
         existing.extend(leadership.reader().lanes().map_err(damaged)?);
         let mut reports = Vec::new();
         for (start, ..) in routing.routed_endpoints() {

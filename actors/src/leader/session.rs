@@ -166,7 +166,7 @@ impl ConnectSession {
 /// Refuses requests during a leadership transfer: they need a write, and sessions must be confirmed with the next
 /// leader.
 fn check_leading(leadership: &Leadership) -> Result<(), Refused> {
-    if leadership.is_handed_over() {
+    if leadership.is_transferring_leadership() {
         Err(Refused::NotLeader(None))
     } else {
         Ok(())
@@ -179,7 +179,7 @@ fn close_replaced(leadership: &Leadership, replaced: EndedSession) {
         leadership
             .context
             .troubles
-            .taken_over(&replaced.identity, leadership.now());
+            .record_takeover(&replaced.identity, leadership.now());
         let leadership = leadership.clone();
         tokio::spawn(async move {
             leadership

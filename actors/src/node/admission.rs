@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mass_disconnect_stores_few_causes() {
+    fn storing_close_causes_is_rate_limited() {
         let admission = Admission::default();
         let started_at = Instant::now();
         let stored = (0..100_000)

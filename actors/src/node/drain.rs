@@ -1,4 +1,4 @@
-//! Paces the disconnects of a node that stops.
+//! Spreads the disconnects over time while a node shuts down.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};

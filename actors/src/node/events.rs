@@ -37,7 +37,7 @@ pub(crate) struct ReplicaPage {
 #[derive(Debug)]
 pub(crate) enum ReplicaError {
     /// This node has no eligible replica, or the replica is behind.
-    Unfit,
+    Unavailable,
     /// The replica's stored events cannot be read.
     Damaged(HubError),
 }
@@ -55,7 +55,7 @@ pub(crate) async fn read_replica(
         Fitness::InTouch
     };
     let eligible_replica = || context.hub.reading_replica(partition, fitness);
-    let replica = eligible_replica().ok_or(ReplicaError::Unfit)?;
+    let replica = eligible_replica().ok_or(ReplicaError::Unavailable)?;
     let mut appended = replica.appended();
     wait_until_caught_up(&replica, &mut appended, request).await?;
     let reader = replica.reader();
@@ -122,7 +122,7 @@ async fn wait_until_caught_up(
     if next >= request.applied && may_wait {
         Ok(())
     } else {
-        Err(ReplicaError::Unfit)
+        Err(ReplicaError::Unavailable)
     }
 }
 
@@ -189,7 +189,7 @@ impl ServeAtNode for ReadEvents {
                         info,
                     });
                 }
-                Err(ReplicaError::Unfit) => reply.refuse(Refused::NotLeader(None)),
+                Err(ReplicaError::Unavailable) => reply.refuse(Refused::NotLeader(None)),
                 Err(ReplicaError::Damaged(error)) => reply.refuse(error.into()),
             }
         });

@@ -149,7 +149,8 @@ impl Files {
 impl Context {
     /// Returns whether so many of a partition's replicas have a full disk that no quorum can store a file.
     ///
-    /// Asks the other nodes only if this one is full. Otherwise it is the write itself that fails.
+    /// Asks the other nodes only if this node's disk is full. Otherwise their lack of space is detected when the write
+    /// fails.
     pub(crate) async fn lacks_space_for_files(&self, partition: PartitionId) -> bool {
         if !self.files.is_disk_full() {
             return false;

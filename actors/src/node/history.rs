@@ -42,7 +42,7 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);
         }
-        Err(ReplicaError::Unfit) => reply.refuse(Refused::NotLeader(None)),
+        Err(ReplicaError::Unavailable) => reply.refuse(Refused::NotLeader(None)),
         Err(ReplicaError::Damaged(error)) => reply.refuse(error.into()),
     }
     // The permit is still held, so that the next query waits while devices need the processor.

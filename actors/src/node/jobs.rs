@@ -166,8 +166,8 @@ pub(crate) fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, coun
     }
 }
 
-/// The job that a spec retries, if any.
-pub(crate) fn retried(spec: &JobSpec) -> Option<&JobId> {
+/// Returns the id of the job that `spec` retries, if any.
+pub(crate) fn retry_of(spec: &JobSpec) -> Option<&JobId> {
     match &spec.targets {
         JobTargets::FailedOf(id) => Some(id),
         _ => None,

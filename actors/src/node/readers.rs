@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_departure_makes_a_renewal_due() {
+    async fn removing_a_reader_schedules_a_lease_renewal() {
         let table = ReaderTable::new(0);
         let reader = insert(&table, "a");
         let eviction = reader.evicted();
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_reader_wakes_the_renewals() {
+    fn the_first_reader_wakes_the_renewal_task() {
         use futures::FutureExt as _;
         let table = ReaderTable::new(0);
         assert_eq!(table.renewal_needed.notified().now_or_never(), None);

@@ -6,7 +6,7 @@ use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, g
 use roost_model::PartitionId;
 
 const DELIVERED: &str = "roost_route_delivered_total";
-const SET_ASIDE: &str = "roost_route_set_aside_total";
+const DEAD_LETTERED: &str = "roost_route_set_aside_total";
 const LOST: &str = "roost_route_lost_total";
 const UNDEFINED: &str = "roost_route_undefined_total";
 const FAILURES: &str = "roost_route_failures_total";
@@ -20,7 +20,7 @@ pub(super) fn describe_metrics() {
         "messages that an endpoint accepted from this node, including duplicates"
     );
     describe_counter!(
-        SET_ASIDE,
+        DEAD_LETTERED,
         Unit::Count,
         "messages that were dead-lettered for an endpoint"
     );
@@ -55,7 +55,7 @@ pub(super) fn describe_metrics() {
 #[derive(Debug)]
 pub(crate) struct RouteWorkerMetrics {
     pub(crate) delivered: Counter,
-    pub(crate) set_aside: Counter,
+    pub(crate) dead_lettered: Counter,
     pub(crate) lost: Counter,
     pub(crate) undefined: Counter,
     pub(crate) failures: Counter,
@@ -66,12 +66,13 @@ pub(crate) struct RouteWorkerMetrics {
 impl RouteWorkerMetrics {
     pub(crate) fn new(hub: &str, endpoint: &str, partition: PartitionId) -> Self {
         let mut labels = vec![("hub", hub.to_owned()), ("endpoint", endpoint.to_owned())];
-        let [delivered, set_aside, lost, undefined, failures] =
-            [DELIVERED, SET_ASIDE, LOST, UNDEFINED, FAILURES].map(|name| counter!(name, &labels));
+        let [delivered, dead_lettered, lost, undefined, failures] =
+            [DELIVERED, DEAD_LETTERED, LOST, UNDEFINED, FAILURES]
+                .map(|name| counter!(name, &labels));
         labels.push(("partition", partition.to_string()));
         Self {
             delivered,
-            set_aside,
+            dead_lettered,
             lost,
             undefined,
             failures,

@@ -123,7 +123,7 @@ impl EdgeSession {
     }
 
     /// Replaces the session's credential.
-    pub(crate) fn renewed(&self, auth: AuthMethod, expires_at: Option<Timestamp>) {
+    pub(crate) fn set_credential(&self, auth: AuthMethod, expires_at: Option<Timestamp>) {
         *self.credential.lock() = SessionCredential { auth, expires_at };
     }
 

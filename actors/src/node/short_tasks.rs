@@ -78,8 +78,8 @@ fn run_tasks(
     permits: Arc<Semaphore>,
 ) -> impl Future<Output = ()> + Send {
     let mut running = FuturesUnordered::new();
-    // The set reschedules its task after it has polled all its futures, which wakes another thread. An idle future
-    // prevents that.
+    // `FuturesUnordered` reschedules its task after it has polled all its futures, which wakes another thread. An idle
+    // future prevents that.
     let idle: Task = Box::pin(std::future::pending());
     let mut received = vec![idle];
     poll_fn(move |cx| {

@@ -231,11 +231,11 @@ impl Context {
 
     /// Returns whether the identity already has a session, in which case reconnecting adds no connection.
     fn is_attached(&self, identity: &Identity) -> bool {
-        let Some(home) = self.partition_of(identity) else {
+        let Some(partition) = self.partition_of(identity) else {
             return false;
         };
-        let replica = self.hub.partition(home);
-        self.sessions.contains(home, identity)
+        let replica = self.hub.partition(partition);
+        self.sessions.contains(partition, identity)
             || replica.is_some_and(|replica| replica.reader().session_epoch(identity).is_some())
     }
 

@@ -62,7 +62,7 @@ impl Troubles {
     }
 
     /// Records a refusal under a claimed identity, which may not exist.
-    pub(crate) fn claim_refused(
+    pub(crate) fn record_claim_refusal(
         &self,
         identity: &Identity,
         incident: Incident<'_>,
@@ -72,14 +72,14 @@ impl Troubles {
     }
 
     /// Attaches the log's `tracking_id` to the identity's latest refusal with `code`.
-    pub(crate) fn name_refusal(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
+    pub(crate) fn set_tracking_id(&self, identity: &Identity, code: ErrorCode, tracking_id: &str) {
         self.refusals
             .lock()
             .set_tracking_id(identity, code, tracking_id);
     }
 
     /// Records that a client took over the identity's session, and logs a warning if that happens often.
-    pub(crate) fn taken_over(&self, identity: &Identity, now: Timestamp) {
+    pub(crate) fn record_takeover(&self, identity: &Identity, now: Timestamp) {
         let incident = Incident {
             kind: TroubleKind::TakenOver,
             code: ErrorCode::ConnectionForcefullyClosedOnNewConnection,
@@ -103,7 +103,7 @@ impl Troubles {
     pub(crate) fn of(&self, identity: &Identity, now: Timestamp) -> Vec<Trouble> {
         [&self.refusals, &self.claims, &self.takeovers]
             .into_iter()
-            .flat_map(|ledger| ledger.lock().of(identity, now))
+            .flat_map(|log| log.lock().of(identity, now))
             .collect()
     }
 }

@@ -39,9 +39,9 @@ pub(super) struct Repair {
     checked: ETag,
     /// The position of the current pass. It is behind `checked` while all files are checked again.
     cursor: ETag,
-    /// The requests that had been made when the last finished pass began.
+    /// The values of the request counters when the last finished repair pass began.
     served: RepairRequests,
-    /// Each missing content, and whether a reachable node has it.
+    /// The missing file contents, each with whether a reachable node has it.
     missing: BTreeMap<FileContent, bool>,
     next_retry: Option<Instant>,
     next_recheck: Option<Instant>,

@@ -164,7 +164,7 @@ impl Router<'_> {
         self.with_leadership(partition, reply, |leadership, reply| {
             // Refuse during a leadership transfer: these requests need a write, and sessions must be confirmed with the
             // next leader.
-            if leadership.is_handed_over() {
+            if leadership.is_transferring_leadership() {
                 return reply.refuse(Refused::NotLeader(None));
             }
             leadership.cast(message(reply));

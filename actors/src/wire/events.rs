@@ -88,7 +88,7 @@ pub enum ReadFrom {
 /// How far a consumer group has read a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Checkpoint {
-    /// The last event that counts as read.
+    /// The sequence number of the last processed event.
     pub sequence: SequenceNumber,
     /// When the checkpoint was stored.
     pub updated_at: Timestamp,
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_begins_anywhere_up_to_the_next_event() {
+    fn start_positions_up_to_the_next_sequence_number_are_accepted() {
         let at = |number| ReadFrom::Sequence(SequenceNumber(number));
         let after = |number| ReadFrom::After(SequenceNumber(number));
         let dropped = [at(0), after(0), at(4), after(4)];

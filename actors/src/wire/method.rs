@@ -12,7 +12,7 @@ pub(crate) struct InvokeMethod {
     pub(crate) invocation: Invocation,
 }
 
-/// Hands an invocation to the edge of a session.
+/// Sends an invocation to the node that holds a session.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DeliverMethod {
     pub(crate) identity: Identity,

@@ -87,7 +87,7 @@ pub(crate) struct SettleFeedbackBatch {
     pub(crate) how: Settlement,
 }
 
-/// Hands locked messages to the edge of a session.
+/// Sends locked messages to the node that holds a session.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DeliverMessages {
     pub(crate) identity: Identity,

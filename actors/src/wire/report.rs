@@ -47,7 +47,7 @@ pub struct ReplicaReport {
     pub begin_sequence: SequenceNumber,
     /// The sequence number of the next event.
     pub next_sequence: SequenceNumber,
-    /// Each consumer group's last event that counts as read, and when that was stored.
+    /// Each consumer group's checkpoint, and when it was stored.
     pub checkpoints: Vec<(String, SequenceNumber, Timestamp)>,
 }
 

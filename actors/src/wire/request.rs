@@ -82,7 +82,7 @@ pub(crate) trait Address: Encode + Decode<()> + Copy + Send {
     /// The tags before the address.
     const TAGS: &'static [u8];
 
-    /// The bytes after an address of this kind; `None` if they begin with another kind.
+    /// Returns the bytes after the leading address, or `None` if that address is of another kind.
     fn skip(bytes: &[u8]) -> Option<&[u8]>;
 }
 
@@ -98,7 +98,7 @@ impl Address for PartitionId {
     const TAGS: &'static [u8] = &[0];
 
     fn skip(bytes: &[u8]) -> Option<&[u8]> {
-        // A varint: one byte below 251, or 251 and two bytes.
+        // The partition is a varint: one byte if below 251, otherwise the marker 251 and two bytes.
         match bytes {
             [0, 251, _, _, rest @ ..] | [0, _, rest @ ..] => Some(rest),
             _ => None,

@@ -80,7 +80,7 @@ pub(crate) struct CompareSessions {
     pub(crate) digests: BucketDigests,
 }
 
-/// Confirms an edge's sessions by their epochs. The response has those that have ended.
+/// Confirms an edge's sessions by their epochs. The response lists the epochs whose sessions have ended.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ConfirmEpochs {
     pub(crate) node: NodeId,

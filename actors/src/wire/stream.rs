@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! append: [partition u16]
-//! export: [partition u16][1][the identity after which to begin, as text; empty: at the first]
+//! export: [partition u16][1][the identity to resume after, as text; empty to start at the first]
 //! files:  [0 u16][3]
 //! tunnel: [0 u16][2][slot u64][the client's address, as text]
 //! ```

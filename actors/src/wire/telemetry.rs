@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! edge → leader:           [count u32][records]
-//! leader → edge, in order: [0][exceptions], or [1] when the stream takes no more
+//! leader → edge, in order: [0][rejected records], or [1] when the stream has ended
 //! ```
 
 use bincode::{Decode, Encode};

@@ -110,7 +110,7 @@ fn a_truncated_extended_or_newer_request_is_refused() {
 }
 
 #[test]
-fn a_request_is_recognized_after_a_partition_of_any_width() {
+fn request_tags_are_recognized_after_a_partition_id_of_any_encoded_length() {
     for partition in [0, 250, 251, u16::MAX].map(PartitionId) {
         let bytes = encode_request(partition, &ReadStatistics);
         assert!(decode_request::<ReadStatistics>(&bytes).is_some());

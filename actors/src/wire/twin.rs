@@ -44,7 +44,7 @@ pub(crate) struct ReadMissedDesired {
     pub(crate) sessions: Vec<(Identity, ConnectionEpoch, u64)>,
 }
 
-/// Hands a change of desired properties to the edge of a session.
+/// Sends a change of desired properties to the node that holds a session.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DeliverDesired {
     pub(crate) identity: Identity,

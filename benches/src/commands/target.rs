@@ -96,7 +96,7 @@ impl Target {
     }
 
     /// Returns the next message number and a receiver that resolves on its delivery.
-    pub(super) fn expect(&self) -> (u64, oneshot::Receiver<()>) {
+    pub(super) fn expect_delivery(&self) -> (u64, oneshot::Receiver<()>) {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (send, arrival) = oneshot::channel();
         lock(&self.pending).insert(number, send);
@@ -113,7 +113,7 @@ impl Target {
             .map(drop)
     }
 
-    pub(super) async fn waiting(&self) -> anyhow::Result<u64> {
+    pub(super) async fn queue_length(&self) -> anyhow::Result<u64> {
         self.service.waiting_messages(&self.device).await
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::goals::Goals;
 use super::options::Scenario;
 use super::protocol::{Affected, Gauges, Temporary};
-use super::stage::{POLICY, Stage};
+use super::stage::{Fixture, POLICY};
 use crate::process::Process;
 
 const WAIT_GOAL_SECONDS: f64 = 2.0;
@@ -36,14 +36,14 @@ struct NodeBaseline {
 }
 
 /// Runs the selected scenario, and checks its goals.
-pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    let scenario = stage.options.scenario;
+pub(super) async fn run(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let scenario = fixture.options.scenario;
     let mut before = Vec::new();
-    for node in stage.cluster.nodes() {
-        let process = stage.cluster.running(node)?;
+    for node in fixture.cluster.nodes() {
+        let process = fixture.cluster.running_process(node)?;
         process.reset_peak()?;
         let resident = process.resident()?;
-        let log_bytes = stage.cluster.log_bytes(node);
+        let log_bytes = fixture.cluster.log_bytes(node);
         before.push(NodeBaseline {
             node,
             process,
@@ -51,21 +51,21 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
             log_bytes,
         });
     }
-    stage.fleet.take_recent();
+    fixture.fleet.take_recent();
     match scenario {
-        Scenario::Kill | Scenario::TwinReads => kill(stage, goals).await?,
-        Scenario::Pause => pause(stage, goals).await?,
-        Scenario::ColdStart => cold_start(stage, goals).await?,
-        Scenario::RollingRestart => rolling_restart(stage, goals).await?,
-        Scenario::Move => move_hub(stage, goals).await?,
-        Scenario::DeletedPolicy => delete_policy(stage, goals).await?,
-        Scenario::ExpiredTokens => expire_tokens(stage, goals).await?,
+        Scenario::Kill | Scenario::TwinReads => kill(fixture, goals).await?,
+        Scenario::Pause => pause(fixture, goals).await?,
+        Scenario::ColdStart => cold_start(fixture, goals).await?,
+        Scenario::RollingRestart => rolling_restart(fixture, goals).await?,
+        Scenario::Move => move_hub(fixture, goals).await?,
+        Scenario::DeletedPolicy => delete_policy(fixture, goals).await?,
+        Scenario::ExpiredTokens => expire_tokens(fixture, goals).await?,
         Scenario::MessageRush | Scenario::ConnectRush => bail!("not a failure scenario"),
     }
-    sleep(stage.options.phase(10, 2)).await;
-    stage.drain().await?;
+    sleep(fixture.options.phase(10, 2)).await;
+    fixture.drain().await?;
 
-    let counts = stage.fleet.take_recent();
+    let counts = fixture.fleet.take_recent();
     // A cold start has no bystanders.
     if scenario != Scenario::ColdStart && !counts.waits.is_empty() {
         let goal = match scenario {
@@ -79,15 +79,16 @@ pub(super) async fn run(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<
             &format!("{goal} s at most"),
         );
     }
-    check_nodes(stage, &before, goals);
+    check_nodes(fixture, &before, goals);
     Ok(())
 }
 
-fn check_nodes(stage: &Stage<'_>, before: &[NodeBaseline], goals: &mut Goals) {
+fn check_nodes(fixture: &Fixture<'_>, before: &[NodeBaseline], goals: &mut Goals) {
     let growth = before.iter().filter_map(|before| {
-        let process = stage.cluster.process(before.node)?;
+        let process = fixture.cluster.process(before.node)?;
         // A node that takes over a hub is expected to use more memory.
-        let is_survivor = process.0 == before.process.0 && stage.options.scenario != Scenario::Move;
+        let is_survivor =
+            process.0 == before.process.0 && fixture.options.scenario != Scenario::Move;
         let peak = process.peak().ok().filter(|_| is_survivor)?;
         Some(peak as f64 / before.resident as f64)
     });
@@ -100,7 +101,7 @@ fn check_nodes(stage: &Stage<'_>, before: &[NodeBaseline], goals: &mut Goals) {
         );
     }
     let logged = |before: &NodeBaseline| {
-        stage
+        fixture
             .cluster
             .log_bytes(before.node)
             .saturating_sub(before.log_bytes)
@@ -115,16 +116,16 @@ fn check_nodes(stage: &Stage<'_>, before: &[NodeBaseline], goals: &mut Goals) {
 }
 
 /// Notifies the workers of the connections that are expected to close.
-async fn announce(stage: &Stage<'_>, affected: Affected) -> anyhow::Result<()> {
-    let update = stage.fleet.update_settings(|settings| {
+async fn expect_disconnects(fixture: &Fixture<'_>, affected: Affected) -> anyhow::Result<()> {
+    let update = fixture.fleet.update_settings(|settings| {
         settings.disturbance += 1;
         settings.affected = affected;
     });
     update.await
 }
 
-async fn avoid(stage: &Stage<'_>, node: Option<usize>) -> anyhow::Result<()> {
-    stage
+async fn set_avoided_node(fixture: &Fixture<'_>, node: Option<usize>) -> anyhow::Result<()> {
+    fixture
         .fleet
         .update_settings(|settings| settings.avoided = node)
         .await
@@ -132,16 +133,19 @@ async fn avoid(stage: &Stage<'_>, node: Option<usize>) -> anyhow::Result<()> {
 
 /// Waits until the affected devices have lost their connections and all are attached again.
 async fn check_reconnect(
-    stage: &Stage<'_>,
+    fixture: &Fixture<'_>,
     event: &str,
     at: Instant,
     goals: &mut Goals,
 ) -> anyhow::Result<()> {
-    let all = stage.options.devices;
+    let all = fixture.options.devices;
     let is_reconnected = |gauges: Gauges| gauges.affected == 0 && gauges.attached == all;
-    let all_reconnected = stage.fleet.until(RECONNECT_TIMEOUT, is_reconnected).await?;
+    let all_reconnected = fixture
+        .fleet
+        .wait_until(RECONNECT_TIMEOUT, is_reconnected)
+        .await?;
     let elapsed = at.elapsed();
-    let gauges = stage.fleet.gauges();
+    let gauges = fixture.fleet.gauges();
     let status = if all_reconnected {
         "all are back".to_owned()
     } else {
@@ -162,102 +166,102 @@ async fn check_reconnect(
 
 /// Waits until the sessions of a node that failed at time `at` have been cleaned up, so that the measurement includes
 /// the cleanup.
-async fn await_cleanup(stage: &Stage<'_>, at: Instant) {
-    sleep(stage.options.phase(15, 12).saturating_sub(at.elapsed())).await;
+async fn await_cleanup(fixture: &Fixture<'_>, at: Instant) {
+    sleep(fixture.options.phase(15, 12).saturating_sub(at.elapsed())).await;
 }
 
-async fn kill(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    let node = stage.cluster.nodes().end - 1;
-    announce(stage, Affected::Node(node)).await?;
-    stage.cluster.signal(node, Signal::KILL)?;
+async fn kill(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let node = fixture.cluster.nodes().end - 1;
+    expect_disconnects(fixture, Affected::Node(node)).await?;
+    fixture.cluster.signal(node, Signal::KILL)?;
     let killed = Instant::now();
-    avoid(stage, Some(node)).await?;
-    check_reconnect(stage, "the kill", killed, goals).await?;
-    await_cleanup(stage, killed).await;
+    set_avoided_node(fixture, Some(node)).await?;
+    check_reconnect(fixture, "the kill", killed, goals).await?;
+    await_cleanup(fixture, killed).await;
     Ok(())
 }
 
-async fn pause(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    let node = stage.cluster.nodes().end - 1;
-    announce(stage, Affected::Node(node)).await?;
-    let paused = stage.cluster.pause(node)?;
+async fn pause(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let node = fixture.cluster.nodes().end - 1;
+    expect_disconnects(fixture, Affected::Node(node)).await?;
+    let paused = fixture.cluster.pause(node)?;
     let at = Instant::now();
     sleep(PAUSE_DETECTION).await;
-    avoid(stage, Some(node)).await?;
-    check_reconnect(stage, "the pause", at, goals).await?;
-    await_cleanup(stage, at).await;
+    set_avoided_node(fixture, Some(node)).await?;
+    check_reconnect(fixture, "the pause", at, goals).await?;
+    await_cleanup(fixture, at).await;
     drop(paused);
-    stage.cluster.until_ready(node).await
+    fixture.cluster.until_ready(node).await
 }
 
-async fn cold_start(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    announce(stage, Affected::All).await?;
-    for node in stage.cluster.nodes() {
-        stage.cluster.signal(node, Signal::KILL)?;
+async fn cold_start(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    expect_disconnects(fixture, Affected::All).await?;
+    for node in fixture.cluster.nodes() {
+        fixture.cluster.signal(node, Signal::KILL)?;
     }
     sleep(OUTAGE).await;
     let started = Instant::now();
-    for node in stage.cluster.nodes() {
-        stage.cluster.start(node).await?;
+    for node in fixture.cluster.nodes() {
+        fixture.cluster.start(node).await?;
     }
-    check_reconnect(stage, "the start", started, goals).await
+    check_reconnect(fixture, "the start", started, goals).await
 }
 
-async fn rolling_restart(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    for node in stage.cluster.nodes() {
-        let id = stage.cluster.id(node).to_string();
-        stage
+async fn rolling_restart(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    for node in fixture.cluster.nodes() {
+        let id = fixture.cluster.id(node).to_string();
+        fixture
             .cluster
             .command(&["cluster", "status", "--may-stop", &id, "--wait", "2min"])
             .await?;
-        announce(stage, Affected::Node(node)).await?;
-        stage.cluster.signal(node, Signal::TERM)?;
+        expect_disconnects(fixture, Affected::Node(node)).await?;
+        fixture.cluster.signal(node, Signal::TERM)?;
         let stopped = Instant::now();
-        stage.cluster.start(node).await?;
-        stage.cluster.until_ready(node).await?;
+        fixture.cluster.start(node).await?;
+        fixture.cluster.until_ready(node).await?;
         let event = format!("node {id} received SIGTERM");
-        check_reconnect(stage, &event, stopped, goals).await?;
+        check_reconnect(fixture, &event, stopped, goals).await?;
     }
     Ok(())
 }
 
-async fn move_hub(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    announce(stage, Affected::Nobody).await?;
+async fn move_hub(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    expect_disconnects(fixture, Affected::Nobody).await?;
     let begin = Instant::now();
-    let end = stage.cluster.nodes().end;
-    stage.cluster.move_hub(end - 3..end).await?;
+    let end = fixture.cluster.nodes().end;
+    fixture.cluster.move_hub(end - 3..end).await?;
     println!(
         "the hub has moved in {:.1} s",
         begin.elapsed().as_secs_f64()
     );
-    check_reconnect(stage, "the move", Instant::now(), goals).await
+    check_reconnect(fixture, "the move", Instant::now(), goals).await
 }
 
-async fn delete_policy(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    announce(stage, Affected::Temporary).await?;
+async fn delete_policy(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    expect_disconnects(fixture, Affected::Temporary).await?;
     let begin = Instant::now();
-    let affected = stage.fleet.gauges().affected;
-    let deleted = stage.cluster.command(&["policy", "delete", POLICY]).await;
+    let affected = fixture.fleet.gauges().affected;
+    let deleted = fixture.cluster.command(&["policy", "delete", POLICY]).await;
     let seconds = begin.elapsed().as_secs_f64();
     let measurement = match &deleted {
         Ok(_) => format!("a policy with {affected} sessions is deleted in {seconds:.1} s"),
         Err(error) => format!("{error:#}"),
     };
     goals.check(deleted.is_ok(), measurement.trim(), "it succeeds");
-    check_reconnect(stage, "the deletion began", begin, goals).await
+    check_reconnect(fixture, "the deletion began", begin, goals).await
 }
 
-async fn expire_tokens(stage: &Stage<'_>, goals: &mut Goals) -> anyhow::Result<()> {
-    let Some(Temporary::ExpiresAt(expiry)) = stage.assignment.temporary else {
+async fn expire_tokens(fixture: &Fixture<'_>, goals: &mut Goals) -> anyhow::Result<()> {
+    let Some(Temporary::ExpiresAt(expiry)) = fixture.assignment.temporary else {
         bail!("the scenario has no expiring tokens");
     };
-    announce(stage, Affected::Temporary).await?;
-    let left = expiry.saturating_sub(now().0);
+    expect_disconnects(fixture, Affected::Temporary).await?;
+    let remaining_ms = expiry.saturating_sub(now().0);
     ensure!(
-        left > 0,
+        remaining_ms > 0,
         "the tokens have expired before the fleet was ready: raise --token-lifetime"
     );
-    sleep(Duration::from_millis(left)).await;
-    let event = format!("the tokens of {} expired", stage.fleet.gauges().affected);
-    check_reconnect(stage, &event, Instant::now(), goals).await
+    sleep(Duration::from_millis(remaining_ms)).await;
+    let event = format!("the tokens of {} expired", fixture.fleet.gauges().affected);
+    check_reconnect(fixture, &event, Instant::now(), goals).await
 }

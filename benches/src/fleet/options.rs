@@ -7,13 +7,13 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
 
 const EXAMPLES: &str = "\
-Examples, each beside a running `roost dev`:
+Examples (`roost dev` must be running):
   roost-load fleet --devices 300000
   roost-load fleet --devices 30000 --over mqtt --scenario pause
   roost-load fleet --devices 3000 --scenario connect-rush --quick
 
 It imports the devices d0, d1, … with a fixed, public key, and kills, pauses and starts the cluster's nodes.
-All nodes run again at its end.";
+Stopped nodes are restarted at the end.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -21,10 +21,10 @@ pub(crate) struct Fleet {
     /// Folder of a running `roost dev` with at least three nodes.
     #[arg(long, value_name = "DIR", default_value = "roost-data")]
     pub(super) data: PathBuf,
-    /// Devices that are attached.
+    /// Number of devices to connect.
     #[arg(long, default_value_t = 10_000, value_parser = within(1, 100_000_000))]
     pub(super) devices: usize,
-    /// How the devices are attached.
+    /// Protocol over which the devices connect.
     #[arg(long, value_enum, default_value_t = Transport::Amqp)]
     pub(super) over: Transport,
     /// The failure or overload to apply.
@@ -36,13 +36,13 @@ pub(crate) struct Fleet {
     /// Message size in bytes.
     #[arg(long, default_value_t = 256, value_parser = within(1, 60_000))]
     pub(super) size: usize,
-    /// Client processes [default: one for all gateways, or for each 10,000 sockets]
+    /// Client processes [default: 1 with AMQP, 1 per 10,000 devices with MQTT]
     #[arg(long, value_parser = within(1, 1_000))]
     pub(super) processes: Option<usize>,
-    /// Seconds from the first connect until the tokens of `expired-tokens` expire [default: by the size of the fleet]
+    /// Seconds from the first connect until the tokens of `expired-tokens` expire [default: estimated from --devices]
     #[arg(long, value_name = "SECONDS")]
     pub(super) token_lifetime: Option<u64>,
-    /// Shorten all waits. The memory of a device is then measured before it has settled.
+    /// Shorten all waits. Memory per device is then measured before it has stabilized.
     #[arg(long)]
     pub(super) quick: bool,
 }
@@ -51,25 +51,25 @@ pub(crate) struct Fleet {
 pub(super) enum Transport {
     /// Gateways of 1,000 devices, each with one AMQP connection over TLS.
     Amqp,
-    /// A socket with MQTT over TLS for each device.
+    /// One MQTT connection over TLS per device.
     Mqtt,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Scenario {
-    /// The last node is killed, and its devices dial the others.
+    /// The last node is killed, and its devices reconnect to the others.
     Kill,
-    /// The last node is paused; its devices dial the others after 5 s, and it resumes once they have reconnected.
+    /// The last node is paused; its devices switch to the others after 5 s, and it resumes once they have reconnected.
     Pause,
-    /// All nodes are killed, and start again while the fleet dials them.
+    /// All nodes are killed, and restarted while the devices keep trying to connect.
     ColdStart,
-    /// One node after the other is stopped and started.
+    /// The nodes are restarted one at a time.
     RollingRestart,
     /// The hub moves from the first three nodes to the last three; needs at least four.
     Move,
-    /// The policy with which nine in ten connections were made is deleted.
+    /// The policy that 90 % of the connections use is deleted.
     DeletedPolicy,
-    /// The tokens of nine in ten connections expire in the same second.
+    /// The tokens of 90 % of the connections expire in the same second.
     ExpiredTokens,
     /// As `kill`, and each device reads its twin whenever it has connected.
     TwinReads,

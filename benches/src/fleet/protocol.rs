@@ -121,9 +121,9 @@ impl Counts {
 
     /// Counts a failure reason. Words that name a device or a tracking id are left out.
     pub(super) fn record_reason(&mut self, reason: &str) {
-        let is_general =
+        let is_kept =
             |word: &&str| word.len() < 2 || word.ends_with(')') || !word.contains(char::is_numeric);
-        let words: Vec<&str> = reason.split(' ').filter(is_general).take(24).collect();
+        let words: Vec<&str> = reason.split(' ').filter(is_kept).take(24).collect();
         self.add_reason(&words.join(" "), 1);
     }
 

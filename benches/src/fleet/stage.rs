@@ -1,4 +1,6 @@
 //! The steps common to all scenarios: attaching the fleet, measuring a baseline, and checking the final counts.
+//!
+//! A bystander is a connected device that the injected failure should not disconnect.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -27,7 +29,7 @@ const TIMELINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The fixture of a scenario: a cluster with an attached fleet.
 #[derive(Debug)]
-pub(super) struct Stage<'a> {
+pub(super) struct Fixture<'a> {
     pub(super) options: &'a Fleet,
     pub(super) cluster: Cluster,
     pub(super) fleet: Workers,
@@ -35,7 +37,7 @@ pub(super) struct Stage<'a> {
     events_before: u64,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> Fixture<'a> {
     /// Imports and attaches the devices, and prints the time, CPU and memory used.
     pub(super) async fn attach(options: &'a Fleet) -> anyhow::Result<Self> {
         let cluster = Cluster::open(&options.data)?;
@@ -44,7 +46,7 @@ impl<'a> Stage<'a> {
             Transport::Amqp => (Role::Gateways, 1),
             Transport::Mqtt => (Role::Sockets, options.devices.div_ceil(SOCKETS_PER_PROCESS)),
         };
-        let events_before = cluster.events().await?;
+        let events_before = cluster.event_count().await?;
         let assignment = Assignment {
             folder: options.data.clone(),
             first_turn: None,
@@ -54,37 +56,37 @@ impl<'a> Stage<'a> {
             reads_twins: options.scenario == Scenario::TwinReads,
             temporary: temporary_credential(options, &cluster).await?,
         };
-        let empty = cluster.memory().iter().sum::<u64>();
+        let memory_before = cluster.memory().iter().sum::<u64>();
         let cpu = cluster.cpu_times();
         let fleet = Workers::start(&assignment, options.processes.unwrap_or(processes)).await?;
-        let stage = Self {
+        let fixture = Self {
             options,
             cluster,
             fleet,
             assignment,
             events_before,
         };
-        let seconds = stage.until_attached().await?.as_secs_f64();
+        let seconds = fixture.until_attached().await?.as_secs_f64();
         let devices = options.devices as f64;
         println!(
             "{devices} devices attached in {seconds:.1} s ({:.0}/s); CPU for a connect: nodes {:.0} µs, client {:.0} µs",
             devices / seconds,
-            micros(stage.cluster.cpu_since(&cpu)) / devices,
-            micros(stage.fleet.cpu_time()) / devices,
+            micros(fixture.cluster.cpu_since(&cpu)) / devices,
+            micros(fixture.fleet.cpu_time()) / devices,
         );
 
         sleep(options.phase(25, 0)).await;
-        let cpu = stage.cluster.cpu_times();
+        let cpu = fixture.cluster.cpu_times();
         let idle = options.phase(5, 1);
         sleep(idle).await;
-        let memory = stage.cluster.memory();
+        let memory = fixture.cluster.memory();
         println!(
             "idle: nodes {:?} MiB, {:.1} KiB a device, {:.0} % of a core",
             mebibytes(&memory),
-            memory.iter().sum::<u64>().saturating_sub(empty) as f64 / 1024.0 / devices,
-            100.0 * stage.cluster.cpu_since(&cpu).div_duration_f64(idle),
+            memory.iter().sum::<u64>().saturating_sub(memory_before) as f64 / 1024.0 / devices,
+            100.0 * fixture.cluster.cpu_since(&cpu).div_duration_f64(idle),
         );
-        Ok(stage)
+        Ok(fixture)
     }
 
     async fn until_attached(&self) -> anyhow::Result<Duration> {
@@ -97,8 +99,8 @@ impl<'a> Stage<'a> {
             }
             let has_grown = |gauges: Gauges| gauges.attached > attached;
             ensure!(
-                self.fleet.until(ATTACH_TIMEOUT, has_grown).await?,
-                "only {attached} of {all} devices attach: {:#?}",
+                self.fleet.wait_until(ATTACH_TIMEOUT, has_grown).await?,
+                "only {attached} of {all} devices attached: {:#?}",
                 self.fleet.total().reasons
             );
         }
@@ -110,7 +112,7 @@ impl<'a> Stage<'a> {
 
     /// Starts sending at the baseline rate, and measures latency and CPU use.
     pub(super) async fn measure_baseline(&self) -> anyhow::Result<Counts> {
-        self.fleet.offer(self.baseline_rate()).await?;
+        self.fleet.set_load(self.baseline_rate()).await?;
         let nodes = self.cluster.cpu_times();
         let client = self.fleet.cpu_time();
         let counts = self.fleet.count_for(self.options.phase(10, 3)).await;
@@ -136,7 +138,8 @@ impl<'a> Stage<'a> {
             let total = self.fleet.total();
             let cores = |time: Duration| time.div_duration_f64(TIMELINE_INTERVAL);
             println!(
-                "  {:4} s: {} attached, {} acknowledged/s, {} thrown out; cores: nodes {:.2}, client {:.2}; {:?} MiB",
+                "  {:4} s: {} attached, {} acknowledged/s, {} bystanders disconnected; cores: nodes {:.2}, \
+                 client {:.2}; {:?} MiB",
                 begin.elapsed().as_secs(),
                 self.fleet.gauges().attached,
                 (total.acknowledged - acknowledged) / TIMELINE_INTERVAL.as_secs(),
@@ -150,9 +153,9 @@ impl<'a> Stage<'a> {
 
     /// Ends the load, and waits for outstanding responses.
     pub(super) async fn drain(&self) -> anyhow::Result<()> {
-        self.fleet.offer(Load::None).await?;
+        self.fleet.set_load(Load::None).await?;
         self.fleet
-            .until(DRAIN_TIMEOUT, |gauges| gauges.in_flight == 0)
+            .wait_until(DRAIN_TIMEOUT, |gauges| gauges.in_flight == 0)
             .await
             .map(drop)
     }
@@ -173,7 +176,7 @@ impl<'a> Stage<'a> {
         println!("messages: {acknowledged} acknowledged, {refused} refused, {unsent} not sent");
         goals.check(
             thrown_out == 0,
-            &format!("{thrown_out} bystanders thrown out"),
+            &format!("{thrown_out} bystanders disconnected"),
             "none",
         );
         goals.check(
@@ -191,7 +194,7 @@ impl<'a> Stage<'a> {
         }
         let stored = self
             .cluster
-            .events()
+            .event_count()
             .await?
             .saturating_sub(self.events_before);
         goals.check(
@@ -208,7 +211,7 @@ async fn prepare(options: &Fleet, cluster: &Cluster) -> anyhow::Result<()> {
     let nodes = cluster.nodes().len();
     if options.over == Transport::Mqtt {
         let needed = options.devices.div_ceil(nodes - 1);
-        let allowed = cluster.connections_allowed().await?;
+        let allowed = cluster.max_connections().await?;
         ensure!(
             needed <= allowed,
             "if one node fails, each other node needs {needed} sockets, and its limit of open files allows {allowed}: raise \

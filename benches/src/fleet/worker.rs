@@ -123,7 +123,7 @@ async fn stay_connected(shared: Rc<Shared>, slot: usize, mut offers: mpsc::Recei
 
 /// Distributes messages or connects round-robin across the slots. A slot is one gateway or one MQTT device.
 async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
-    let mut turns = queues.iter().enumerate().cycle();
+    let mut round_robin = queues.iter().enumerate().cycle();
     let mut last = Instant::now();
     let mut due = 0.0;
     loop {
@@ -140,7 +140,7 @@ async fn offer_load(shared: Rc<Shared>, queues: Vec<mpsc::Sender<Offer>>) {
                 whole as usize
             }
         };
-        for (slot, queue) in turns.by_ref().take(count) {
+        for (slot, queue) in round_robin.by_ref().take(count) {
             if !shared.is_available(slot) || queue.try_send(shared.offer(now)).is_err() {
                 shared.counts().unsent += 1;
             }

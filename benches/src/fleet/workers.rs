@@ -117,18 +117,18 @@ impl Workers {
         }
         let is_applied = |gauges: Gauges| gauges.sequence == settings.sequence;
         ensure!(
-            self.until(UPDATE_TIMEOUT, is_applied).await?,
-            "a worker does not answer"
+            self.wait_until(UPDATE_TIMEOUT, is_applied).await?,
+            "timed out waiting for a worker to apply the settings"
         );
         Ok(())
     }
 
-    pub(super) async fn offer(&self, load: Load) -> anyhow::Result<()> {
+    pub(super) async fn set_load(&self, load: Load) -> anyhow::Result<()> {
         self.update_settings(|settings| settings.load = load).await
     }
 
     /// Waits for a condition. Returns `false` on timeout.
-    pub(super) async fn until(
+    pub(super) async fn wait_until(
         &self,
         timeout: Duration,
         is_met: impl Fn(Gauges) -> bool,

@@ -26,7 +26,7 @@ pub(crate) enum Kind {
     Export,
     /// An import of all devices and twins.
     Import,
-    /// An import of ten times as many lines, all of them faulty.
+    /// An import of invalid lines, ten for each device of the fleet.
     Faulty,
     /// A bulk call of 1 MiB, with 100 operations.
     Bulk,
@@ -36,19 +36,19 @@ pub(crate) enum Kind {
     Touch,
     /// A batch of 500 messages.
     Batch,
-    /// LIKE with four patterns that fill a query, on texts of 4,000 characters.
+    /// A maximum-length query with four LIKE patterns, on strings of 4,000 characters.
     Like,
-    /// The same with an underscore beside each character.
+    /// Like `like`, with a `_` wildcard next to each character.
     LikeGaps,
-    /// IN with as many values as a query holds.
+    /// A maximum-length query with one IN list.
     In,
-    /// As many comparisons as a query holds, on every twin.
+    /// A maximum-length query of comparisons, evaluated on every twin.
     Condition,
-    /// 10,000 groups.
+    /// A GROUP BY query with 10,000 groups.
     Groups,
-    /// All twins in the order of two keys.
+    /// A query that sorts all twins by two keys.
     Order,
-    /// 10 columns, each with all properties of a full twin.
+    /// A query for 10 columns, each with all properties of a maximum-size twin.
     Columns,
     /// A SUBSCRIBE with 100 long filters.
     Subscribe,
@@ -64,7 +64,7 @@ pub(crate) enum Kind {
     Tokens,
     /// A gateway of 1,000 devices that renews its token 1,000 times.
     Renewal,
-    /// 10,000 links that attach and detach beside 20,000 unsettled deliveries.
+    /// 10,000 links that attach and detach while 20,000 deliveries are unsettled.
     Detach,
     /// A device with a chain of ten certificates.
     Certificates,
@@ -96,7 +96,7 @@ pub(crate) enum Kind {
     Jwt,
     /// 1,000 reads of a twin with one JWT of 2 KB.
     JwtReads,
-    /// The same with a SAS token, for comparison.
+    /// Like `jwt-reads` with a SAS token, for comparison.
     SasReads,
 }
 

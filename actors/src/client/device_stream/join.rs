@@ -143,8 +143,8 @@ impl HubClient {
         if !sources.is_some_and(|sources| sources.contains(MessageSource::DeviceStream)) {
             return Ok(());
         }
-        let home = self.home(&stream.target)?;
-        self.ask(home, StoreStreamEvent { generation, stream })
+        let partition = self.try_partition_of(&stream.target)?;
+        self.ask(partition, StoreStreamEvent { generation, stream })
             .await
     }
 }
@@ -254,12 +254,12 @@ impl ServeAtNode for RevalidateStreams {
 /// Terminates the stream if the leader refuses its credential. Fails if there is no leader.
 async fn verify_registry(hub: &HubClient, stream: &Hosted) -> Result<(), HubError> {
     let identity = stream.record.summary.target.clone();
-    let home = hub.home(&identity)?;
+    let partition = hub.try_partition_of(&identity)?;
     let request = VerifyStreamCredential {
         identity,
         credential: stream.record.credential.clone(),
     };
-    match hub.ask(home, request).await {
+    match hub.ask(partition, request).await {
         Err(error) if !error.code().is_transient() => {
             stream.cut(StreamCut::Revoked(error.to_string()));
             Ok(())

@@ -102,7 +102,7 @@ impl HubClient {
     ) -> Result<Option<StreamTicket>, HubError> {
         let context = &self.context;
         let started_at = Instant::now();
-        self.home(&call.target)?;
+        self.try_partition_of(&call.target)?;
         if !self.has_streams() {
             let reason = "device streams cannot be used before the cluster's upgrade is finished";
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
@@ -171,14 +171,14 @@ impl HubClient {
         let connect_deadline = started_at + call.connect_timeout;
         let response_deadline =
             connect_deadline + call.response_timeout.saturating_sub(RESPONSE_MARGIN);
-        let home = self.home(&call.target)?;
+        let partition = self.try_partition_of(&call.target)?;
         loop {
             let wait = connect_deadline.saturating_duration_since(Instant::now());
             let request = FindStreamSession {
                 identity: call.target.clone(),
                 wait_ms: wait.min(LONG_POLL_TIMEOUT).as_millis() as u32,
             };
-            if let Some(session) = self.ask(home, request).await? {
+            if let Some(session) = self.ask(partition, request).await? {
                 let remaining = response_deadline.saturating_duration_since(Instant::now());
                 let timeout = remaining.min(call.response_timeout).min(TOKEN_LIFETIME);
                 match self

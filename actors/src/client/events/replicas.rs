@@ -72,7 +72,7 @@ pub(crate) async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>
                 match read(node, lenient).await {
                     Ok(response) => return Ok(response),
                     Err(ReplicaError::Damaged(error)) => damaged = Some(error),
-                    Err(ReplicaError::Unfit) => {}
+                    Err(ReplicaError::Unavailable) => {}
                 }
             }
         }
@@ -111,6 +111,6 @@ async fn read_remote(
             })
         }
         Err(Refused::Rejected { reason, .. }) => Err(ReplicaError::damaged(&reason)),
-        Err(Refused::NotLeader(_) | Refused::Unknown) => Err(ReplicaError::Unfit),
+        Err(Refused::NotLeader(_) | Refused::Unknown) => Err(ReplicaError::Unavailable),
     }
 }

@@ -119,7 +119,7 @@ impl HubClient {
                 .then(|| notification_limits(&settings)),
             awaits_copy: !settings.object_store.is_empty(),
         };
-        let partition = self.home(&Identity::device(device.clone()))?;
+        let partition = self.try_partition_of(&Identity::device(device.clone()))?;
         let command = if self.supports_resumable_uploads() {
             FileCommand::Report(finish)
         } else {
@@ -485,7 +485,7 @@ impl Drop for AbortOnDrop {
             is_abort: true,
             max_deliveries: hub.file_settings().max_notification_deliveries,
         });
-        // Should this fail, the upload expires.
+        // Best effort: if the abort fails, the upload expires later.
         hub.clone()
             .spawn(async move { hub.change_files(partition, abort).await.ok() });
     }

@@ -24,7 +24,7 @@ pub(super) async fn run(
     in_flight: Arc<Semaphore>,
     on_failure: FailureHook,
 ) {
-    let lane = usize::from(partition.get());
+    let partition_index = usize::from(partition.get());
     while let Some(group) = groups.recv().await {
         // The semaphore is never closed.
         let _permit = in_flight.acquire().await;
@@ -50,7 +50,7 @@ pub(super) async fn run(
                 });
             }
         }
-        tracker.record_finished(lane, group.lines.len(), failed);
+        tracker.record_finished(partition_index, group.lines.len(), failed);
         hub.context
             .cluster
             .budget()

@@ -31,10 +31,14 @@ struct State {
 }
 
 impl Tracker {
-    pub(super) fn record_queued(&self, lane: usize, line: u64) {
+    pub(super) fn record_queued(&self, partition_index: usize, line: u64) {
         let mut state = self.state.lock();
         state.last = line;
-        state.pending.entry(lane).or_default().push_back(line);
+        state
+            .pending
+            .entry(partition_index)
+            .or_default()
+            .push_back(line);
     }
 
     /// Records an empty or invalid line, which is never queued.
@@ -45,9 +49,9 @@ impl Tracker {
     }
 
     /// Marks the oldest `count` lines of a partition as processed.
-    pub(super) fn record_finished(&self, lane: usize, count: usize, failed: usize) {
+    pub(super) fn record_finished(&self, partition_index: usize, count: usize, failed: usize) {
         let mut state = self.state.lock();
-        if let Some(lines) = state.pending.get_mut(&lane) {
+        if let Some(lines) = state.pending.get_mut(&partition_index) {
             lines.drain(..count.min(lines.len()));
         }
         state.failed += failed as u64;
@@ -70,10 +74,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_counts_once_all_before_it_are_done() {
+    fn progress_advances_past_a_line_only_when_all_earlier_lines_are_done() {
         let tracker = Tracker::default();
-        for (lane, line) in [(0, 1), (1, 2), (0, 3), (1, 4)] {
-            tracker.record_queued(lane, line);
+        for (partition_index, line) in [(0, 1), (1, 2), (0, 3), (1, 4)] {
+            tracker.record_queued(partition_index, line);
         }
         assert_eq!(tracker.progress().line, 0);
         tracker.record_finished(1, 2, 1);

@@ -44,7 +44,7 @@ impl HubClient {
             .require_documents("supports jobs and configurations")?;
         let (token, file) = self
             .ask(
-                self.home(&identity)?,
+                self.try_partition_of(&identity)?,
                 RenewLink {
                     job,
                     identity,
@@ -69,13 +69,15 @@ impl HubClient {
         if self.level() < Level::V0_4 {
             return self.renew_link(job, identity, file).await;
         }
-        let home = self.home(&identity)?;
+        let partition = self.try_partition_of(&identity)?;
         let link = RenewLink {
             job,
             identity,
             file,
         };
-        let (token, file) = self.ask(home, RenewBoundLink { link, credential }).await?;
+        let (token, file) = self
+            .ask(partition, RenewBoundLink { link, credential })
+            .await?;
         self.link(token, &file)
     }
 

@@ -32,7 +32,7 @@ pub(super) enum Position {
         after: Option<Vec<u8>>,
     },
     /// A position in the query's own order.
-    Place(SortPlace),
+    Sorted(SortPlace),
 }
 
 impl Continuation {
@@ -97,7 +97,7 @@ mod tests {
             partition: 3,
             after: Some(b"dev".to_vec()),
         };
-        let place = Position::Place(SortPlace {
+        let place = Position::Sorted(SortPlace {
             values: vec![
                 SortValue::Text("x".repeat(roost_model::limits::QUERY_ORDER_BYTES)),
                 SortValue::Number(Number::Float(0.5)),

@@ -18,7 +18,7 @@ use super::{PAGE_BYTES, ResultPage, RunningQuery};
 use crate::node::offload;
 use crate::wire::error::HubError;
 
-/// Groups by their keys. Their number and their size are bounded.
+/// The merged groups, by group key. Their number and total size are limited.
 #[derive(Debug, Default)]
 struct Groups {
     by_key: HashMap<Vec<Option<Vec<u8>>>, GroupRow>,
@@ -33,7 +33,7 @@ impl RunningQuery<'_> {
         from: Option<Position>,
     ) -> Result<ResultPage, HubError> {
         let after = match from {
-            Some(Position::Place(position)) => Some(position),
+            Some(Position::Sorted(position)) => Some(position),
             Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
@@ -109,7 +109,7 @@ fn page(
         if rows.len() >= limit || bytes >= PAGE_BYTES as usize {
             return Ok(ResultPage {
                 rows,
-                next: last.map(Position::Place),
+                next: last.map(Position::Sorted),
             });
         }
         let row = json(&group, columns)?;
@@ -273,7 +273,7 @@ mod tests {
             page(groups, &[], &columns, position, 100).unwrap()
         };
         let first = page_after(None);
-        let Some(Position::Place(position)) = &first.next else {
+        let Some(Position::Sorted(position)) = &first.next else {
             panic!("the first page has no continuation");
         };
         let second = page_after(Some(position));

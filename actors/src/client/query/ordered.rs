@@ -20,7 +20,7 @@ impl RunningQuery<'_> {
     /// Fetches each partition's first rows after `from` and merges them into one page.
     pub(super) async fn ordered(&self, from: Option<Position>) -> Result<ResultPage, HubError> {
         let beyond = match from {
-            Some(Position::Place(place)) => Some(place),
+            Some(Position::Sorted(place)) => Some(place),
             Some(Position::Key { .. }) => return Err(invalid_continuation()),
             None => None,
         };
@@ -109,7 +109,7 @@ impl Bounds {
         offload::run(count, move || bounds.merge(one, other)).await
     }
 
-    /// Merges two sorted parts. The result ends at the last row of a truncated part at the latest,
+    /// Merges two sorted parts. The result never goes past the last row of a truncated part,
     /// because the rows after it are unknown.
     fn merge(&self, one: SortedRows, other: SortedRows) -> SortedRows {
         let ends = [&one, &other].into_iter().filter(|part| part.more);
@@ -146,7 +146,7 @@ impl From<SortedRows> for ResultPage {
     fn from(part: SortedRows) -> ResultPage {
         let last = part.rows.last().filter(|_| part.more);
         ResultPage {
-            next: last.map(|row| Position::Place(row.place.clone())),
+            next: last.map(|row| Position::Sorted(row.place.clone())),
             rows: part.rows.into_iter().map(|row| row.json).collect(),
         }
     }
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_rows_of_all_parts_are_the_page() {
+    fn merging_sorted_parts_keeps_the_first_rows_overall() {
         let parts = || vec![part(&[9, 5, 1], false), part(&[7], false), part(&[], false)];
         let two = merged(parts(), &bounds(2, 99));
         assert_eq!(two, (vec!["9".into(), "7".into()], true));

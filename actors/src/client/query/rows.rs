@@ -34,7 +34,7 @@ impl RunningQuery<'_> {
         let is_resumed = from.is_some();
         let (first, mut after) = match from {
             Some(Position::Key { partition, after }) => (PartitionId(partition), after),
-            Some(Position::Place(_)) => return Err(invalid_continuation()),
+            Some(Position::Sorted(_)) => return Err(invalid_continuation()),
             None => (PartitionId(0), None),
         };
         let mut remaining: Vec<_> = self.partitions.clone();
@@ -198,7 +198,7 @@ impl PageDeadline {
         PageDeadline { started_at }
     }
 
-    /// Whether a page with `rows` rows is returned now. One of them is kept back for the next page.
+    /// Returns whether a page with `rows` rows must be returned now. Its last row is held back for the next page.
     fn is_expired(self, now: Instant, rows: usize) -> bool {
         let elapsed = now.saturating_duration_since(self.started_at);
         elapsed >= PAGE_TIMEOUT || (elapsed >= PARTIAL_PAGE_TIMEOUT && rows > 1)
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_page_is_the_last_resort_and_resumes_where_it_stopped() {
+    fn a_timed_out_empty_page_resumes_where_the_scan_stopped() {
         let mut page = Page::default();
         let outcome = page.add_rows(found(1, &[], Some("x")), 9);
         assert_eq!(outcome, AddOutcome::Unfinished(resume_after(1, "x")));

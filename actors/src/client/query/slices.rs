@@ -18,7 +18,7 @@ const WORK_MS: u32 = 200;
 pub(super) const MAX_CONCURRENT_PARTITIONS: usize = 16;
 
 impl RunningQuery<'_> {
-    /// Runs one slice at a partition's leader.
+    /// Runs one slice (a time-limited step of the query) at a partition's leader.
     pub(super) async fn slice(
         &self,
         partition: PartitionId,

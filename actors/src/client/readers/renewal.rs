@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_departure_is_retried_until_a_leader_answers() {
+    fn releasing_a_lease_is_retried_until_a_leader_answers() {
         let now = Instant::now();
         let mut schedule = schedule(now);
         schedule
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_during_a_renewal_causes_another() {
+    fn a_reader_change_during_a_renewal_schedules_another_renewal() {
         let now = Instant::now();
         let mut schedule = schedule(now);
         schedule.take_due(now);

@@ -41,9 +41,9 @@ impl HubClient {
         let mut by_partition: BTreeMap<PartitionId, (Vec<usize>, Vec<BulkOperation>)> =
             BTreeMap::new();
         for (position, operation) in operations.into_iter().enumerate() {
-            match self.home(operation.identity()) {
-                Ok(home) => {
-                    let (indexes, group) = by_partition.entry(home).or_default();
+            match self.try_partition_of(operation.identity()) {
+                Ok(partition) => {
+                    let (indexes, group) = by_partition.entry(partition).or_default();
                     indexes.push(position);
                     group.push(operation);
                 }
@@ -52,8 +52,8 @@ impl HubClient {
         }
         let requests = by_partition
             .into_iter()
-            .map(|(home, (indexes, group))| async move {
-                (indexes, self.import_into(home, Arc::new(group)).await)
+            .map(|(partition, (indexes, group))| async move {
+                (indexes, self.import_into(partition, Arc::new(group)).await)
             });
         for (indexes, outcome) in join_all(requests).await {
             match outcome {
@@ -77,10 +77,10 @@ impl HubClient {
     /// Runs one partition's operations in order. Returns the failures with their indexes.
     pub(crate) async fn import_into(
         &self,
-        home: PartitionId,
+        partition: PartitionId,
         operations: Arc<Vec<BulkOperation>>,
     ) -> Result<Vec<(u32, ItemFailure)>, HubError> {
-        self.ask(home, ApplyBulk { operations }).await
+        self.ask(partition, ApplyBulk { operations }).await
     }
 }
 

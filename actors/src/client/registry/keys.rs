@@ -24,21 +24,21 @@ impl HubClient {
         let mut results = Vec::with_capacity(identities.len());
         let mut by_partition: BTreeMap<PartitionId, Vec<Identity>> = BTreeMap::new();
         for identity in identities {
-            match self.home(&identity) {
-                Ok(home) => by_partition.entry(home).or_default().push(identity),
+            match self.try_partition_of(&identity) {
+                Ok(partition) => by_partition.entry(partition).or_default().push(identity),
                 Err(error) => results.push((identity, Err(error))),
             }
         }
         let requests = by_partition
             .into_iter()
-            .map(|(home, group)| self.regenerate_in_partition(home, group, which));
+            .map(|(partition, group)| self.regenerate_in_partition(partition, group, which));
         results.extend(join_all(requests).await.into_iter().flatten());
         results
     }
 
     async fn regenerate_in_partition(
         &self,
-        home: PartitionId,
+        partition: PartitionId,
         group: Vec<Identity>,
         which: WhichKey,
     ) -> Vec<(Identity, Regenerated)> {
@@ -46,7 +46,7 @@ impl HubClient {
             identities: group.clone(),
             which,
         };
-        let error = match self.ask(home, request).await {
+        let error = match self.ask(partition, request).await {
             Ok(keys) => {
                 let keys = keys.into_iter().map(|one| one.map_err(HubError::from));
                 return group.into_iter().zip(keys).collect();

@@ -66,7 +66,7 @@ pub(super) async fn confirm_all(
     let sessions = if has_digests {
         confirm_by_digest(context, partition).await
     } else {
-        context.sessions.of(partition)
+        context.sessions.in_partition(partition)
     };
     for page in sessions.chunks(PAGE_SESSIONS) {
         let started_at = Instant::now();
@@ -118,7 +118,7 @@ async fn confirm_by_digest(
     if unknown.is_empty() {
         return Vec::new();
     }
-    sessions.of_epochs(partition, |epoch| unknown.contains(epoch))
+    sessions.filter_by_epoch(partition, |epoch| unknown.contains(epoch))
 }
 
 /// Returns the sessions that may have missed a change of desired properties. Sessions are grouped into buckets, and
@@ -137,7 +137,7 @@ async fn possibly_stale_sessions(
     if differing.is_empty() {
         return Vec::new();
     }
-    sessions.of_epochs(partition, |epoch| {
+    sessions.filter_by_epoch(partition, |epoch| {
         differing.contains(&SessionBucket::of(epoch))
     })
 }

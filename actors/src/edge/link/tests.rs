@@ -167,7 +167,7 @@ fn frames_are_sent_once_and_completed_in_order() {
 }
 
 #[test]
-fn a_frame_ends_with_the_record_that_fills_it() {
+fn a_frame_ends_with_the_record_that_reaches_the_size_limit() {
     for frames in [
         vec![vec![FRAME_BYTES - 2, 1, 5]],
         vec![vec![FRAME_BYTES - 1, 1], vec![5, 6]],

@@ -43,7 +43,7 @@ impl DeviceClient {
             .verify_at_leader(&session.identity, credential, session_epoch)
             .await;
         let proved = proved.inspect_err(|error| close_if_superseded(session, error))?;
-        session.renewed(proved.auth, Some(proved.expires_at));
+        session.set_credential(proved.auth, Some(proved.expires_at));
         self.context.sessions.track_expiry(session);
         Ok(proved.expires_at)
     }
@@ -54,7 +54,7 @@ impl DeviceClient {
         credential: Credential,
         session_epoch: Option<ConnectionEpoch>,
     ) -> Result<Proved, HubError> {
-        let partition = self.context.home(identity)?;
+        let partition = self.context.try_partition_of(identity)?;
         let _permit = match session_epoch {
             Some(_) => self.context.session_permit(partition).await,
             None => self.context.connect_permit(partition).await?,

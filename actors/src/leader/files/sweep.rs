@@ -123,7 +123,7 @@ async fn delete_files_older_than(
         let Some(last) = old.last().map(|file| file.etag) else {
             return Ok(());
         };
-        // The cursor stays before a file that an unfinished job needs.
+        // Do not advance the cursor past a file that an unfinished job needs.
         let needed = ask::leader(
             &leadership.context,
             CATALOG,

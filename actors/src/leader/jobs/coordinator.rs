@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::order::expired_jobs;
 use crate::ask;
 use crate::leader::Leadership;
-use crate::node::jobs::{CATALOG, retried, rollout_halted, set_active, share_spec};
+use crate::node::jobs::{CATALOG, retry_of, rollout_halted, set_active, share_spec};
 use crate::wire::error::{Refused, damaged};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
@@ -206,7 +206,7 @@ impl Coordinator {
             .read(move |reader| Ok((expired_jobs(reader, before)?, reader.transfer_jobs()?)));
         let (jobs, transfers) = old.await?;
         for Job { id, number, .. } in jobs.into_iter().take(MAX_PRUNED_PER_ROUND) {
-            if self.specs.values().any(|spec| retried(spec) == Some(&id)) {
+            if self.specs.values().any(|spec| retry_of(spec) == Some(&id)) {
                 continue;
             }
             let request = RemoveShare(DropShare {

@@ -26,7 +26,7 @@ impl ServeAtLeader for OpenLink {
         let mut response = Err(unknown_link());
         for (id, identity) in targets {
             response = open_link(leadership, &token, &id, &identity).await;
-            // Only a mismatched or revoked credential suggests that the link is another target's.
+            // Only a mismatched or revoked credential suggests that the link belongs to another target.
             let refusal = response.as_ref().err().cloned().map(HubError::from);
             if refusal.is_none_or(|refusal| refusal.code() != ErrorCode::DeviceDisabled) {
                 break;
@@ -59,7 +59,7 @@ async fn open_link(
         let reason = "the hub was restored with more partitions: ask it for a new link";
         return Err(Refused::rejected(FORBIDDEN, reason));
     }
-    // Revocation is checked first, because it alone ends a download in progress.
+    // Revocation is checked first, because it is the only error that ends a download in progress.
     check_identity(leadership, identity, &record)?;
     if is_bound && !has_valid_credential(leadership, &spec, identity, token).await? {
         let reason = "the link's credential was revoked: ask the hub for a new link";

@@ -4,7 +4,7 @@ use roost_model::Timestamp;
 use roost_model::job::{Job, JobId, JobSpec, TwinWrites};
 use roost_partition::{PartitionError, Reader};
 
-use crate::node::jobs::{ordering_time, retried};
+use crate::node::jobs::{ordering_time, retry_of};
 
 /// The limit on jobs that outlive the history retention because another job needs their records.
 const MAX_RETAINED_JOBS: usize = 256;
@@ -44,7 +44,7 @@ impl Order {
         let Some((mut order, spec)) = read(id)? else {
             return Ok(None);
         };
-        let mut next = retried(&spec).cloned();
+        let mut next = retry_of(&spec).cloned();
         while let Some(id) = next.take() {
             // A higher number means that the id has been reused.
             if let Some((earlier, original)) = read(&id)?
@@ -52,7 +52,7 @@ impl Order {
                 && TwinWrites::of(&original.action) == TwinWrites::of(&spec.action)
             {
                 order = earlier;
-                next = retried(&original).cloned();
+                next = retry_of(&original).cloned();
             }
         }
         Ok(Some((order, spec)))

@@ -58,7 +58,7 @@ struct Runner {
     joining: Scan,
     /// When to rescan the pending targets.
     recheck_at: Option<Timestamp>,
-    /// No running target is due before this.
+    /// A lower bound on the due times of all running targets.
     due_from: Timestamp,
     calls: JoinSet<(Identity, TargetRecord, CallResult)>,
     /// The targets whose calls are in flight, or whose results are not yet committed.
@@ -221,8 +221,8 @@ impl Runner {
         made_progress |= !changed.is_empty();
         self.examine(changed).await?;
         made_progress |= self.examine_running().await?;
-        let room = usize::try_from(self.share.room()).unwrap_or(usize::MAX);
-        let count = room.min(self.capacity()).min(self.ready.len());
+        let allowed_starts = usize::try_from(self.share.room()).unwrap_or(usize::MAX);
+        let count = allowed_starts.min(self.capacity()).min(self.ready.len());
         let startable = Vec::from_iter(self.ready.drain(..count));
         made_progress |= count > 0;
         self.examine(startable).await?;

@@ -20,7 +20,7 @@ fn without_a_receiver_messages_are_stored_and_not_locked() {
 }
 
 #[test]
-fn a_caught_up_receiver_gets_its_lock_in_the_entry_of_the_message() {
+fn a_message_for_a_caught_up_receiver_is_enqueued_and_locked_in_one_entry() {
     Scenario::caught_up().assert_rows([
         (Enqueue, "enqueue locked for 1"),
         (Done, "wait"),
@@ -42,7 +42,7 @@ fn a_new_message_does_not_overtake_a_lock_in_flight() {
 }
 
 #[test]
-fn a_message_that_was_not_locked_for_the_receiver_is_backlog() {
+fn a_message_that_was_stored_unlocked_is_locked_by_a_later_proposal() {
     for holder in [None, Some(7)] {
         Scenario::caught_up().assert_rows([
             (Enqueue, "enqueue locked for 1"),

@@ -46,12 +46,12 @@ impl Default for Usage {
 impl Indexing {
     /// Records the index that a query used, and requests an index for a path that had none.
     pub(crate) fn record_use(&self, leadership: &Leadership, run: &QueryRun) {
-        let most = leadership
+        let max_indexes = leadership
             .context
             .limits()
             .max_indexed_paths
             .min(roost_model::limits::MAX_INDEXED_PATHS);
-        if run.used.is_none() && (run.unindexed.is_empty() || most == 0) {
+        if run.used.is_none() && (run.unindexed.is_empty() || max_indexes == 0) {
             return;
         }
         let mut usage = self.usage.lock();
@@ -61,7 +61,7 @@ impl Indexing {
         let Some(path) = run
             .unindexed
             .first()
-            .filter(|_| usage.building.is_none() && most > 0)
+            .filter(|_| usage.building.is_none() && max_indexes > 0)
         else {
             return;
         };
@@ -71,12 +71,15 @@ impl Indexing {
         };
         usage.used.retain(|path, _| existing.contains(path));
         let instead_of = usage.eviction_candidate(&existing);
-        if existing.len() >= most as usize && instead_of.is_none() && !existing.contains(path) {
+        if existing.len() >= max_indexes as usize
+            && instead_of.is_none()
+            && !existing.contains(path)
+        {
             return;
         }
         usage.building = Some(BuildIndex {
             path: path.clone(),
-            most,
+            most: max_indexes,
             instead_of,
             step: TWINS_PER_STEP,
         });

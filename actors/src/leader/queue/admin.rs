@@ -17,8 +17,8 @@ impl ServeAtLeader for ListMessages {
         leadership.barrier().await?;
         leadership.registered(&self.identity)?;
         let reader = leadership.reader();
-        let most = self.most as usize;
-        let page = reader.queue(&self.identity, self.after, most, PAGE_BYTES);
+        let limit = self.most as usize;
+        let page = reader.queue(&self.identity, self.after, limit, PAGE_BYTES);
         page.map_err(damaged)
     }
 }
@@ -28,8 +28,8 @@ impl ServeAtLeader for ListDeadLetters {
         leadership.barrier().await?;
         leadership.registered(&self.identity)?;
         let reader = leadership.reader();
-        let most = self.most as usize;
-        let page = reader.dead_letters(&self.identity, self.after, most, PAGE_BYTES);
+        let limit = self.most as usize;
+        let page = reader.dead_letters(&self.identity, self.after, limit, PAGE_BYTES);
         page.map_err(damaged)
     }
 }

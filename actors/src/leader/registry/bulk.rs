@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_ends_before_the_twin_that_would_make_it_too_costly() {
+    fn commands_are_split_into_log_entries_by_their_total_twin_size() {
         let half = ENTRY_TWIN_BYTES / 2;
         assert_eq!(entry_lengths(&[0; 256]), [256]);
         assert_eq!(entry_lengths(&[half, 0, half, 1, half]), [3, 2]);

@@ -20,9 +20,9 @@ const PAGE_SIZE: usize = 500;
 const MAX_RESENDS: usize = 1000;
 const END: SequenceNumber = SequenceNumber(u64::MAX);
 
-/// Proposes the changes of dead letters that were made before the call.
+/// Proposes all unsaved additions and removals of dead letters.
 pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
-    let table = &leadership.state.lanes;
+    let table = &leadership.state.route_workers;
     let _guard = table.saving.lock().await;
     if leadership.context.meta.borrow().level < Level::DOCUMENTS {
         table.unsaved.lock().clear();
@@ -72,7 +72,7 @@ pub(super) async fn list(
     // Dead letters from before cluster level 6 have no rows.
     let latest = leadership
         .state
-        .lanes
+        .route_workers
         .inspect(lane, |record| record.set_aside.clone());
     let all = latest
         .into_iter()
@@ -83,9 +83,9 @@ pub(super) async fn list(
 }
 
 /// Returns the worker's in-memory state. Fails with a transient error if it has not started yet.
-async fn running(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refused> {
+async fn worker_state(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refused> {
     leadership.barrier().await?;
-    let all = leadership.state.lanes.all();
+    let all = leadership.state.route_workers.all();
     all.into_iter()
         .find(|lane| lane.id == id)
         .ok_or(Refused::Unknown)
@@ -93,8 +93,8 @@ async fn running(leadership: &Leadership, id: LaneId) -> Result<StoredLane, Refu
 
 impl ServeAtLeader for SkipEvent {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let table = &leadership.state.lanes;
-        let record = running(leadership, self.lane).await?.record;
+        let table = &leadership.state.route_workers;
+        let record = worker_state(leadership, self.lane).await?.record;
         if !record
             .set_aside
             .iter()
@@ -117,7 +117,7 @@ impl ServeAtLeader for SkipEvent {
             );
         }
         table.control(self.lane).wake.notify_one();
-        let lane = running(leadership, self.lane).await?;
+        let lane = worker_state(leadership, self.lane).await?;
         save(leadership).await?;
         leadership.propose(SaveLane(lane)).await
     }
@@ -125,14 +125,14 @@ impl ServeAtLeader for SkipEvent {
 
 impl ServeAtLeader for ListLaneDeadLetters {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        running(leadership, self.lane).await?;
+        worker_state(leadership, self.lane).await?;
         list(leadership, self.lane, self.from..END).await
     }
 }
 
 impl ServeAtLeader for ResendLaneDeadLetters {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let cursor = running(leadership, self.lane).await?.record.next;
+        let cursor = worker_state(leadership, self.lane).await?.record.next;
         let range = match self.only {
             Some(sequence) if sequence < cursor => sequence..sequence.next(),
             Some(sequence) => sequence..sequence,
@@ -149,7 +149,7 @@ impl ServeAtLeader for ResendLaneDeadLetters {
             }
             return Ok(false);
         }
-        let control = leadership.state.lanes.control(self.lane);
+        let control = leadership.state.route_workers.control(self.lane);
         let mut ranges = control.resend.lock();
         if ranges.len() >= MAX_RESENDS {
             let reason =

@@ -178,7 +178,7 @@ impl RouteWorker {
         let id = self.id;
         let own_success = self.inspect(|record| record.last_success_at);
         async move {
-            let others = peers::of(&leadership, id).await;
+            let others = peers::endpoint_health(&leadership, id).await;
             let is_single = probe.refusals == 1
                 && !others.is_failing
                 && leadership.now().since(probe.since) >= SINGLE_REFUSAL_WAIT

@@ -96,7 +96,7 @@ impl RouteWorker {
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))
                 .then(|| LegacyFormat::new(destination.kind)),
-            control: leadership.state.lanes.control(id),
+            control: leadership.state.route_workers.control(id),
             leadership,
             id,
             routing: routing.etag,
@@ -113,11 +113,14 @@ impl RouteWorker {
     }
 
     pub(super) fn inspect<T: Default>(&self, read_record: impl FnOnce(&LaneRecord) -> T) -> T {
-        self.leadership.state.lanes.inspect(self.id, read_record)
+        self.leadership
+            .state
+            .route_workers
+            .inspect(self.id, read_record)
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut LaneRecord)) {
-        self.leadership.state.lanes.update(self.id, change);
+        self.leadership.state.route_workers.update(self.id, change);
     }
 
     pub(super) fn cursor(&self) -> SequenceNumber {
@@ -336,12 +339,14 @@ impl RouteWorker {
         let reason = self.destination.endpoint.redact(reason);
         let now = self.leadership.now();
         self.settled.insert(message.sequence);
-        self.metrics.set_aside.increment(1);
+        self.metrics.dead_lettered.increment(1);
         self.record_operation("messageDeadLettered", Some(&reason));
-        self.leadership
-            .state
-            .lanes
-            .add_dead_letter(self.id, message.sequence, reason.clone(), now);
+        self.leadership.state.route_workers.add_dead_letter(
+            self.id,
+            message.sequence,
+            reason.clone(),
+            now,
+        );
         if self.may_log(LogKind::DeadLetter) {
             let event = message.id();
             let identity = &message.sender;

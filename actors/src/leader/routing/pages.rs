@@ -59,7 +59,7 @@ async fn page_at(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Pa
     if backlog(leadership, from) > PAGE_EVENTS as u64 {
         return Page::read(leadership, from).await;
     }
-    let mut newest = leadership.state.lanes.newest_page.lock().await;
+    let mut newest = leadership.state.route_workers.newest_page.lock().await;
     match newest.as_ref().filter(|page| page.covers.contains(&from)) {
         Some(page) => Ok(Arc::clone(page)),
         None => Ok(Arc::clone(

@@ -25,14 +25,14 @@ pub(super) struct PeerHealth {
 
 pub(super) type PeerCache = tokio::sync::Mutex<Option<(Instant, BTreeMap<LaneId, PeerHealth>)>>;
 
-pub(super) async fn of(leadership: &Leadership, lane: LaneId) -> PeerHealth {
-    let mut cache = leadership.state.lanes.peers.lock().await;
+pub(super) async fn endpoint_health(leadership: &Leadership, id: LaneId) -> PeerHealth {
+    let mut cache = leadership.state.route_workers.peers.lock().await;
     cache.take_if(|(at, _)| at.elapsed() >= CACHE_LIFETIME);
     if cache.is_none() {
         let all = fetch_all(leadership).await;
         *cache = Some((Instant::now(), all));
     }
-    let existing = cache.as_ref().and_then(|(_, all)| all.get(&lane));
+    let existing = cache.as_ref().and_then(|(_, all)| all.get(&id));
     existing.copied().unwrap_or_default()
 }
 

@@ -58,7 +58,7 @@ impl RouteWorker {
             for sequence in &sent.accepted {
                 self.leadership
                     .state
-                    .lanes
+                    .route_workers
                     .remove_dead_letter(self.id, *sequence);
                 failures = 0;
             }
@@ -109,7 +109,7 @@ impl RouteWorker {
         for message in messages {
             self.leadership
                 .state
-                .lanes
+                .route_workers
                 .remove_dead_letter(self.id, message.sequence);
         }
         self.record_delivered(messages.len() as u64);

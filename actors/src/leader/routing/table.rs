@@ -17,7 +17,7 @@ use super::peers::PeerCache;
 #[derive(Debug, Default)]
 pub(in crate::leader) struct RouteWorkerTable {
     /// Each record, and whether it has changed since it was last proposed.
-    lanes: Mutex<BTreeMap<LaneId, (StoredLane, bool)>>,
+    workers: Mutex<BTreeMap<LaneId, (StoredLane, bool)>>,
     changed: Notify,
     /// The last page read near the end of the stream, cached for other workers at the same offset.
     pub(super) newest_page: tokio::sync::Mutex<Option<Arc<Page>>>,
@@ -40,20 +40,20 @@ pub(super) struct Control {
 
 impl RouteWorkerTable {
     /// Adds a worker's record. If it exists, only its routing version is updated.
-    pub(super) fn register(&self, lane: StoredLane) {
-        let id = lane.id;
-        let routing = lane.routing;
-        self.lanes
+    pub(super) fn register(&self, worker: StoredLane) {
+        let id = worker.id;
+        let routing = worker.routing;
+        self.workers
             .lock()
             .entry(id)
-            .or_insert((lane, true))
+            .or_insert((worker, true))
             .0
             .routing = routing;
         self.update(id, |_| ());
     }
 
     pub(super) fn retain(&self, active: &BTreeSet<LaneId>) {
-        self.lanes.lock().retain(|id, _| active.contains(id));
+        self.workers.lock().retain(|id, _| active.contains(id));
         self.controls.lock().retain(|id, _| active.contains(id));
         self.unsaved.lock().retain(|(id, _), _| active.contains(id));
     }
@@ -107,37 +107,37 @@ impl RouteWorkerTable {
         id: LaneId,
         read_record: impl FnOnce(&LaneRecord) -> T,
     ) -> T {
-        let lanes = self.lanes.lock();
-        lanes
+        let workers = self.workers.lock();
+        workers
             .get(&id)
-            .map(|(lane, _)| read_record(&lane.record))
+            .map(|(worker, _)| read_record(&worker.record))
             .unwrap_or_default()
     }
 
     /// Changes a record, which is then saved within a second.
     pub(super) fn update(&self, id: LaneId, change: impl FnOnce(&mut LaneRecord)) {
-        if let Some((lane, has_changed)) = self.lanes.lock().get_mut(&id) {
-            change(&mut lane.record);
+        if let Some((worker, has_changed)) = self.workers.lock().get_mut(&id) {
+            change(&mut worker.record);
             *has_changed = true;
             self.changed.notify_one();
         }
     }
 
     pub(super) fn all(&self) -> Vec<StoredLane> {
-        self.lanes
+        self.workers
             .lock()
             .values()
-            .map(|(lane, _)| lane.clone())
+            .map(|(worker, _)| worker.clone())
             .collect()
     }
 
     /// Waits for a change and returns the changed records.
     pub(super) async fn take_changed(&self) -> Vec<StoredLane> {
         self.changed.notified().await;
-        let mut lanes = self.lanes.lock();
-        lanes
+        let mut workers = self.workers.lock();
+        workers
             .values_mut()
-            .filter_map(|(lane, has_changed)| std::mem::take(has_changed).then(|| lane.clone()))
+            .filter_map(|(worker, has_changed)| std::mem::take(has_changed).then(|| worker.clone()))
             .collect()
     }
 }

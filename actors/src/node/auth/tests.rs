@@ -369,7 +369,7 @@ fn verify_with_rules(
 }
 
 #[test]
-fn a_token_for_an_endpoint_authenticates_its_own_identity_where_endpoints_are_checked() {
+fn an_endpoint_scoped_token_is_accepted_only_if_the_protocol_checks_endpoints() {
     let rules = TokenRules {
         allows_endpoint: true,
         ..TokenRules::default()

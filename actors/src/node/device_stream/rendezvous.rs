@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_counts_those_before_it() {
+    async fn stream_counts_include_only_earlier_requests() {
         let rendezvous = Rendezvous::default();
         let now = Timestamp(1000);
         let [lamp, door]: [DeviceId; 2] = ["lamp", "door"].map(|id| id.parse().unwrap());

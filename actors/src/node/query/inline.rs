@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_inline_read_ends_after_some_rows_or_some_time() {
+    async fn an_inline_read_stops_at_the_row_limit_or_the_deadline() {
         let bounds = Bounds::until(Instant::now() + TIME_BUDGET);
         let rows = (1..).find(|_| !bounds.should_continue());
         assert_eq!(rows, Some(MAX_ROWS));

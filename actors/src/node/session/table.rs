@@ -105,7 +105,7 @@ impl Sessions {
     }
 
     /// Returns, for each of `sessions`, whether it is open on this node.
-    pub(crate) fn hold(
+    pub(crate) fn are_open(
         &self,
         partition: PartitionId,
         sessions: &[(Identity, ConnectionEpoch)],
@@ -140,7 +140,7 @@ impl Sessions {
             .as_ref()
             .and_then(|entry| entry.by_identity.get(identity))
         {
-            // A newer session here means that the one in question has ended.
+            // A newer session has already replaced the one to close.
             Some(session) if session.epoch > epoch => true,
             Some(session) if session.epoch == epoch => {
                 session.close(reason);
@@ -150,13 +150,13 @@ impl Sessions {
         }
     }
 
-    /// The sessions whose devices live in a partition.
-    pub(crate) fn of(&self, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
-        self.of_epochs(partition, |_| true)
+    /// Returns the sessions whose devices belong to `partition`.
+    pub(crate) fn in_partition(&self, partition: PartitionId) -> Vec<Arc<EdgeSession>> {
+        self.filter_by_epoch(partition, |_| true)
     }
 
     /// Returns the sessions of a partition whose epochs satisfy `predicate`.
-    pub(crate) fn of_epochs(
+    pub(crate) fn filter_by_epoch(
         &self,
         partition: PartitionId,
         predicate: impl Fn(ConnectionEpoch) -> bool,
@@ -175,7 +175,7 @@ impl Sessions {
     }
 
     /// Returns a partition's sessions, or `None` if there are more than `limit`.
-    pub(crate) fn of_partition_up_to(
+    pub(crate) fn in_partition_up_to(
         &self,
         partition: PartitionId,
         limit: usize,
@@ -184,11 +184,11 @@ impl Sessions {
             .by_partition
             .get(&partition)
             .map_or(0, |entry| entry.by_identity.len());
-        (count <= limit).then(|| self.of(partition))
+        (count <= limit).then(|| self.in_partition(partition))
     }
 
     /// Returns whether any session belongs to `partition`.
-    pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
+    pub(crate) fn has_any_in(&self, partition: PartitionId) -> bool {
         let sessions = self.by_partition.get(&partition);
         sessions.is_some_and(|entry| !entry.by_identity.is_empty())
     }
@@ -293,7 +293,7 @@ mod tests {
         let sessions = Sessions::default();
         let barrier = Barrier::new(2);
         let lost = AtomicU32::new(0);
-        // In every round one connect is newer than the session that is there, and one is older.
+        // In every round, one connect has a higher epoch than the existing session, and one a lower epoch.
         let connect = |first: u64| {
             for round in 0..ROUNDS {
                 barrier.wait();
@@ -322,9 +322,12 @@ mod tests {
         let other = new_session("b", 1, 1);
         sessions.insert(Arc::clone(&one));
         sessions.insert(Arc::clone(&other));
-        assert_eq!((sessions.len(), sessions.of(PartitionId(1)).len()), (2, 1));
+        assert_eq!(
+            (sessions.len(), sessions.in_partition(PartitionId(1)).len()),
+            (2, 1)
+        );
         sessions.remove(&other);
-        assert!(sessions.has_any_of(PartitionId(0)) && !sessions.has_any_of(PartitionId(1)));
+        assert!(sessions.has_any_in(PartitionId(0)) && !sessions.has_any_in(PartitionId(1)));
         assert!(sessions.close(
             PartitionId(0),
             &one.identity,

@@ -28,8 +28,8 @@ fn a_refusal_is_reported_with_its_count_times_and_last_reason() {
     troubles.refused(&device, wrong_key("one"), after(0));
     troubles.refused(&device, wrong_key("one"), after(50));
     troubles.refused(&device, wrong_key("other"), after(70));
-    troubles.name_refusal(&device, ErrorCode::IotHubUnauthorized, "t-1");
-    troubles.name_refusal(&device, ErrorCode::MessageTooLarge, "t-2");
+    troubles.set_tracking_id(&device, ErrorCode::IotHubUnauthorized, "t-1");
+    troubles.set_tracking_id(&device, ErrorCode::MessageTooLarge, "t-2");
     let reported = Trouble {
         kind: TroubleKind::ConnectionRefused,
         code: 401_003,
@@ -78,11 +78,11 @@ fn only_frequent_takeovers_are_reported_as_a_shared_identity() {
     let device = identity("d");
     let merged_at = |now| merge_troubles(troubles.of(&device, now));
     for second in 0..4 {
-        troubles.taken_over(&device, after(second));
+        troubles.record_takeover(&device, after(second));
     }
     assert!(merged_at(after(4)).is_empty());
     for second in 4..30 {
-        troubles.taken_over(&device, after(second));
+        troubles.record_takeover(&device, after(second));
     }
     let reported = &merged_at(after(30))[0];
     assert_eq!((reported.count, reported.last_minute), (30, 30));
@@ -101,7 +101,7 @@ fn troubles_of_several_nodes_are_merged() {
         code: ErrorCode::IotHubNotFound,
         ..wrong_key("no such hub")
     };
-    nodes[0].claim_refused(&device, claim, after(5));
+    nodes[0].record_claim_refusal(&device, claim, after(5));
     let all = merge_troubles(nodes.iter().flat_map(|node| node.of(&device, after(9))));
     let reported: Vec<_> = all
         .iter()
@@ -120,7 +120,7 @@ fn memory_stays_bounded_for_any_ids_and_reasons() {
         let device = identity(&format!("d{number}"));
         let long = "x".repeat(10_000);
         troubles.refused(&device, wrong_key(&long), after(number));
-        troubles.claim_refused(&device, wrong_key(&long), after(number));
+        troubles.record_claim_refusal(&device, wrong_key(&long), after(number));
     }
     assert!(troubles.refusals.lock().len() <= MAX_IDENTITIES);
     assert!(troubles.claims.lock().len() <= MAX_CLAIMED_IDS);
@@ -141,14 +141,13 @@ fn memory_stays_bounded_for_any_ids_and_reasons() {
 
 #[test]
 fn shared_identity_warnings_are_rate_limited() {
-    let mut ledger = IncidentLog::new(4);
+    let mut log = IncidentLog::new(4);
     let device = identity("d");
     let mut lines = 0;
     for second in 0..1_300 {
-        ledger.record(&device, wrong_key("again"), after(second));
+        log.record(&device, wrong_key("again"), after(second));
         lines += u32::from(
-            ledger
-                .due_for_warning(&device, SHARED_IDENTITY_THRESHOLD, after(second))
+            log.due_for_warning(&device, SHARED_IDENTITY_THRESHOLD, after(second))
                 .is_some(),
         );
     }

@@ -10,8 +10,8 @@ use bincode::error::{DecodeError, EncodeError};
 #[derive(Debug, Default)]
 pub(crate) struct CancelOnDrop(Arc<()>);
 
-/// The worker's side of a [`CancelOnDrop`]. It is not encoded, so a remote request runs until its time budget is
-/// spent.
+/// A cancellation token, which tells the worker whether its [`CancelOnDrop`] still exists. It is not encoded, so a
+/// remote request runs until its time budget is spent.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted(Option<Weak<()>>);
 

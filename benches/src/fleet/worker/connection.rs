@@ -43,13 +43,13 @@ impl<'a> Connection<'a> {
         let number = shared.number(slot);
         let count = shared.nodes.len();
         let nodes = Vec::from_iter((0..count).filter(|node| settings.avoided != Some(*node)));
-        let turn = if ramp.is_some() || attempt == 0 {
+        let node_choice = if ramp.is_some() || attempt == 0 {
             shared.assignment.first_turn.unwrap_or(number)
         } else {
             number / count + attempt
         };
         shared.states[slot].set(SlotState {
-            node: nodes[turn % nodes.len()],
+            node: nodes[node_choice % nodes.len()],
             has_temporary: shared.assignment.temporary.is_some()
                 && settings.disturbance == 0
                 && !number.is_multiple_of(BYSTANDER_INTERVAL),

@@ -125,7 +125,7 @@ impl Shared {
     }
 
     pub(super) async fn until_avoided(&self, node: usize) {
-        // The sender is a part of `self`, so it is not dropped meanwhile.
+        // Cannot fail: `self` owns the channel's sender.
         let _ = self
             .avoided
             .subscribe()

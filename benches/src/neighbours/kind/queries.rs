@@ -42,7 +42,7 @@ pub(super) fn like(node: &Node, size: Size, piece: &str) -> Https {
 }
 
 /// Concatenates the output of `next` for successive numbers, up to the length limit.
-fn fill(
+fn extend_to_limit(
     size: Size,
     mut query: String,
     next: impl Fn(&mut String, u32) -> std::fmt::Result,
@@ -58,7 +58,7 @@ fn fill(
 
 pub(super) fn list(node: &Node, size: Size) -> Https {
     let prefix = "SELECT deviceId FROM devices WHERE tags.n IN [0".to_owned();
-    let query = fill(size, prefix, |query, number| {
+    let query = extend_to_limit(size, prefix, |query, number| {
         write!(query, ",{}", number + 1_000)
     });
     query_request(node, &format!("{query}]"))
@@ -67,7 +67,7 @@ pub(super) fn list(node: &Node, size: Size) -> Https {
 /// Builds a query that cannot use an index and whose comparisons are all false.
 pub(super) fn condition(node: &Node, size: Size) -> Https {
     let prefix = format!("SELECT deviceId FROM devices WHERE tags.n > {UNUSED_NUMBER}");
-    let query = fill(size, prefix, |query, number| {
+    let query = extend_to_limit(size, prefix, |query, number| {
         write!(query, " OR tags.n > {}", UNUSED_NUMBER + number)
     });
     query_request(node, &query)
@@ -108,11 +108,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_as_long_as_a_query_may_be() {
+    fn a_generated_query_approaches_the_length_limit() {
         let write_one = |query: &mut String, number: u32| write!(query, ",{number}");
-        let whole = fill(Size::Full, String::new(), write_one);
+        let whole = extend_to_limit(Size::Full, String::new(), write_one);
         assert!((MAX_QUERY_CHARS - MAX_TERM_CHARS..MAX_QUERY_CHARS).contains(&whole.len()));
-        let tenth = fill(Size::Tenth, String::new(), write_one);
+        let tenth = extend_to_limit(Size::Tenth, String::new(), write_one);
         assert!(tenth.len() <= MAX_QUERY_CHARS / 10);
     }
 }

@@ -125,7 +125,7 @@ impl Runner {
         let mut steps = Vec::new();
         let mut calls = Vec::new();
         let mut joining = Vec::new();
-        let mut room = self.share.room();
+        let mut allowed_starts = self.share.room();
         for (identity, evaluation) in evaluations {
             let (target, decision) = match evaluation {
                 Evaluation::Target(target, decision) => (target, decision),
@@ -142,13 +142,13 @@ impl Runner {
                     self.schedule_recheck(at);
                     continue;
                 }
-                Decision::Start(..) if record.attempts == 0 && room == 0 => {
+                Decision::Start(..) if record.attempts == 0 && allowed_starts == 0 => {
                     self.enqueue_ready(identity);
                     continue;
                 }
                 Decision::Start(..) if !self.admit_attempt(&identity, &record) => continue,
                 Decision::Start(action, payload) => {
-                    room -= u64::from(record.attempts == 0);
+                    allowed_starts -= u64::from(record.attempts == 0);
                     let call = self.build_call(&identity, session, payload);
                     calls.extend(call.map(|call| (steps.len(), call)));
                     action

@@ -163,7 +163,7 @@ fn a_new_leader_finds_the_owner_regardless_of_renewal_order() {
 }
 
 #[test]
-fn a_renewed_higher_level_evicts_a_lease_granted_in_its_absence() {
+fn a_late_renewal_with_a_higher_owner_level_evicts_a_newer_lease() {
     let mut fixture = Fixture::new();
     fixture.acquire(2, claim(5, Some(1))).unwrap();
     let (verdicts, others) = fixture.renew(1, vec![granted(1, Some(9), 3, 1)]);

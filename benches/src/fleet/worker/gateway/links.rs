@@ -45,7 +45,7 @@ pub(super) struct Links<'c, 'a> {
     next_delivery: u32,
     /// The first transfer id that the hub's window does not allow.
     window_end: u32,
-    turn: usize,
+    last_sender: usize,
     message: Bytes,
 }
 
@@ -92,7 +92,7 @@ impl<'c, 'a> Links<'c, 'a> {
             retries: VecDeque::new(),
             next_delivery: 0,
             window_end: 0,
-            turn: 0,
+            last_sender: 0,
             message: Message::data(shared.payload.clone()).to_bytes(),
         };
         links.put(&frames::open());
@@ -130,8 +130,8 @@ impl<'c, 'a> Links<'c, 'a> {
 
     /// Sends a message from the next device in turn, if that device is attached and has credit.
     pub(super) fn send(&mut self, offer: Offer) {
-        self.turn = (self.turn + 1) % self.devices.len();
-        let device = self.turn;
+        self.last_sender = (self.last_sender + 1) % self.devices.len();
+        let device = self.last_sender;
         let message = self.message.clone();
         if self.devices[device].is_attached
             && self.output.len() < MAX_OUTPUT
