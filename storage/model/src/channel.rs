@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_wanted_with_and_without_acknowledgement() {
+    fn wants_messages_is_true_for_both_cloud_to_device_channels() {
         for channel in [Channel::DeviceBound, Channel::DeviceBoundUnacknowledged] {
             assert!(Channels::NONE.with(channel).wants_messages());
         }

@@ -13,7 +13,8 @@ use thiserror::Error;
 pub const DECODE_LIMIT: usize = 16 * 1024 * 1024;
 /// Extra memory allowed per input byte. A `u128` below 251 is encoded in one byte.
 const MEMORY_PER_BYTE: usize = 16;
-/// bincode's limit is a compile-time constant, so each call lowers it by claiming the excess up front.
+/// The limit passed to bincode, which must be a compile-time constant. Each call lowers the effective limit by first
+/// marking the excess as already read.
 const BINCODE_LIMIT: usize = usize::MAX / 2;
 
 /// Why bytes can't be decoded.
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_left_over_are_an_error() {
+    fn trailing_bytes_are_an_error() {
         assert_eq!(
             decode::<u8>(1, &[1, 7, 0]),
             Err(CodecError::TrailingBytes(1))

@@ -1,4 +1,5 @@
-//! References to credentials. A stream, upload, link or job records one, so that revoking the credential ends it.
+//! References to credentials. Each stream, upload, download link and job records the credential that authorized it, so
+//! that it ends when that credential is revoked.
 //!
 //! They contain no secret. The expiry of a token is not a revocation, and is not recorded.
 

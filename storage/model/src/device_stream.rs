@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_always_names_its_port() {
+    fn a_bridge_url_always_includes_a_port() {
         let path = BridgePath::from_segments(["0", "2", "00000000000000ff", "device"]).unwrap();
         for (host, authority) in [
             ("hub.example.com", "hub.example.com:443"),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_has_sixteen_digits() {
+    fn a_stream_id_has_sixteen_hex_digits() {
         for text in ["", "ff", "+00000000000000f", "00000000000000fg"] {
             assert!(text.parse::<StreamId>().is_err(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Scopes: how a device names the Edge device that is its parent.
+//! Scopes: the strings with which a device refers to its parent IoT Edge device.
 
 use std::fmt;
 
@@ -103,7 +103,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_a_scope_or_refused(text in ".{0,60}") {
+        fn arbitrary_text_round_trips_or_is_refused(text in ".{0,60}") {
             if let Ok(scope) = EdgeScope::parse(&text) {
                 prop_assert_eq!(EdgeScope::parse(&scope.to_string()), Ok(scope));
             }

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn every_status_is_an_error_status_and_numbers_read_back() {
+    fn every_status_is_an_error_status_and_numbers_round_trip() {
         for &code in ErrorCode::ALL {
             assert!((400..600).contains(&code.http_status()), "{code}");
             assert_eq!(ErrorCode::from_number(code.number()), Some(code));

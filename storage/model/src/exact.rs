@@ -10,7 +10,7 @@ use crate::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
 /// The number of decimal digits that a double always preserves.
 const EXACT_DIGITS: usize = 15;
 /// The maximum length of a number quoted in an error.
-const QUOTED_CHARS: usize = 48;
+const MAX_QUOTED_CHARS: usize = 48;
 
 /// An integer that would lose precision.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -52,7 +52,7 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
             if loses_digits(&number) {
                 return Err(InexactInteger {
                     path: path_to(json, at),
-                    number: number.chars().take(QUOTED_CHARS).collect(),
+                    number: number.chars().take(MAX_QUOTED_CHARS).collect(),
                 });
             }
         }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_integer_that_loses_digits_is_named_by_its_path() {
+    fn an_inexact_integer_is_reported_with_its_path() {
         for (json, expected) in [
             (r#"{"tags":{"iccid":89490200001234567890}}"#, "tags.iccid"),
             (r#"{"a":{"b":1},"c":[1,{"d":-9223372036854775809}]}"#, "c.d"),

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_reads_back_and_its_layout_is_fixed() {
+    fn a_grant_round_trips_and_its_layout_is_stable() {
         let grant = Grant::Policy {
             name: "p".into(),
             key: key(1).fingerprint(),

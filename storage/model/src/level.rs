@@ -16,7 +16,7 @@ use std::fmt;
 /// | 1 | the formats of the first release |
 /// | 2 | the meta state holds the level; partition entries carry it as their version; event numbers may have gaps |
 /// | 3 | multiple hubs, their certificates, and the cluster key |
-/// | 4 | hubs on chosen nodes, moves, addresses of hubs, placement by measured usage |
+/// | 4 | hubs on chosen nodes, moves, floating IPs, placement by measured usage |
 /// | 5 | routes, and the offsets of their endpoints in each partition |
 /// | 6 | hub documents, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
 /// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations; roles of policies |

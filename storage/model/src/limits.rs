@@ -106,7 +106,7 @@ pub const DEFAULT_CONSUMER_GROUP: &str = "$Default";
 pub const MIN_RETENTION_SECONDS: u64 = 60;
 /// The smallest configurable retention size of a partition, in bytes. Roost's own limit.
 pub const MIN_RETENTION_BYTES: u64 = 16 * 1024 * 1024;
-/// The longest message limit an operator can set, in bytes: a record must fit into a log entry.
+/// The highest message size limit that an operator can set, in bytes: a record must fit into a log entry.
 pub const MAX_CONFIGURABLE_MESSAGE_BYTES: usize = 4 * 1024 * 1024;
 
 // MQTT: developer guide, "Communicate with an IoT hub using the MQTT protocol".

@@ -30,10 +30,10 @@ pub fn nearest<'a>(
         return None;
     }
     let given = normalize(given);
-    let within_reach = known
+    let candidates = known
         .into_iter()
         .filter_map(|name| Some((reach.distance(&given, &normalize(name))?, name)));
-    within_reach
+    candidates
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, name)| name)
 }
@@ -64,9 +64,9 @@ impl Reach {
             Reach::Qualified if is_mistyped => Some((0, edits, first_differs)),
             Reach::Qualified => (other > 0 && given.ends_with(known)).then_some((1, 0, false)),
             Reach::Related => {
-                let is_part =
+                let is_substring =
                     given_len.min(other) > 2 && (given.contains(known) || known.contains(given));
-                let rank = if is_part { edits.min(1) } else { edits };
+                let rank = if is_substring { edits.min(1) } else { edits };
                 (rank <= MAX_EDIT_DISTANCE.min(given_len / 2)).then_some((
                     rank,
                     edits,

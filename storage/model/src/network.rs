@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_network_is_named() {
+    fn an_invalid_network_is_refused() {
         for text in [
             "",
             "10.0.0.0/33",

@@ -7,7 +7,7 @@
 use crate::id::{DeviceId, PartitionId};
 
 /// The number of logical partitions, which map evenly onto the physical ones.
-const LOGICAL: i32 = i16::MAX as i32;
+const LOGICAL_PARTITIONS: i32 = i16::MAX as i32;
 
 /// Returns which of `count` partitions stores a device and its modules. The case of the id's letters does not
 /// matter. A count of 0 is taken as 1.
@@ -15,11 +15,11 @@ pub fn partition_of(device: &DeviceId, count: u16) -> PartitionId {
     let key = device.as_str().to_ascii_uppercase();
     let (first, second) = lookup3(key.as_bytes());
     let folded = (first ^ second) as u16 as i16;
-    let logical = (i32::from(folded) % LOGICAL).abs();
+    let logical = (i32::from(folded) % LOGICAL_PARTITIONS).abs();
     let count = i32::from(count.max(1));
     // `remainder` of the partitions hold one logical partition more than the others.
-    let width = LOGICAL / count;
-    let remainder = LOGICAL % count;
+    let width = LOGICAL_PARTITIONS / count;
+    let remainder = LOGICAL_PARTITIONS % count;
     let boundary = (width + 1) * remainder;
     let partition = if logical < boundary {
         logical / (width + 1)
@@ -115,7 +115,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_published_vectors_hold() {
+    fn hashes_match_the_test_vectors() {
         for (id, first, second, partitions) in VECTORS {
             assert_eq!(
                 lookup3(id.to_ascii_uppercase().as_bytes()),

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_set_with_roles_has_the_new_layout_and_needs_its_level() {
+    fn only_a_set_with_roles_uses_the_extended_encoding_and_needs_level_7() {
         let rights = Permissions::SERVICE_CONNECT;
         assert_eq!(codec::encode(1, &rights), [1, 4]);
         assert_eq!(rights.level(), Level::FIRST);

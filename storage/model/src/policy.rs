@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tag_changes_with_every_part_of_a_policy() {
+    fn the_etag_changes_with_every_field_of_a_policy() {
         let policy = policies().remove(0);
         let mut tags = vec![policy.etag()];
         for slot in [KeySlot::Primary, KeySlot::Secondary] {

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use crate::id::UnitId;
 
 /// A hub's share is the capacity divided by this, rounded up.
-const SHARES: usize = 8;
+const SHARE_DIVISOR: usize = 8;
 
 /// A semaphore that one hub cannot exhaust for the others. Clones refer to the same pool.
 ///
@@ -98,7 +98,7 @@ impl State {
     fn try_take(&mut self, hub: UnitId, amount: usize) -> bool {
         let used = self.used.saturating_add(amount);
         let held = amount.saturating_add(self.held.get(&hub).copied().unwrap_or(0));
-        let is_within_share = held <= self.capacity.div_ceil(SHARES);
+        let is_within_share = held <= self.capacity.div_ceil(SHARE_DIVISOR);
         let reserve = if is_within_share { self.capacity } else { 0 };
         if used > self.capacity.saturating_add(reserve) {
             return false;
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_that_takes_the_capacity_leaves_others_their_shares() {
+    fn other_hubs_get_their_shares_after_one_exhausts_the_pool() {
         let pool = SharedPool::new(64);
         let all = pool.try_acquire(UnitId(0), 64).unwrap();
         assert!(pool.try_acquire(UnitId(0), 1).is_none());

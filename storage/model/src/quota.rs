@@ -11,9 +11,9 @@ use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 /// The factor of [`Quota::ScaledByIdentities`].
 pub const ROWS_PER_IDENTITY: u64 = 4;
 /// The size limit for rows that hold only ids and counters.
-const SMALL: usize = 64 << 10;
+const SMALL_ROW: usize = 64 << 10;
 /// The size limit for rows with a twin or a message, which may grow when they are encoded.
-const LARGE: usize = 2 * MAX_CONFIGURABLE_MESSAGE_BYTES;
+const LARGE_ROW: usize = 2 * MAX_CONFIGURABLE_MESSAGE_BYTES;
 /// The size limit for rows that may fill a log entry.
 const LOG_ENTRY: usize = 10 << 20;
 
@@ -76,32 +76,32 @@ impl Keyspace {
     pub fn bounds(self) -> RowBounds {
         let identities = Quota::Setting("limits.max_identities");
         let (max_bytes, rate, quota) = match self {
-            Self::Partition => (LARGE, Some(Connect), identities),
-            Self::History | Self::MoveLock => (SMALL, Some(Connect), identities),
-            Self::Child | Self::Login => (SMALL, Some(Registry), identities),
-            Self::ProfileUse => (SMALL, Some(Registry), Quota::IndexOf(Self::Login)),
+            Self::Partition => (LARGE_ROW, Some(Connect), identities),
+            Self::History | Self::MoveLock => (SMALL_ROW, Some(Connect), identities),
+            Self::Child | Self::Login => (SMALL_ROW, Some(Registry), identities),
+            Self::ProfileUse => (SMALL_ROW, Some(Registry), Quota::IndexOf(Self::Login)),
             Self::Retained => (
-                LARGE,
+                LARGE_ROW,
                 Some(Telemetry),
                 Quota::Setting("mqtt.max_retained_topics"),
             ),
-            Self::RetainedTopic => (SMALL, Some(Telemetry), Quota::IndexOf(Self::Retained)),
-            Self::RetainedUsage | Self::RetainedRefusal => (SMALL, Some(Telemetry), identities),
-            Self::Enrollment => (LARGE, Some(Registry), Quota::ScaledByIdentities),
-            Self::Registration => (LARGE, Some(Connect), Quota::ScaledByIdentities),
+            Self::RetainedTopic => (SMALL_ROW, Some(Telemetry), Quota::IndexOf(Self::Retained)),
+            Self::RetainedUsage | Self::RetainedRefusal => (SMALL_ROW, Some(Telemetry), identities),
+            Self::Enrollment => (LARGE_ROW, Some(Registry), Quota::ScaledByIdentities),
+            Self::Registration => (LARGE_ROW, Some(Connect), Quota::ScaledByIdentities),
             Self::GroupRegistration | Self::PendingRegistration => {
-                (SMALL, Some(Connect), Quota::IndexOf(Self::Registration))
+                (SMALL_ROW, Some(Connect), Quota::IndexOf(Self::Registration))
             }
             Self::KeptSession => (LOG_ENTRY, Some(Connect), identities),
             Self::SessionProgress => (LOG_ENTRY, None, Quota::IndexOf(Self::KeptSession)),
             Self::SharedSubscription => (LOG_ENTRY, None, Quota::ScaledByIdentities),
-            Self::LastMessage => (SMALL, Some(Telemetry), identities),
-            Self::Alarm => (SMALL, None, Quota::Setting("alarms.max_rules")),
+            Self::LastMessage => (SMALL_ROW, Some(Telemetry), identities),
+            Self::Alarm => (SMALL_ROW, None, Quota::Setting("alarms.max_rules")),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
-            Self::PublishRules => (LARGE, None, Quota::Documents),
-            Self::LinkCredentials => (SMALL, None, identities),
-            Self::CloseCauses => (SMALL, Some(Connect), Quota::IndexOf(Self::History)),
+            Self::PublishRules => (LARGE_ROW, None, Quota::Documents),
+            Self::LinkCredentials => (SMALL_ROW, None, identities),
+            Self::CloseCauses => (SMALL_ROW, Some(Connect), Quota::IndexOf(Self::History)),
         };
         RowBounds::new(max_bytes, rate, quota)
     }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ended_jobs_are_limited_in_number_only_under_a_ceiling() {
+    fn the_limit_on_ended_jobs_scales_with_max_identities() {
         assert_eq!(
             [5, 1000, u64::MAX].map(max_ended_jobs),
             [100, 4000, usize::MAX]

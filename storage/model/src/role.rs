@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_add_up() {
+    fn a_set_of_roles_allows_the_union_of_their_actions() {
         let roles: Roles = [Role::TunnelUser, Role::Reader].into_iter().collect();
         assert_eq!(roles.to_string(), "reader, tunnel-user");
         assert_eq!(roles.actions(), READER.union(Action::OpenTunnels.into()));

@@ -19,7 +19,7 @@ const SCHEME: &str = "SharedAccessSignature";
 
 /// The characters to percent-encode: those of `encodeURIComponent`, and those that it exempts only for
 /// historical reasons.
-const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
+const URI_COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -230,14 +230,14 @@ fn parse_expiry(text: &str) -> Result<Timestamp, SasError> {
 }
 
 /// The resource schemes of Event Hubs clients: Python and JavaScript, Java, and .NET respectively.
-const EVENT_HUBS: [&str; 3] = ["sb", "amqp", "amqps"];
+const EVENT_HUBS_SCHEMES: [&str; 3] = ["sb", "amqp", "amqps"];
 
 /// The parsed resource of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Resource {
     host: String,
     segments: Vec<String>,
-    /// Whether the resource has one of the schemes in [`EVENT_HUBS`].
+    /// Whether the resource has one of the schemes in [`EVENT_HUBS_SCHEMES`].
     event_hubs: bool,
 }
 
@@ -258,7 +258,7 @@ impl Resource {
         Self {
             host,
             segments,
-            event_hubs: EVENT_HUBS
+            event_hubs: EVENT_HUBS_SCHEMES
                 .iter()
                 .any(|known| scheme.eq_ignore_ascii_case(known)),
         }
@@ -314,11 +314,11 @@ pub fn sign(
     let expiry = expires.as_secs();
     let signature = key.sign(format!("{resource_uri_encoded}\n{expiry}").as_bytes());
     let signature = STANDARD.encode(signature);
-    let signature = utf8_percent_encode(&signature, COMPONENT);
+    let signature = utf8_percent_encode(&signature, URI_COMPONENT);
     let mut token = format!("{SCHEME} sr={resource_uri_encoded}&sig={signature}&se={expiry}");
     if let Some(policy) = policy {
         token.push_str("&skn=");
-        token.extend(utf8_percent_encode(policy, COMPONENT));
+        token.extend(utf8_percent_encode(policy, URI_COMPONENT));
     }
     token
 }
@@ -330,7 +330,7 @@ pub fn encode_resource(hub: &HubName, resource: &[&str]) -> String {
         uri.push('/');
         uri.push_str(segment);
     }
-    utf8_percent_encode(&uri, COMPONENT).to_string()
+    utf8_percent_encode(&uri, URI_COMPONENT).to_string()
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ pub struct InvalidTimestamp;
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The time of something that has not happened. Earlier than any real timestamp.
+    /// The sentinel for "never". Earlier than any real timestamp.
     pub const NEVER: Self = Self(0);
     pub const MAX: Self = Self(u64::MAX);
 
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn never_prints_as_year_one_and_reads_back() {
+    fn the_never_timestamp_prints_as_year_one_and_round_trips() {
         assert_eq!(Timestamp::NEVER.to_iso(), "0001-01-01T00:00:00");
         assert_eq!(
             Timestamp::parse_iso("0001-01-01T00:00:00"),

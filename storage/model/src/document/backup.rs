@@ -17,7 +17,7 @@ const MAX_LOG_SIZE: ByteSize = ByteSize::gibibytes(1024);
 #[non_exhaustive]
 pub struct BackupSettings {
     pub max_slots: u32,
-    /// How much of the hub's log one node retains for a slot.
+    /// How much of the hub's log one node retains for a slot (the position of one continuous backup).
     pub max_log_size: ByteSize,
 }
 

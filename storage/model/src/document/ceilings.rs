@@ -16,20 +16,20 @@ use crate::duration;
 use crate::id::HubName;
 use crate::level::Level;
 
-const AGE: &str = "retention.age";
-const SIZE: &str = "retention.partition_size";
+const RETENTION_AGE: &str = "retention.age";
+const PARTITION_SIZE: &str = "retention.partition_size";
 const HISTORY_BYTES: &str = "history.max_bytes_per_query";
 const LOG_SIZE: &str = "backup.max_log_size";
-const SIZES: [&str; 6] = [
-    SIZE,
+const SIZE_SETTINGS: [&str; 6] = [
+    PARTITION_SIZE,
     LOG_SIZE,
     "files.max_total_size",
     "files.max_file_size",
     HISTORY_BYTES,
     "mqtt.max_retained_bytes",
 ];
-/// Other settings that can have a ceiling, in addition to `SIZES` and all `throttle` limits.
-const COUNTS: [&str; 8] = [
+/// Other settings that can have a ceiling, in addition to `SIZE_SETTINGS` and all `throttle` limits.
+const COUNT_SETTINGS: [&str; 8] = [
     "jobs.max_configurations",
     "mqtt.max_children",
     "mqtt.max_retained_topics",
@@ -40,7 +40,7 @@ const COUNTS: [&str; 8] = [
     "tunnels.max_per_device",
 ];
 /// Settings that can have a ceiling from level 7.
-const COUNTS_SINCE_V0_4: [&str; 8] = [
+const COUNT_SETTINGS_SINCE_V0_4: [&str; 8] = [
     "alarms.max_rules",
     "backup.max_slots",
     "files.max_uploads_per_device",
@@ -51,7 +51,7 @@ const COUNTS_SINCE_V0_4: [&str; 8] = [
     "mqtt.max_subscription_bytes",
 ];
 /// Settings that are bounded by the ceiling of another setting.
-const SHARED: [(&str, &str); 2] = [
+const SHARED_CEILINGS: [(&str, &str); 2] = [
     ("mqtt.max_message_bytes", "limits.max_message_bytes"),
     (
         "mqtt.max_connections_per_device",
@@ -100,13 +100,17 @@ impl Ceilings {
             }
             if !known.contains_key(setting)
                 && !is_rate
-                && !SIZES.contains(&name)
-                && !COUNTS.contains(&name)
-                && !COUNTS_SINCE_V0_4.contains(&name)
+                && !SIZE_SETTINGS.contains(&name)
+                && !COUNT_SETTINGS.contains(&name)
+                && !COUNT_SETTINGS_SINCE_V0_4.contains(&name)
             {
-                let others = [&SIZES[1..], &COUNTS[..], &COUNTS_SINCE_V0_4[..]]
-                    .concat()
-                    .join(", ");
+                let others = [
+                    &SIZE_SETTINGS[1..],
+                    &COUNT_SETTINGS[..],
+                    &COUNT_SETTINGS_SINCE_V0_4[..],
+                ]
+                .concat()
+                .join(", ");
                 let problem = format!(
                     "has no ceiling: expected retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
                 );
@@ -137,7 +141,7 @@ impl Ceilings {
 
     /// Returns a setting whose ceiling the nodes of a cluster at `level` may not support.
     pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
-        let mut settings = COUNTS_SINCE_V0_4
+        let mut settings = COUNT_SETTINGS_SINCE_V0_4
             .into_iter()
             .chain([HISTORY_BYTES, LOG_SIZE]);
         settings.find(|setting| level < Level::V0_4 && self.0.contains_key(*setting))
@@ -168,7 +172,7 @@ impl Ceilings {
 
     /// Returns the settings of a section that are above their ceilings, with those ceilings.
     pub fn excess_of<S: SettingsSection>(&self, section: &S) -> Vec<(String, Value)> {
-        let shared = SHARED
+        let shared = SHARED_CEILINGS
             .iter()
             .filter(|(_, other)| self.0.contains_key(*other));
         let mut capped = self
@@ -233,12 +237,12 @@ impl Ceilings {
 }
 
 fn shared_ceiling(setting: &str) -> Option<&'static str> {
-    SHARED
+    SHARED_CEILINGS
         .into_iter()
         .find_map(|(name, other)| (name == setting).then_some(other))
 }
 
-/// Returns every setting that can have a ceiling, with its value.
+/// Returns the values of the `limits` and `retention` settings, by setting name.
 fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     let limits = serde_json::to_value(&configuration.limits).unwrap_or_default();
     let limits = limits.as_object().into_iter().flatten();
@@ -246,8 +250,8 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
         limits.filter_map(|(name, value)| Some((format!("limits.{name}"), value.as_u64()?)));
     let retention = &configuration.retention;
     let retention = [
-        (AGE.to_owned(), retention.age.as_secs()),
-        (SIZE.to_owned(), retention.partition_size.bytes()),
+        (RETENTION_AGE.to_owned(), retention.age.as_secs()),
+        (PARTITION_SIZE.to_owned(), retention.partition_size.bytes()),
     ];
     limits.chain(retention).collect()
 }
@@ -266,8 +270,10 @@ fn section_values<S: SettingsSection>(section: &S) -> BTreeMap<String, u64> {
 
 fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
     let parsed = match setting {
-        AGE => duration::deserialize(value).map(|age| age.as_secs()),
-        _ if SIZES.contains(&setting) => serde_json::from_value(value.clone()).map(ByteSize::bytes),
+        RETENTION_AGE => duration::deserialize(value).map(|age| age.as_secs()),
+        _ if SIZE_SETTINGS.contains(&setting) => {
+            serde_json::from_value(value.clone()).map(ByteSize::bytes)
+        }
         _ => {
             let problem = || invalid(setting, format!("must be a whole number, not {value}"));
             return value.as_u64().ok_or_else(problem);
@@ -278,8 +284,10 @@ fn parse(setting: &str, value: &Value) -> Result<u64, InvalidConfiguration> {
 
 fn format_value(setting: &str, number: u64) -> Value {
     let formatted = match setting {
-        AGE => duration::serialize(&Duration::from_secs(number), serde_json::value::Serializer),
-        _ if SIZES.contains(&setting) => serde_json::to_value(ByteSize::new(number)),
+        RETENTION_AGE => {
+            duration::serialize(&Duration::from_secs(number), serde_json::value::Serializer)
+        }
+        _ if SIZE_SETTINGS.contains(&setting) => serde_json::to_value(ByteSize::new(number)),
         _ => Ok(number.into()),
     };
     formatted.unwrap_or_default()
@@ -312,20 +320,20 @@ mod tests {
 
     #[test]
     fn a_setting_may_rise_to_its_ceiling_and_no_further() {
-        let limit = ceilings(&json!({SIZE: "8 GiB", "limits.max_policies": 20})).unwrap();
+        let limit = ceilings(&json!({PARTITION_SIZE: "8 GiB", "limits.max_policies": 20})).unwrap();
         let exceeded = |changes| limit.exceeded_by(&hub(&json!({})), &hub(&changes));
         assert_eq!(exceeded(json!({"limits": {"max_policies": 20}})), None);
         assert_eq!(
             exceeded(json!({"retention": {"partition_size": "1000 TiB"}})),
-            Some((SIZE.to_owned(), "8 GiB".to_owned()))
+            Some((PARTITION_SIZE.to_owned(), "8 GiB".to_owned()))
         );
         let above = hub(&json!({"limits": {"max_policies": 30}}));
         assert_eq!(limit.exceeded_by(&above, &above), None);
     }
 
     #[test]
-    fn lowering_gives_a_valid_configuration_at_the_ceilings() {
-        let limit = json!({AGE: "2h", SIZE: 20_000_001, MAX_TTL: 60, "limits.max_policies": 99});
+    fn lowering_settings_to_their_ceilings_gives_a_valid_configuration() {
+        let limit = json!({RETENTION_AGE: "2h", PARTITION_SIZE: 20_000_001, MAX_TTL: 60, "limits.max_policies": 99});
         let limit = ceilings(&limit).unwrap();
         let before = hub(&json!({}));
         let after = before.changed(&limit.lowering(&before)).unwrap();
@@ -337,11 +345,11 @@ mod tests {
     }
 
     #[test]
-    fn a_ceiling_that_no_setting_could_meet_is_refused_by_name() {
+    fn an_invalid_ceiling_is_refused_with_its_cause() {
         for (changes, cause) in [
             (json!({"aliases": 1}), "aliases has no ceiling"),
-            (json!({AGE: "5s"}), "at least 1 minute"),
-            (json!({AGE: "soon"}), "retention.age is invalid"),
+            (json!({RETENTION_AGE: "5s"}), "at least 1 minute"),
+            (json!({RETENTION_AGE: "soon"}), "retention.age is invalid"),
             (
                 json!({"limits.max_policies": 0}),
                 "max_policies must be from 1",
@@ -357,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ceiling_of_messages_also_bounds_plain_messages() {
+    fn the_message_size_ceiling_also_applies_to_plain_mqtt() {
         let limit = ceilings(&json!({"limits.max_message_bytes": 300_000})).unwrap();
         let lowered = limit.lower(MqttLimits::default()).unwrap();
         assert_eq!(lowered.max_message_bytes, 300_000);
@@ -374,7 +382,7 @@ mod tests {
 
     #[test]
     fn the_stored_layout_is_stable() {
-        let limit = ceilings(&json!({AGE: "1m"})).unwrap();
+        let limit = ceilings(&json!({RETENTION_AGE: "1m"})).unwrap();
         assert_eq!(codec::encode(1, &limit), b"\x01\x01\x0dretention.age\x3c");
     }
 }

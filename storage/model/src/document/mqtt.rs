@@ -27,7 +27,7 @@ pub struct MqttSettings {
     pub plaintext: bool,
     pub max_profiles: u32,
     pub max_topic_bytes: u32,
-    /// Per connection.
+    /// Maximum subscriptions per connection.
     pub max_subscriptions: u32,
     /// Per device.
     pub max_retained_topics: u32,
@@ -35,7 +35,7 @@ pub struct MqttSettings {
     pub max_retained_bytes: ByteSize,
     pub max_stream_sessions: u32,
     pub max_session_expiry_seconds: u32,
-    /// Per gateway.
+    /// Maximum child devices per gateway.
     pub max_children: u32,
 }
 

@@ -5,8 +5,8 @@ use bincode::{Decode, Encode};
 use super::{Document, DocumentKind, InvalidDocument};
 use crate::id::HubName;
 
-/// A hub's first name, stored before its owner first renames it. Only this name is reserved for the hub's own clients,
-/// because other hubs' clients may already connect to a name that the owner chooses.
+/// A hub's original host name, stored before its owner first renames it. Only this name is reserved for the hub's own
+/// clients, because other hubs' clients may already connect to a name that the owner chooses.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct OriginalName(String);

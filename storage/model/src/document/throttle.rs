@@ -13,7 +13,7 @@ pub enum ThrottleMode {
     /// Operations wait or are refused.
     #[default]
     Enforce,
-    /// Operations are counted and served. The cluster operator's ceilings are still enforced.
+    /// Excess operations are counted, but still served. The cluster operator's ceilings are still enforced.
     Count,
 }
 

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_setting_is_named() {
+    fn the_error_names_the_invalid_setting() {
         for (setting, value) in [
             ("max_per_device", json!(0)),
             ("max_new_per_second", json!(0)),

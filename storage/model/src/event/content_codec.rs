@@ -47,7 +47,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn content_has_a_stable_encoding_and_reads_back() {
+    fn content_has_a_stable_encoding_and_round_trips() {
         let event = Event {
             system: vec![(SystemProperty::ContentType, "t".into())],
             properties: vec![("k".into(), Some("v".into())), ("n".into(), None)],

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_lists_names() {
+    fn a_set_round_trips_as_a_json_list_of_known_names() {
         let sources = EventSources::NONE
             .with(MessageSource::TwinChange)
             .with(MessageSource::DeviceLifecycle);

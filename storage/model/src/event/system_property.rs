@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_hub_sets_the_model_id_and_marks_publishes() {
+    fn devices_can_set_all_properties_except_data_schema_and_mqtt_delivery() {
         let hub_set: Vec<_> = SystemProperty::ALL
             .iter()
             .filter(|property| !property.is_device_settable())

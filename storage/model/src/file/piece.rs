@@ -1,4 +1,4 @@
-//! The pieces in which a backup carries the bytes of files.
+//! The encoding of file contents in a backup, as a sequence of pieces.
 
 use bytes::{Buf as _, Bytes};
 

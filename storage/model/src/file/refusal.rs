@@ -11,7 +11,7 @@ use crate::limits::MAX_FILE_HEADER_BYTES;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Encode, Decode)]
 #[non_exhaustive]
 pub enum FileRefusal {
-    #[error("the device does not exist, or was created again")]
+    #[error("the device does not exist, or was deleted and recreated")]
     DeviceNotFound,
     #[error("the device is disabled")]
     DeviceDisabled,
@@ -29,7 +29,7 @@ pub enum FileRefusal {
     NothingWritten,
     #[error("there is no such file")]
     NotFound,
-    #[error("a file of this name exists already")]
+    #[error("a file with this name already exists")]
     AlreadyExists,
     #[error("the file has changed since it was read")]
     ConditionNotMet,
@@ -39,7 +39,7 @@ pub enum FileRefusal {
     QuotaExceeded(u64),
     #[error("the file's content type and metadata must have at most {MAX_FILE_HEADER_BYTES} bytes")]
     HeadersTooLarge,
-    #[error("the disks of the hub's nodes are too full for further files")]
+    #[error("the disks of the hub's nodes are too full to store more files")]
     NoSpace,
     #[error("the file notification's lock token is unknown or has expired")]
     LockLost,

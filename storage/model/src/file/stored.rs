@@ -20,7 +20,7 @@ const EXPORT_METADATA: &str = "roost_export";
 pub struct StoredFile {
     pub name: FileName,
     pub content: FileContent,
-    /// Grows with every commit in the file's partition.
+    /// Increases with every commit in the file's partition.
     pub etag: ETag,
     pub modified_at: Timestamp,
     pub headers: FileHeaders,

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_in_a_configuration_is_checked_too() {
+    fn deserializing_validates_the_name() {
         assert!(serde_json::from_str::<HubName>("\"hub.local\"").is_ok());
         assert!(serde_json::from_str::<HubName>("\"hub local\"").is_err());
     }

@@ -10,7 +10,7 @@ use super::{DeviceId, InvalidId, ModuleId};
 /// An id that is allowed for existing identities but not for new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "a new id cannot have {character:?}, which no MQTT topic may have (at position {position}): use another character"
+    "a new id must not contain {character:?} (at position {position}), because it is an MQTT wildcard: use another character"
 )]
 pub struct NoNewId {
     pub character: char,

@@ -64,7 +64,7 @@ fn version_2_of_the_record_has_these_bytes() {
 }
 
 #[test]
-fn a_record_of_version_1_names_no_model() {
+fn a_version_1_record_decodes_without_a_model_id() {
     let golden = [b"\x01", golden().as_slice()].concat();
     let read = IdentityRecord::read(&golden);
     let model_id = None;
@@ -98,7 +98,7 @@ fn authentication_discriminants_are_stable() {
 }
 
 #[test]
-fn names_are_those_of_identity_documents() {
+fn names_match_the_json_of_identity_documents() {
     assert_eq!(sample().authentication.type_name(), "sas");
     let self_signed = Authentication::SelfSigned(Thumbprints::default());
     assert_eq!(self_signed.type_name(), "selfSigned");

@@ -27,7 +27,7 @@ pub struct Job {
     /// The index of the current wave.
     pub wave: u32,
     pub soak_until: Option<Timestamp>,
-    /// How many targets each partition may start. Empty, meaning unlimited, without a rollout.
+    /// How many targets each partition may start. Empty if the job is not a rollout, which means no limit.
     pub allowances: Vec<u64>,
     /// The time up to which the rate limit's budget is consumed, in microseconds.
     pub(super) paced_until: u64,
@@ -41,7 +41,7 @@ pub enum JobPhase {
     /// Waiting for its start time; not yet sent to the partitions.
     Queued,
     Running,
-    /// The partitions end their unfinished targets.
+    /// The job is stopping: the partitions cancel or fail their unfinished targets.
     Ending(JobEnd),
     Ended(JobEnd),
 }

@@ -17,8 +17,8 @@ use crate::key::SymmetricKey;
 use crate::time::Timestamp;
 
 const MAC_BYTES: usize = 16;
-/// In a token bound to credentials, `mac` holds two keyed credential hashes of this size, then a signature that also
-/// covers them.
+/// The size of a keyed credential hash. In a token that is bound to credentials, `mac` holds two such hashes, followed
+/// by a signature that also covers them.
 const HASH_BYTES: usize = 3;
 
 /// A file as it was when the job was created.
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_token_names_only_its_credentials_and_cannot_be_altered() {
+    fn a_bound_token_matches_only_its_credentials_and_tampering_is_detected() {
         let key = SymmetricKey::from([1; 32]);
         let unbound = LinkToken::new(&key, (PartitionId(1), 2, Generation(3)), 0, Timestamp(4));
         assert!(unbound.is_signed_by(&key) && !unbound.is_bound(&key));

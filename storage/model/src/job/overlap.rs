@@ -55,8 +55,8 @@ impl TwinWrites {
 
     /// Removes the paths that conflict with `newer`.
     pub fn remove_conflicts(&mut self, newer: &Self) {
-        subtract(&mut self.tags, &newer.tags);
-        subtract(&mut self.desired, &newer.desired);
+        drop_conflicting(&mut self.tags, &newer.tags);
+        drop_conflicting(&mut self.desired, &newer.desired);
     }
 
     pub fn into_action(self) -> JobAction {
@@ -95,10 +95,10 @@ fn differs(first: &Section, other: &Section, is_ignored: fn(&Value) -> bool) -> 
         })
 }
 
-fn subtract(older: &mut Section, newer: &Section) {
+fn drop_conflicting(older: &mut Section, newer: &Section) {
     older.retain(|key, value| match (value, newer.get(key)) {
         (Value::Object(older), Some(Value::Object(newer))) => {
-            subtract(older, newer);
+            drop_conflicting(older, newer);
             older.keys().any(|key| key != COMPONENT_MARKER)
         }
         (value, newer) => newer.is_none_or(|newer| *newer == *value),

@@ -65,6 +65,7 @@ pub struct MethodResponse {
     pub status: i32,
     /// JSON, possibly truncated.
     pub payload: String,
+    /// Whether `payload` was truncated.
     pub is_cut: bool,
 }
 

@@ -40,7 +40,7 @@ pub enum ShareMode {
     Run,
     /// Unfinished targets are canceled.
     Cancel,
-    /// Unfinished targets fail, because the job's time is over.
+    /// Unfinished targets fail, because the job's time limit was reached.
     Expire,
 }
 
@@ -117,9 +117,9 @@ impl ShareMode {
 impl JobShare {
     /// Returns whether the partition has nothing left to do for the job.
     pub fn is_done(&self) -> bool {
-        let may_grow =
+        let may_gain_targets =
             self.directive.mode.is_open() && (self.cursor.is_some() || self.is_continuous);
-        self.counts.unfinished() == 0 && !may_grow
+        self.counts.unfinished() == 0 && !may_gain_targets
     }
 
     /// Returns how many more targets may start.

@@ -109,8 +109,8 @@ impl Job {
         let failed = since_resume(JobCounts::failed_after_start);
         // A target that succeeded before the resume can still fail during the wait between waves.
         let ended = since_resume(JobCounts::ended_after_start).max(failed);
-        let is_significant = ended >= abort.min_devices || has_wave_ended;
-        if !is_significant || failed as f64 * 100.0 <= abort.failed_percent * ended as f64 {
+        let has_enough_results = ended >= abort.min_devices || has_wave_ended;
+        if !has_enough_results || failed as f64 * 100.0 <= abort.failed_percent * ended as f64 {
             return false;
         }
         let reason = format!(

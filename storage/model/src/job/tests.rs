@@ -154,7 +154,7 @@ fn a_wave_is_filled_from_other_partitions_when_its_devices_go_offline() {
 }
 
 #[test]
-fn starts_keep_to_the_rate_and_are_at_most_a_second_ahead() {
+fn targets_start_at_the_configured_rate_within_one_second() {
     for per_minute in [1_u64, 30, 90, 600, 60_000] {
         let mut fleet = Fleet::new(json!({"ratePerMinute": per_minute}), &[100_000; 3]);
         for second in 1..=130 {
@@ -172,7 +172,7 @@ fn starts_keep_to_the_rate_and_are_at_most_a_second_ahead() {
 }
 
 #[test]
-fn a_rollout_that_cannot_work_is_refused_with_its_cause() {
+fn an_invalid_rollout_is_refused_with_its_cause() {
     for (value, cause) in [
         (
             json!({"waves": [10, 10, "100%"]}),
@@ -236,7 +236,7 @@ fn a_window_crosses_midnight_and_follows_daylight_saving() {
 }
 
 #[test]
-fn placeholders_become_signed_links_and_all_else_stays_as_written() {
+fn placeholders_become_signed_links_and_other_json_is_unchanged() {
     let json = r#"{"${file:key}": 12345678901234567890, "a": "${file:fw\/2.1}", "b": "see \"${file:x}\""}"#;
     assert_eq!(named_files(json), ["fw/2.1"]);
     let file = JobFile {

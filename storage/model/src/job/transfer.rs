@@ -38,7 +38,7 @@ pub struct TransferSpec {
     pub output_container: Option<Secret>,
     pub output_blob: Option<String>,
     pub exclude_keys: bool,
-    /// Whether its creator had ServiceConnect, which twins and configurations need.
+    /// Whether the job's creator had ServiceConnect, which is required to transfer twins and configurations.
     pub has_twins: bool,
     pub include_configurations: bool,
     pub configurations_blob: Option<String>,

@@ -30,7 +30,7 @@ mod tests {
     use crate::codec;
 
     #[test]
-    fn a_limit_that_was_not_written_is_at_its_default() {
+    fn a_missing_limit_decodes_to_its_default() {
         let stored = b"\x01\x15{\"max_twin_depth\":12}";
         let read = codec::decode::<Limits>(1, stored).unwrap();
         let expected = Limits {

@@ -26,8 +26,8 @@ pub(super) const WILL_USER: &str = "\0user";
 /// The client id of a will's connection.
 pub(super) const WILL_CLIENT: &str = "\0client";
 /// The property that the broker adds to a message that it has also queued as a command.
-const COMMAND: &str = "mqtt-command";
-const RESERVED: [&str; 6] = [
+const COMMAND_PROPERTY: &str = "mqtt-command";
+const RESERVED_PROPERTIES: [&str; 6] = [
     TOPIC_PROPERTY,
     QOS,
     RETAIN,
@@ -87,7 +87,7 @@ impl Publish {
             .filter_map(|(name, value)| Some((name.to_owned(), value?)));
         let user_properties = self.user_properties.into_iter();
         let user_properties =
-            user_properties.filter(|(name, _)| !RESERVED.contains(&name.as_str()));
+            user_properties.filter(|(name, _)| !RESERVED_PROPERTIES.contains(&name.as_str()));
         Event {
             system: system
                 .into_iter()
@@ -129,7 +129,7 @@ impl Publish {
     /// Returns the total length of the client's topic, payload and properties, which is less than that of its packet.
     pub fn size(&self) -> usize {
         let properties = self.user_properties.iter();
-        let properties = properties.filter(|(name, _)| name != COMMAND);
+        let properties = properties.filter(|(name, _)| name != COMMAND_PROPERTY);
         let properties: usize = properties
             .map(|(name, value)| name.len() + value.len())
             .sum();
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_publish_reads_back_and_its_user_properties_cannot_name_another_topic() {
+    fn a_publish_round_trips_and_user_properties_cannot_override_its_topic() {
         let mut publish = Publish {
             topic: "tele/lamp-1/STATE".into(),
             qos: 1,

@@ -19,7 +19,7 @@ pub struct TopicNames<'a> {
     client: Option<&'a str>,
 }
 
-/// A partition's copy of the templates `publish` and `denyPublish` of a profile. Since level 7.
+/// A partition's copy of a profile's `publish` and `denyPublish` topic templates. Since level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct PublishRules {
@@ -59,12 +59,12 @@ impl<'a> TopicNames<'a> {
         self.fill(template)
     }
 
-    /// Adds the names to a will, for [`PublishRules::allows_will`]. Requires level 7.
+    /// Stores the user name and client id in a will, for [`PublishRules::allows_will`]. Requires level 7.
     pub fn record_in(&self, will: &mut Event) {
         let user = (self.user != self.device).then_some(self.user);
         for (property, name) in [(WILL_USER, user), (WILL_CLIENT, self.client)] {
             if let Some(name) = name {
-                // All unusable names have the same effect, so store a short one.
+                // All overlong or wildcard names are treated alike, so store a short substitute.
                 let name = if is_unusable(name) { "#" } else { name };
                 will.properties
                     .push((property.to_owned(), Some(name.to_owned())));
@@ -165,7 +165,7 @@ mod tests {
     use crate::time::Timestamp;
 
     #[test]
-    fn a_will_is_checked_with_its_own_names_and_published_without_them() {
+    fn a_will_is_checked_with_its_user_and_client_id_which_are_not_published() {
         let rules = PublishRules::new(
             vec!["c/%c/#".into(), "u/%u".into()],
             vec!["c/%c/secret".into()],

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sum_of_whole_numbers_is_exact() {
+    fn a_sum_of_integers_is_exact() {
         let values = [
             Value::Number(INT(i64::MAX)),
             Value::Number(INT(i64::MAX)),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_counts_for_the_size_of_an_aggregate() {
+    fn the_size_of_an_aggregate_includes_its_string() {
         let mut minimum = Accumulator::new(AggregateFunction::Min);
         let before = minimum.size();
         minimum.add(&Value::Text("x".repeat(4096).into()));

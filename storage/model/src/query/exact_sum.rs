@@ -5,7 +5,8 @@
 
 use bincode::{Decode, Encode};
 
-/// Exponents per bucket. With a 53-bit mantissa, a bucket can accumulate 2^42 values.
+/// The number of consecutive exponents that share a bucket. With a 53-bit mantissa, a bucket can accumulate 2^42
+/// values.
 const BUCKET_WIDTH: u16 = 32;
 /// The exponent of the smallest positive double.
 const MIN_EXPONENT: i32 = -1074;

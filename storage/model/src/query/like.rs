@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn percent_is_any_run_and_underscore_is_one_character() {
+    fn percent_matches_any_string_and_underscore_one_character() {
         for (text, pattern) in [
             ("", ""),
             ("", "%%"),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_character_after_the_escape_stands_for_itself() {
+    fn an_escaped_character_matches_literally() {
         let pattern = LikePattern::parse("100!%".into(), Some("!")).unwrap();
         assert!(pattern.matches("100%") && !pattern.matches("1000"));
         let parse = |text: &str, escape| LikePattern::parse(text.into(), Some(escape)).unwrap_err();

@@ -71,7 +71,7 @@ mod tests {
     use crate::query::{Number, Program, Query, Value};
 
     #[test]
-    fn a_long_list_of_mixed_types_holds_its_values_and_no_others() {
+    fn a_long_in_list_of_mixed_types_matches_only_its_values() {
         let even: Vec<_> = (0..50).rev().map(|n| format!("'{n}', {}", n * 2)).collect();
         let list = format!("[true, 2.5, {}, null]", even.join(", "));
         for condition in [

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_without_a_finite_result_has_none() {
+    fn division_by_zero_and_float_overflow_return_none() {
         assert_eq!(INT(1).divide(INT(0)), None);
         assert_eq!(INT(1).remainder(INT(0)), None);
         assert_eq!(FLOAT(f64::MAX).multiply(INT(2)), None);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_are_not_rounded_to_be_compared() {
+    fn integers_are_compared_without_rounding() {
         let big = 1i64 << 53;
         assert_eq!(INT(big + 1).compare(FLOAT(big as f64)), Ordering::Greater);
         assert_eq!(INT(1).compare(FLOAT(1.0)), Ordering::Equal);

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_all_types_have_one_order() {
+    fn values_of_all_types_are_totally_ordered() {
         let ascending = [
             Value::Undefined,
             Value::Null,

@@ -137,8 +137,8 @@ impl Program {
         )
     }
 
-    /// Returns whether a twin that was never written can match. It cannot if the condition reads only properties and
-    /// fails when all are undefined.
+    /// Returns whether a twin that was never written can match. Returns `false` if the condition reads only properties
+    /// and is not true when all of them are undefined.
     pub fn may_keep_new_twins(&self) -> bool {
         let mut properties_only = true;
         if let Some(filter) = &self.filter {

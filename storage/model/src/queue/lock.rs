@@ -4,7 +4,7 @@ use super::LockToken;
 use crate::id::ConnectionEpoch;
 use crate::time::Timestamp;
 
-/// A receiver's hold on a message.
+/// A receiver's exclusive, time-limited right to settle a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Lock {
     /// The token with which the receiver settles the message.

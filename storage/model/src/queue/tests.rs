@@ -221,7 +221,7 @@ fn each_settlement_has_the_expected_outcome() {
 }
 
 #[test]
-fn a_message_that_nobody_holds_cannot_be_settled() {
+fn an_unlocked_message_cannot_be_settled() {
     let token = LockToken::new(1, 0, 1);
     for settlement in [
         Settlement::Complete,
@@ -350,7 +350,7 @@ struct Model {
 
 proptest! {
     #[test]
-    fn a_message_behaves_as_its_model(expires in 1u64..200, steps in prop::collection::vec(step(), 0..40)) {
+    fn a_message_matches_the_reference_model(expires in 1u64..200, steps in prop::collection::vec(step(), 0..40)) {
         let mut message = message(expires);
         let mut model = Model::default();
         let mut at = 0u64;

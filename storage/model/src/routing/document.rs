@@ -49,8 +49,8 @@ enum InvalidRule {
     #[error("{}", .0.message)]
     TwinPath(InvalidCondition),
     #[error("a value that begins with $twin must be one path and nothing else")]
-    NotOnlyAPath,
-    #[error("the endpoint events keeps messages as they were sent, without enrichments")]
+    TwinValueNotAPath,
+    #[error("the built-in endpoint events keeps messages as they were sent, without enrichments")]
     EnrichedStream,
     #[error(
         "there is no endpoint eventgrid, which Azure adds for Event Grid; remove this route, or create an http \
@@ -147,7 +147,7 @@ impl Routing {
             .find(|name| self.endpoints.named(name).is_some())
         {
             return Err(InvalidRouting(format!(
-                "the hub itself has an endpoint named {reserved}"
+                "the name {reserved} is reserved for a built-in endpoint"
             )));
         }
         for route in self.all_routes() {
@@ -177,7 +177,7 @@ impl Routing {
         if let Some(path) = enrichment.twin_path()
             && !path.map_err(InvalidRule::TwinPath)?.is_twin_path()
         {
-            return Err(InvalidRule::NotOnlyAPath);
+            return Err(InvalidRule::TwinValueNotAPath);
         }
         if enrichment.endpoint_names.is_empty() {
             return Err(InvalidRule::NoEndpoint);

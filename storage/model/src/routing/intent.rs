@@ -1,6 +1,6 @@
 //! Refuses routes and enrichments that are valid but are almost certainly mistakes.
 //!
-//! Only new and changed ones are checked, so that a routing that an earlier release stored can still be edited.
+//! Only new and changed ones are checked, so that a routing document stored by an earlier release can still be edited.
 
 use super::document::{InvalidRouting, Routing};
 use super::route::Route;
@@ -19,7 +19,7 @@ const SYSTEM_NAMES: [&str; 10] = [
     "contentEncoding",
 ];
 /// Aliases of system properties elsewhere in IoT Hub, each with the property's name in conditions.
-const OTHER_NAMES: [(&str, &str); 7] = [
+const ALIASES: [(&str, &str); 7] = [
     ("deviceId", "connectionDeviceId"),
     ("moduleId", "connectionModuleId"),
     ("iothub-connection-device-id", "connectionDeviceId"),
@@ -41,11 +41,11 @@ enum Mistake {
         suggestion: &'static str,
     },
     #[error(
-        "every message would get the text {0:.64}; only $iothubname and paths that begin with $twin. are replaced"
+        "the value {0:.64} would be added as literal text; only $iothubname and paths that begin with $twin. are replaced"
     )]
     NotReplaced(String),
     #[error(
-        "every message would get the text {0:.64}, did you mean $twin{0:.64}? In single quotes the shell leaves $twin alone"
+        "the value {0:.64} would be added as literal text, did you mean $twin{0:.64}? Use single quotes so that the shell does not expand $twin"
     )]
     MissingTwinPrefix(String),
 }
@@ -104,7 +104,7 @@ fn value_mistake(value: &str) -> Option<Mistake> {
 fn system_name(given: &str) -> Option<&'static str> {
     let exact = SYSTEM_NAMES.map(|name| (name, name)).into_iter();
     let known = exact
-        .chain(OTHER_NAMES)
+        .chain(ALIASES)
         .find_map(|(name, suggestion)| name.eq_ignore_ascii_case(given).then_some(suggestion));
     known.or_else(|| nearest(given, SYSTEM_NAMES, Reach::Mistyped))
 }

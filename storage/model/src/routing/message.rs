@@ -136,7 +136,7 @@ impl Message {
 
     fn declared_encoding(&self) -> Option<TextEncoding> {
         if self.source == MessageSource::DigitalTwinChange {
-            // The hub writes these itself, as `application/json-patch+json`.
+            // The hub itself writes digital twin change events, as `application/json-patch+json`.
             return Some(TextEncoding::Utf8);
         }
         let property = |name| self.event.system_property(name);

@@ -17,7 +17,7 @@ use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
 
 /// The placeholder value of a marker entry, of which only the key matters.
-const MARK: LaneStart = LaneStart {
+const MARKER_VALUE: LaneStart = LaneStart {
     id: LaneId(0),
     from: Timestamp(0),
 };
@@ -26,14 +26,14 @@ const MARK: LaneStart = LaneStart {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct HubRouting {
     pub document: Routing,
-    /// Grows with every change; zero for a hub whose routing was never set.
+    /// Increases with every change; zero for a hub whose routing was never set.
     pub etag: ETag,
     /// The starting point of each endpoint's route workers (lanes), keyed by lower-case endpoint name. An entry
     /// outlives the endpoint's routes, so `startAt` applies only once.
     ///
-    /// The map also holds marker entries: for each [confined](confinement_mark) endpoint, for the endpoint with [short
-    /// ids](short_ids_mark), and for each endpoint created at level 7 or later, which has the [plain
-    /// format](plain_format_mark). Release 0.2 reads and ignores markers.
+    /// The map also holds marker entries: for each [confined](confinement_key) endpoint, for the endpoint with [short
+    /// ids](short_ids_key), and for each endpoint created at level 7 or later, which has the [plain
+    /// format](plain_format_key). Release 0.2 reads and ignores markers.
     lanes: BTreeMap<String, LaneStart>,
     last_lane: LaneId,
 }
@@ -69,16 +69,16 @@ impl HubRouting {
             self.prepare_endpoint(kind, endpoint)
                 .map_err(|error| InvalidRouting::of("endpoint", &endpoint.name, error))?;
         }
-        let mut lanes = self.confinement_marks(&document, now);
+        let mut lanes = self.confinement_markers(&document, now);
         let mut last_lane = self.last_lane;
         for (kind, endpoint) in document.endpoints.iter() {
             let key = endpoint.name.to_ascii_lowercase();
             if kind == EndpointKind::Nats && self.has_short_ids(&key) {
-                lanes.insert(short_ids_mark(&key), MARK);
+                lanes.insert(short_ids_key(&key), MARKER_VALUE);
             }
             let is_new = self.stored(kind, endpoint).is_none();
             if self.has_plain_format(&key) || (is_new && level >= Level::V0_4) {
-                lanes.insert(plain_format_mark(&key), MARK);
+                lanes.insert(plain_format_key(&key), MARKER_VALUE);
             }
             let is_same_start = |stored: &&Endpoint| {
                 endpoint.start_at.is_none() || stored.start_at == endpoint.start_at
@@ -157,7 +157,7 @@ impl HubRouting {
     /// Returns whether an endpoint is subject to the rules that keep additional hubs from reaching the nodes' addresses
     /// and other hubs' folders. Endpoints stored by release 0.2 are exempt until their server changes.
     pub fn is_confined(&self, endpoint: &str) -> bool {
-        self.lanes.contains_key(&confinement_mark(endpoint))
+        self.lanes.contains_key(&confinement_key(endpoint))
     }
 
     /// Returns whether a NATS endpoint omits its name from message ids, as release 0.2 did, so that deduplication works
@@ -165,7 +165,7 @@ impl HubRouting {
     /// another endpoint.
     pub fn has_short_ids(&self, endpoint: &str) -> bool {
         if self.identity().is_some() {
-            return self.lanes.contains_key(&short_ids_mark(endpoint));
+            return self.lanes.contains_key(&short_ids_key(endpoint));
         }
         let mut all = self.document.endpoints.iter();
         let first = all.find(|(kind, _)| *kind == EndpointKind::Nats);
@@ -175,18 +175,22 @@ impl HubRouting {
     /// Returns whether an endpoint treats plain MQTT payloads as JSON even without a content type, and tags time series
     /// points with their topic. Endpoints created below level 7 do not, so that their readers keep working.
     pub fn has_plain_format(&self, endpoint: &str) -> bool {
-        self.lanes.contains_key(&plain_format_mark(endpoint))
+        self.lanes.contains_key(&plain_format_key(endpoint))
     }
 
     /// Returns a hub identifier that survives renames and restores: the earliest known time of its routing. `None` for
     /// a routing stored by release 0.2.
     pub fn identity(&self) -> Option<Timestamp> {
-        Some(self.lanes.get(&confinement_mark(""))?.from)
+        Some(self.lanes.get(&confinement_key(""))?.from)
     }
 
     /// Returns a marker for each confined endpoint. Markers carry the hub's [identity](Self::identity); an unnamed one
     /// preserves it when there are no endpoints.
-    fn confinement_marks(&self, document: &Routing, now: Timestamp) -> BTreeMap<String, LaneStart> {
+    fn confinement_markers(
+        &self,
+        document: &Routing,
+        now: Timestamp,
+    ) -> BTreeMap<String, LaneStart> {
         let confined = document.endpoints.iter().filter(|(kind, endpoint)| {
             let is_same = |stored| endpoint.uses_only_servers_of(stored);
             self.is_confined(&endpoint.name) || !self.stored(*kind, endpoint).is_some_and(is_same)
@@ -199,7 +203,7 @@ impl HubRouting {
             .map(|(_, endpoint)| endpoint.name.as_str())
             .chain([""]);
         names
-            .map(|name| (confinement_mark(name), identity))
+            .map(|name| (confinement_key(name), identity))
             .collect()
     }
 
@@ -229,16 +233,16 @@ impl HubRouting {
 }
 
 /// Returns the key that marks an endpoint as confined. `!` cannot occur in an endpoint name.
-fn confinement_mark(endpoint: &str) -> String {
+fn confinement_key(endpoint: &str) -> String {
     format!("!{}", endpoint.to_ascii_lowercase())
 }
 
 /// Returns the key that marks an endpoint as using short ids. `#` cannot occur in an endpoint name.
-fn short_ids_mark(endpoint: &str) -> String {
+fn short_ids_key(endpoint: &str) -> String {
     format!("#{}", endpoint.to_ascii_lowercase())
 }
 
 /// Returns the key that marks an endpoint as having the format for plain MQTT. `/` cannot occur in an endpoint name.
-fn plain_format_mark(endpoint: &str) -> String {
+fn plain_format_key(endpoint: &str) -> String {
     format!("/{}", endpoint.to_ascii_lowercase())
 }

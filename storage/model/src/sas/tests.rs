@@ -45,7 +45,7 @@ fn signing_matches_python() {
 }
 
 #[test]
-fn fields_may_stand_in_any_order_and_unknown_ones_are_ignored() {
+fn field_order_and_unknown_fields_are_ignored() {
     let sig = PYTHON_TOKEN
         .split(['&', ' '])
         .find(|field| field.starts_with("sig="))
@@ -182,7 +182,7 @@ fn an_overflowing_expiry_saturates() {
 }
 
 #[test]
-fn a_token_covers_by_whole_segments() {
+fn a_token_covers_a_resource_only_by_whole_path_segments() {
     let table: [(&str, &[&str], bool); 16] = [
         ("hub.example", &[], true),
         ("hub.example", &["devices", "a"], true),
@@ -327,7 +327,7 @@ fn an_id_may_be_encoded_twice() {
 }
 
 #[test]
-fn an_id_with_a_percent_sign_is_not_taken_for_another_one() {
+fn a_token_for_an_id_with_a_percent_sign_does_not_cover_the_decoded_id() {
     for (sr, granted, other) in [
         ("hub.example%2Fdevices%2F%2541", "%41", "A"),
         ("hub.example%2Fdevices%2Fa%252D1", "a%2D1", "a-1"),
@@ -340,7 +340,7 @@ fn an_id_with_a_percent_sign_is_not_taken_for_another_one() {
 }
 
 #[test]
-fn ids_of_twins_are_compared_with_case_too() {
+fn twin_ids_in_event_hubs_tokens_are_case_sensitive() {
     let lowered = token("sb://hub.example/twins/a");
     assert!(lowered.covers(&hub(), &["twins", "a"]));
     assert!(!lowered.covers(&hub(), &["twins", "A"]));

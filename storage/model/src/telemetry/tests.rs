@@ -123,7 +123,7 @@ fn a_series_has_points_only_for_steps_with_numbers() {
 }
 
 #[test]
-fn a_device_has_the_messages_of_its_clients_but_not_of_modules_or_predecessors() {
+fn a_device_query_matches_its_mqtt_clients_but_not_modules_or_earlier_generations() {
     let device: Identity = "d".parse().unwrap();
     let query = EventQuery::of_identity(PartitionId(0), &device, Generation(5), SequenceNumber(1));
     assert!(query.matches(&record("d", 5, &message(""))));
@@ -134,7 +134,7 @@ fn a_device_has_the_messages_of_its_clients_but_not_of_modules_or_predecessors()
 }
 
 #[test]
-fn no_cell_is_a_formula() {
+fn csv_cells_are_escaped_against_formula_injection() {
     for (text, cell) in [
         ("env.t", "env.t"),
         ("-1.5", "-1.5"),

@@ -27,9 +27,9 @@ use value::{ValueError, on_one_line, value};
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
 
 /// Above this size, an incomplete document is reparsed only after growing by half.
-const LONG_BYTES: usize = 256;
+const REPARSE_THRESHOLD_BYTES: usize = 256;
 
-/// A JSON document without line ends.
+/// A JSON document on a single line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {
     /// The line that it begins on, counted from 1.
@@ -37,7 +37,7 @@ pub struct Document {
     pub text: String,
 }
 
-/// The next item of the text.
+/// A parsed document, or a recoverable error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
     Document(Document),
@@ -165,7 +165,12 @@ impl Documents {
                 return Err(Unreadable::Endless { line });
             }
             // Avoid reparsing a long document after every chunk.
-            self.needed_bytes = rest + if rest > LONG_BYTES { rest / 2 } else { 1 };
+            self.needed_bytes = rest
+                + if rest > REPARSE_THRESHOLD_BYTES {
+                    rest / 2
+                } else {
+                    1
+                };
         } else {
             self.needed_bytes = 0;
         }
@@ -204,13 +209,13 @@ impl Documents {
                 return if is_empty {
                     Ok(None)
                 } else {
-                    self.first_line()
+                    self.parse_header()
                 };
             }
         }
         loop {
             self.cursor.skip(is_separator);
-            let list = self.list();
+            let list = self.list_start_line();
             let Some(first) = self.cursor.rest().chars().next() else {
                 return Ok(self.unclosed_list_error(list));
             };
@@ -253,7 +258,7 @@ impl Documents {
     }
 
     /// Returns the line on which the current list began.
-    fn list(&self) -> Option<u64> {
+    fn list_start_line(&self) -> Option<u64> {
         match self.mode {
             Mode::List { line } => Some(line),
             _ => None,
@@ -345,13 +350,13 @@ impl Documents {
     fn recover(&mut self, fault: InvalidDocument) -> Found {
         self.mode = Mode::Recovering {
             indent: self.cursor.column(),
-            list: self.list(),
+            list: self.list_start_line(),
         };
         Found::Fault(fault)
     }
 
     /// Parses the first line as a table header, for input that does not start like JSON.
-    fn first_line(&mut self) -> Result<Option<Found>, Unreadable> {
+    fn parse_header(&mut self) -> Result<Option<Found>, Unreadable> {
         let rest = self.cursor.rest();
         let header = match rest.find('\n') {
             Some(end) => &rest[..end],

@@ -16,7 +16,7 @@ pub enum NotJson {
     CutOff,
     #[error("JSON has double quotes (\"), not single ones")]
     SingleQuote,
-    #[error("{0} is a typographic quote; JSON has plain ones (\")")]
+    #[error("{0} is a typographic quote; JSON needs straight quotes (\")")]
     TypographicQuote(char),
     #[error(
         "names and strings need double quotes (\"), which a shell removes unless the whole value is in single quotes"
@@ -32,7 +32,7 @@ pub enum NotJson {
     OpenText,
     #[error("unexpected text after the end of the document")]
     MoreBehind,
-    #[error("a device is an object, such as {{\"id\":\"thermostat-1\"}}")]
+    #[error("a device must be a JSON object, such as {{\"id\":\"thermostat-1\"}}")]
     NoObject,
     #[error("the row has more cells than the table has columns")]
     MoreCells,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_named_with_its_position() {
+    fn an_error_reports_its_cause_and_position() {
         for (text, position, cause) in [
             ("", (1, 1), NotJson::Empty),
             ("\u{feff} \n", (1, 1), NotJson::Empty),
@@ -205,7 +205,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_a_document_or_has_a_cause(text in "[a{}\\[\\]\",:'“ö\n0-9 ]{0,20}") {
+        fn arbitrary_text_never_panics(text in "[a{}\\[\\]\",:'“ö\n0-9 ]{0,20}") {
             let _ = document(&text);
         }
     }

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn the_inside_of_a_value_stays() {
+    fn the_inside_of_a_value_is_unchanged() {
         for value in ["a \"b\" c", "\"a", "a'", "\"", "a\u{200e}b", ""] {
             assert_eq!(tidy(value), value);
         }

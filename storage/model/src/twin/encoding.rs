@@ -14,10 +14,10 @@ pub(super) const TEXT: u8 = 5;
 pub(super) const ARRAY: u8 = 6;
 pub(super) const OBJECT: u8 = 7;
 
-const KIND: u8 = 0x0f;
-const TIMED: u8 = 0x10;
-const VERSIONED: u8 = 0x20;
-const LENGTH: usize = 4;
+const KIND_MASK: u8 = 0x0f;
+const HAS_TIME: u8 = 0x10;
+const HAS_VERSION: u8 = 0x20;
+const LENGTH_BYTES: usize = 4;
 
 /// The bytes are not a valid twin encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,27 +72,30 @@ impl<'a> Cursor<'a> {
     }
 
     fn block(&mut self) -> Result<&'a [u8], Malformed> {
-        let (length, _) = self.0.split_first_chunk::<LENGTH>().ok_or(Malformed)?;
-        self.take(LENGTH)?;
+        let (length, _) = self
+            .0
+            .split_first_chunk::<LENGTH_BYTES>()
+            .ok_or(Malformed)?;
+        self.take(LENGTH_BYTES)?;
         self.take(u32::from_le_bytes(*length) as usize)
     }
 
     pub(super) fn node(&mut self) -> Result<Node<'a>, Malformed> {
         let head = self.byte()?;
-        let stamp = match head & !KIND {
+        let stamp = match head & !KIND_MASK {
             0 => None,
-            TIMED => Some(Stamp {
+            HAS_TIME => Some(Stamp {
                 at: Timestamp(self.varint()?),
                 version: None,
             }),
-            flags if flags == TIMED | VERSIONED => Some(Stamp {
+            flags if flags == HAS_TIME | HAS_VERSION => Some(Stamp {
                 at: Timestamp(self.varint()?),
                 version: Some(self.varint()?),
             }),
             _ => return Err(Malformed),
         };
         let before = self.0;
-        let kind = head & KIND;
+        let kind = head & KIND_MASK;
         let payload = match kind {
             NULL | FALSE | TRUE => &[],
             INTEGER => {
@@ -155,14 +158,14 @@ pub(super) fn put_head(out: &mut Vec<u8>, kind: u8, stamp: Option<Stamp>) {
     match stamp {
         None => out.push(kind),
         Some(Stamp { at, version: None }) => {
-            out.push(kind | TIMED);
+            out.push(kind | HAS_TIME);
             varint::put(out, at.as_millis());
         }
         Some(Stamp {
             at,
             version: Some(version),
         }) => {
-            out.push(kind | TIMED | VERSIONED);
+            out.push(kind | HAS_TIME | HAS_VERSION);
             varint::put(out, at.as_millis());
             varint::put(out, version);
         }
@@ -184,10 +187,11 @@ pub(super) fn put_block<E>(
     fill: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
 ) -> Result<(), E> {
     let at = out.len();
-    out.extend_from_slice(&[0; LENGTH]);
+    out.extend_from_slice(&[0; LENGTH_BYTES]);
     fill(out)?;
-    let length = u32::try_from(out.len() - at - LENGTH).expect("a twin is shorter than 4 GiB");
-    if let Some(field) = out.get_mut(at..at + LENGTH) {
+    let length =
+        u32::try_from(out.len() - at - LENGTH_BYTES).expect("a twin is shorter than 4 GiB");
+    if let Some(field) = out.get_mut(at..at + LENGTH_BYTES) {
         field.copy_from_slice(&length.to_le_bytes());
     }
     Ok(())

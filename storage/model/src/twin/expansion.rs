@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-/// Input with at least this many bytes per object is always parsed. It may be a twin with its `$metadata`, or a list of
-/// operations, whose objects count toward no limit.
+/// Input that averages at least this many bytes per object is exempt from the check. Such input may be a twin with its
+/// `$metadata`, or a list of operations, whose objects count toward no limit.
 const BYTES_PER_OBJECT: usize = 20;
 /// An allowance for the objects that enclose the sections.
 const ENCLOSING_OBJECTS: usize = 16;

@@ -69,7 +69,7 @@ impl<'a> Rules<'a> {
     /// Checks an array property. An array is a leaf, so the value size limit applies to it as a whole.
     fn array(&mut self, elements: &'a [Value], depth: usize) -> Result<(), TwinViolation> {
         let limit = self.limits.max_twin_value_bytes;
-        if elements.iter().map(bytes).sum::<usize>() > limit {
+        if elements.iter().map(element_size).sum::<usize>() > limit {
             let path = self.path();
             return Err(TwinViolation::ValueTooLong { path, limit });
         }
@@ -137,17 +137,17 @@ fn has_null(object: &Object) -> bool {
 }
 
 /// Returns the size of an array's element: bytes of keys and texts, 8 for a number, 4 for a boolean.
-fn bytes(value: &Value) -> usize {
+fn element_size(value: &Value) -> usize {
     match value {
         Value::Null => 0,
         Value::Bool(_) => 4,
         Value::Integer(_) | Value::Double(_) => 8,
         Value::Text(text) => text.len(),
-        Value::Array(elements) => elements.iter().map(bytes).sum(),
+        Value::Array(elements) => elements.iter().map(element_size).sum(),
         Value::Object(object) => object
             .0
             .iter()
-            .map(|(key, value)| key.len() + bytes(value))
+            .map(|(key, value)| key.len() + element_size(value))
             .sum(),
     }
 }

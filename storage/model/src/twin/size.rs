@@ -2,9 +2,9 @@
 
 use super::view::{ObjectRef, ValueRef};
 
-const NUMBER: usize = 8;
-const BOOLEAN: usize = 4;
-/// No encoded byte counts for more than this: a boolean in an array takes one byte and counts 4.
+const NUMBER_SIZE: usize = 8;
+const BOOLEAN_SIZE: usize = 4;
+/// The most that one encoded byte can add to the size: a boolean in an array takes one byte and has size 4.
 const MAX_SIZE_PER_BYTE: usize = 4;
 
 /// Returns the size: 1 per non-control character in keys and strings, 8 per number and 4 per boolean.
@@ -25,8 +25,8 @@ pub(super) fn exceeds(object: ObjectRef<'_>, limit: usize) -> bool {
 fn value(value: ValueRef<'_>) -> usize {
     match value {
         ValueRef::Null => 0,
-        ValueRef::Bool(_) => BOOLEAN,
-        ValueRef::Integer(_) | ValueRef::Double(_) => NUMBER,
+        ValueRef::Bool(_) => BOOLEAN_SIZE,
+        ValueRef::Integer(_) | ValueRef::Double(_) => NUMBER_SIZE,
         ValueRef::Text(value) => text(value),
         ValueRef::Array(array) => array.iter().map(self::value).sum(),
         ValueRef::Object(object) => of(object),

@@ -1,4 +1,4 @@
-//! Twins as a whole.
+//! Tests of twin encoding, updates and size limits.
 
 mod generated;
 mod json;
@@ -94,7 +94,7 @@ fn a_path_is_read_from_the_encoded_twin() {
 }
 
 #[test]
-fn only_a_changed_property_and_its_ancestors_are_stamped() {
+fn only_a_changed_property_and_its_ancestors_get_a_new_timestamp() {
     let bytes = twin_after(&[
         desired(merge(r#"{"o":{"a":1,"b":2},"p":3}"#)),
         desired(merge(r#"{"o":{"a":9}}"#)),
@@ -126,7 +126,7 @@ fn a_section_timestamp_never_decreases() {
 }
 
 #[test]
-fn each_section_counts_its_own_updates_and_the_etag_those_of_the_back_end() {
+fn versions_are_per_section_and_only_back_end_updates_change_the_etag() {
     let reported = TwinUpdate {
         reported: merge("{}"),
         ..TwinUpdate::default()
@@ -169,7 +169,7 @@ fn replacing_a_section_drops_old_keys_and_notifies_all_new_ones() {
 
 /// Returns a patch whose section has exactly this size.
 fn of_size(size: usize) -> String {
-    // Key of one character and a number: 9. Then texts of at most 4,000.
+    // A one-character key with a number has size 9. Strings of at most 4,000 characters fill the rest.
     let mut left = size - 9;
     let mut json = r#"{"n":1"#.to_owned();
     for key in 'a'.. {
@@ -217,7 +217,7 @@ fn sections_hold_8_and_32_kib_and_no_more() {
 }
 
 #[test]
-fn control_characters_in_texts_do_not_count() {
+fn control_characters_do_not_count_toward_the_size_limit() {
     let limits = TwinLimits {
         tags: 5,
         ..TwinLimits::default()
@@ -270,7 +270,7 @@ fn top_level_system_fields_in_a_patch_are_ignored() {
 }
 
 #[test]
-fn a_patch_reads_back_from_a_command_and_damage_is_noticed() {
+fn a_patch_round_trips_and_a_corrupt_one_is_refused() {
     let update = TwinUpdate {
         tags: Some(SectionChange::Clear),
         desired: replace(r#"{"a":[1,"x",{"y":2.5}],"b":null}"#),

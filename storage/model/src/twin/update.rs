@@ -93,7 +93,7 @@ pub enum TwinUpdateError {
 pub struct UpdatedTwin<'p> {
     /// The twin's new bytes.
     pub bytes: Vec<u8>,
-    /// The change for notifications: the patch that was merged, or the whole new section, or nulls for cleared
+    /// The change to report in notifications: the patch that was merged, or the whole new section, or nulls for cleared
     /// properties. `None` for a section that was not touched.
     pub tags: Option<Cow<'p, Patch>>,
     pub desired: Option<Cow<'p, Patch>>,

@@ -16,7 +16,7 @@ use crate::time::Timestamp;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum InvalidAuthority {
     #[error(
-        "the name of an authority has 1 to {MAX_AUTHORITY_NAME_CHARS} letters, digits, `-`, `.` or `_`"
+        "the name of a CA must have 1 to {MAX_AUTHORITY_NAME_CHARS} letters, digits, `-`, `.` or `_`"
     )]
     Name,
     #[error("the certificate is not a CA certificate: it may not sign certificates")]
@@ -29,7 +29,7 @@ pub enum InvalidAuthority {
     Certificate(#[from] CertificateError),
     #[error("the verification certificate's common name must be the verification code")]
     OtherCode,
-    #[error("the verification certificate is not signed by the authority")]
+    #[error("the verification certificate is not signed by the CA")]
     NotSigned,
 }
 
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_valid_certificate_of_an_authority_can_be_registered() {
+    fn only_a_valid_ca_certificate_can_be_registered() {
         let ca = Ca::new("root");
         assert!(CertificateAuthority::new("root", ca.der().to_vec(), NOW).is_ok());
         assert_eq!(
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn possession_is_proven_by_a_certificate_for_the_code_signed_by_the_authority() {
+    fn a_proof_of_possession_needs_the_verification_code_and_the_ca_signature() {
         let ca = Ca::new("root");
         let authority = registered(&ca, "c0de");
         assert_eq!(authority.check_proof(&ca.issue("c0de"), NOW), Ok(()));
@@ -218,7 +218,7 @@ mod tests {
             authority.check_proof(&other.issue("c0de"), NOW),
             Err(InvalidAuthority::NotSigned)
         );
-        // One level too deep: the holder of an intermediate does not hold the root.
+        // A proof signed by an intermediate does not show possession of the root's key.
         let intermediate = ca.intermediate("below");
         assert_eq!(
             authority.check_proof(&intermediate.issue("c0de"), NOW),
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_of_version_1_counts_and_may_come_with_the_authoritys_certificate() {
+    fn a_version_1_proof_is_accepted_alone_or_with_the_ca_certificate() {
         let ca = Ca::new("root");
         let authority = registered(&ca, "c0de");
         let proof = ca.issue_version_1("c0de");

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_reads_back_and_an_empty_one_is_refused() {
+    fn a_chain_round_trips_and_an_empty_one_is_refused() {
         let chain = CertificateChain::from_der(vec![vec![1, 2], vec![3]]).unwrap();
         let bytes = codec::encode(1, &chain);
         assert_eq!(bytes, [1, 2, 2, 1, 2, 1, 3]);

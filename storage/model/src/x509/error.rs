@@ -17,9 +17,9 @@ pub enum CertificateError {
     OtherCommonName { found: String, expected: String },
     #[error("no registered authority has signed the certificate, issued by {0:?}")]
     UnknownAuthority(String),
-    #[error("the authority {0} is the certificate's CA, but possession of its key is not proven")]
+    #[error("the certificate's CA {0} is not verified: possession of its key is not proven")]
     UnverifiedAuthority(String),
-    #[error("a certificate of the authority {0} is expired or not yet valid")]
+    #[error("a certificate of the CA {0} is expired or not yet valid")]
     AuthorityOutOfDate(String),
     /// The serial number in hexadecimal.
     #[error("the certificate {0} was revoked")]

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_read() {
+    fn the_fields_of_a_certificate_are_parsed() {
         let device = testing::self_signed("dev1");
         let facts = CertificateFacts::read(&device).unwrap();
         assert_eq!(facts.common_name.as_deref(), Some("dev1"));

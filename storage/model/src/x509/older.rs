@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_of_version_3_is_left_alone() {
+    fn version_3_and_malformed_certificates_are_not_reencoded() {
         assert!(OlderCertificate::read(&self_signed("dev1")).is_none());
         assert!(OlderCertificate::read(b"no").is_none());
     }

@@ -7,21 +7,21 @@ use super::CertificateError;
 /// Converts a webpki error to one that describes the cause in plain words.
 pub(super) fn path_error(error: Error) -> CertificateError {
     let cause = match error {
-        Error::CaUsedAsEndEntity => "it is the certificate of an authority, not of a device",
+        Error::CaUsedAsEndEntity => "it is a CA certificate, not a device certificate",
         Error::EndEntityUsedAsCa => {
             "an intermediate certificate may not sign certificates (it lacks CA:TRUE)"
         }
         Error::UnsupportedCertVersion => {
             "an intermediate certificate uses X.509 version 1 or 2, and may not sign certificates"
         }
-        Error::PathLenConstraintViolated => "an authority's path length constraint is exceeded",
-        Error::NameConstraintViolation => "an authority's name constraints are violated",
+        Error::PathLenConstraintViolated => "a CA's path length constraint is exceeded",
+        Error::NameConstraintViolation => "a CA's name constraints are violated",
         Error::RequiredEkuNotFoundContext(_) | Error::EmptyEkuExtension => {
             "its extended key usage lacks clientAuth"
         }
         Error::UnsupportedCriticalExtension => "it has an unsupported critical extension",
         Error::InvalidSignatureForPublicKey => {
-            "its signature is not the authority's, or the authority has an RSA key below 2048 bits"
+            "it is not signed by the CA, or the CA has an RSA key below 2048 bits"
         }
         Error::UnsupportedSignatureAlgorithmContext(_)
         | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {

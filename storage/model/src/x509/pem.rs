@@ -1,4 +1,4 @@
-//! Parses uploaded files: PEM as any program saves it, or DER.
+//! Parses uploaded certificates and revocation lists, in PEM (leniently) or DER.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,25 +6,23 @@ use thiserror::Error;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
 /// PEM labels of certificates: the standard one, a legacy one and that of `openssl x509 -trustout`.
-const CERTIFICATE: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
-const REVOCATION_LIST: [&str; 1] = ["X509 CRL"];
+const CERTIFICATE_LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
+const REVOCATION_LIST_LABELS: [&str; 1] = ["X509 CRL"];
 
 /// The error returned when an uploaded certificate or revocation list cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum InvalidPem {
-    #[error("there is no certificate in it, neither as PEM nor as DER")]
+    #[error("it contains no certificate in PEM or DER format")]
     NoCertificate,
-    #[error("there is no revocation list in it, neither as PEM nor as DER")]
+    #[error("it contains no revocation list in PEM or DER format")]
     NoRevocationList,
-    #[error(
-        "there are {0} certificates in it, and only one is allowed: give each in a file of its own"
-    )]
+    #[error("it contains {0} certificates, but only one is allowed: put each in a separate file")]
     Several(usize),
-    #[error("there are {0} revocation lists in it, but only one is allowed: give only the newest")]
+    #[error("it contains {0} revocation lists, but only one is allowed: keep only the newest")]
     SeveralLists(usize),
     #[error("its PEM text is truncated or corrupt")]
     Damaged,
-    #[error("it holds a private key and no certificate, which is in another file")]
+    #[error("it contains a private key and no certificate: use the certificate file instead")]
     PrivateKey,
     #[error("it is a PKCS #7 bundle: `openssl pkcs7 -print_certs` extracts the certificates")]
     Bundle,
@@ -39,7 +37,7 @@ pub enum InvalidPem {
 /// # Errors
 /// Fails if there is no certificate, naming what was found instead.
 pub fn certificates_from(bytes: &[u8]) -> Result<Vec<Vec<u8>>, InvalidPem> {
-    read(bytes, &CERTIFICATE, InvalidPem::NoCertificate)
+    read(bytes, &CERTIFICATE_LABELS, InvalidPem::NoCertificate)
 }
 
 /// Parses exactly one certificate from PEM or DER, ignoring duplicates.
@@ -62,7 +60,7 @@ pub fn certificate_from(bytes: &[u8]) -> Result<Vec<u8>, InvalidPem> {
 /// # Errors
 /// As [`certificates_from`]; [`InvalidPem::SeveralLists`].
 pub fn crl_from(bytes: &[u8]) -> Result<Vec<u8>, InvalidPem> {
-    let mut found = read(bytes, &REVOCATION_LIST, InvalidPem::NoRevocationList)?;
+    let mut found = read(bytes, &REVOCATION_LIST_LABELS, InvalidPem::NoRevocationList)?;
     found.dedup();
     if found.len() > 1 {
         return Err(InvalidPem::SeveralLists(found.len()));
@@ -74,7 +72,7 @@ fn read(bytes: &[u8], labels: &[&str], not_found: InvalidPem) -> Result<Vec<Vec<
     if is_der(bytes) {
         return Ok(vec![check_der(bytes)?]);
     }
-    // Notes beside a certificate may be in any encoding.
+    // The text around a PEM section may be in any encoding, so fall back to lossy decoding.
     let text =
         crate::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
     let sections = sections(&text)?;
@@ -164,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_comes_as_pem_or_as_der() {
+    fn certificates_are_parsed_from_pem_and_der() {
         let ca = testing::Ca::new("root");
         assert_eq!(certificates_from(ca.der()).unwrap(), [ca.der()]);
         let two = format!("two of them\n{}{}", ca.pem(), ca.pem());
@@ -176,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_read_however_it_was_saved() {
+    fn pem_is_parsed_regardless_of_encoding_and_line_breaks() {
         let ca = testing::Ca::new("root");
         let pem = ca.pem().replace('\r', "");
         let utf16: Vec<u8> = format!("\u{feff}{pem}")
@@ -228,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_revocation_list_is_not_dropped() {
+    fn two_different_revocation_lists_are_rejected() {
         // Only the PEM label matters here.
         let list = |name: &str| {
             testing::Ca::new(name)
@@ -269,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_list_is_not_a_certificate() {
+    fn crl_from_accepts_pem_and_der_lists_but_not_certificates() {
         let ca = testing::Ca::new("root");
         assert_eq!(
             crl_from(ca.pem().as_bytes()),

@@ -218,7 +218,10 @@ impl TrustStore {
             .path_length
             .is_some_and(|length| intermediates.len() > length as usize)
         {
-            let text = format!("the authority {} allows fewer intermediates", ca.name);
+            let text = format!(
+                "the chain has more intermediates than the CA {} allows",
+                ca.name
+            );
             return Err(CertificateError::Path(text));
         }
         Ok(Trusted {

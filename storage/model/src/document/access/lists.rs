@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_policies_is_all_none_or_names() {
+    fn a_policy_list_parses_all_none_and_policy_names() {
         for (text, is_allowed) in [("all", true), ("none", false), ("a,b", true), ("a", false)] {
             let list = PolicyList::try_from(json!(text)).unwrap();
             assert_eq!(list.allows("b"), is_allowed, "{text}");

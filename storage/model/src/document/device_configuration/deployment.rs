@@ -18,7 +18,7 @@ use crate::query::Program;
 use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value};
 
 /// The desired properties without which the runtime rejects a manifest.
-const REQUIRED: [(&str, &[&str]); 2] = [
+const REQUIRED_PROPERTIES: [(&str, &[&str]); 2] = [
     (
         EDGE_AGENT,
         &[
@@ -139,7 +139,7 @@ impl ModulesContent {
         for (module, (replaces_all, values)) in &self.0 {
             let id = module.as_str();
             let desired = self.desired(module);
-            let required = REQUIRED
+            let required = REQUIRED_PROPERTIES
                 .iter()
                 .filter(|(name, _)| *replaces_all && *name == id);
             let required = required.flat_map(|(_, paths)| paths.iter().copied());

@@ -145,7 +145,7 @@ fn the_highest_priority_sets_each_path_until_it_stops_matching() {
 }
 
 #[test]
-fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
+fn an_invalid_configuration_is_refused_with_its_cause() {
     let base = configuration(1, 0, json!({"properties.desired.a": 1}));
     let with_condition = |condition: &str| DeviceConfiguration {
         target_condition: condition.into(),
@@ -205,7 +205,7 @@ fn a_configuration_that_cannot_work_is_refused_with_its_cause() {
 }
 
 #[test]
-fn an_invalidated_configuration_is_unsettled_and_can_still_be_withdrawn() {
+fn an_invalidated_configuration_needs_reconciling_and_its_values_are_still_removable() {
     let base = configuration(1, 1, json!({"properties.desired.b": 2}));
     let layering = Layering::new(vec![("base".to_owned(), base)], Vec::new());
     let mut device = Device::default();

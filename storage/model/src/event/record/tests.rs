@@ -204,7 +204,7 @@ fn modules_sort_after_their_device_and_before_the_next() {
 }
 
 #[test]
-fn a_record_survives_the_codec_and_a_damaged_one_is_refused() {
+fn a_record_round_trips_and_a_corrupt_one_is_refused() {
     let record = Record::try_from(Bytes::from_static(GOLDEN)).unwrap();
     let bytes = codec::encode(1, &record);
     assert_eq!(codec::decode(1, &bytes), Ok((1, record)));

@@ -28,8 +28,8 @@ const RECORD_FIELDS: &[&str] = &[
 
 /// Top-level twin names that are not a [`RootField`].
 const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
-/// The name of the device id in the samples of the C# SDK.
-const ID: &str = "id";
+/// An alias of `deviceId`, which the samples of the C# SDK use.
+const DEVICE_ID_ALIAS: &str = "id";
 
 /// A path's segments as they were written, before validation.
 pub(super) struct RawPath {
@@ -181,7 +181,11 @@ impl Parser<'_> {
         let Some(found) = found else {
             return Err(self.error(at, unknown_name_message(name, known, parent)));
         };
-        let canonical = if *found == ID { "deviceId" } else { *found };
+        let canonical = if *found == DEVICE_ID_ALIAS {
+            "deviceId"
+        } else {
+            *found
+        };
         self.respell(at, name, canonical);
         raw.names[index] = canonical.to_owned();
         Ok(())
@@ -194,7 +198,7 @@ fn top_level_fields() -> Vec<&'static str> {
     let fields = fields.copied().filter(|path| !path.contains('.'));
     fields
         .chain(SECTIONS)
-        .chain([ID, Lookup::LAST_MESSAGE_TIME])
+        .chain([DEVICE_ID_ALIAS, Lookup::LAST_MESSAGE_TIME])
         .collect()
 }
 

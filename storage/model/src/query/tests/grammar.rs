@@ -23,7 +23,7 @@ fn condition(text: &str) -> Expr<Path> {
 }
 
 #[test]
-fn the_examples_of_the_documentation_are_understood() {
+fn the_documented_examples_parse() {
     for text in [
         "SELECT * FROM devices",
         "select * from devices where tags.location.region = 'US'",

@@ -36,7 +36,7 @@ fn eval_condition(condition: &str, document: &Json) -> Option<bool> {
 }
 
 #[test]
-fn a_meaningless_comparison_is_undefined() {
+fn an_invalid_comparison_is_undefined() {
     let document = json!({"n": 1, "t": "1", "o": {}, "l": [1], "z": null, "b": true});
     for condition in [
         "n = '1'",

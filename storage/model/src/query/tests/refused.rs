@@ -226,7 +226,7 @@ fn the_nesting_depth_limit_is_enforced() {
         let close = close.repeat(levels);
         format!("SELECT * FROM devices WHERE {open}a{close}")
     };
-    // The condition itself, and the path, are a level each.
+    // The condition and the path each count as one nesting level.
     assert!(Query::parse_any_names(&wrapped("(", ")", MAX_QUERY_DEPTH - 1)).is_ok());
     assert!(Query::parse_any_names(&wrapped("NOT ", "", MAX_QUERY_DEPTH - 1)).is_ok());
     for (open, close) in [("(", ")"), ("NOT ", ""), ("- ", ""), ("is_null(", ")")] {
@@ -243,7 +243,7 @@ fn the_nesting_depth_limit_is_enforced() {
 }
 
 #[test]
-fn a_long_chain_of_and_is_one_level() {
+fn a_long_and_chain_does_not_exceed_the_depth_limit() {
     let text = format!("SELECT * FROM devices WHERE a{}", " AND a".repeat(1000));
     assert!(Query::parse_any_names(&text).is_ok());
 }
@@ -291,7 +291,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_off_query_never_panics(query in query(), length in 0usize..200) {
+    fn a_truncated_query_never_panics(query in query(), length in 0usize..200) {
         let text: String = query.to_string().chars().take(length).collect();
         if let Ok(query) = Query::parse_any_names(&text) {
             let _ = Program::compile(&query);

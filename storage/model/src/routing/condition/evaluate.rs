@@ -48,7 +48,7 @@ impl Expression {
             Self::Chain(first, links) => {
                 let first = first.evaluate(subject, twin, budget);
                 Some(links.iter().fold(first, |left, (operator, right)| {
-                    if operator.is_decided_by(&left) {
+                    if operator.short_circuits_on(&left) {
                         left
                     } else {
                         operator.apply(left, right.evaluate(subject, twin, budget))
@@ -81,8 +81,8 @@ pub(super) fn follow<'j>(root: &'j Json, path: &[Step], ignore_case: bool) -> Op
 }
 
 impl Operator {
-    /// Returns whether the left operand is the result, whatever the right one is.
-    fn is_decided_by(self, left: &Value<'_>) -> bool {
+    /// Returns whether `left` alone determines the result, so that the right operand need not be evaluated.
+    fn short_circuits_on(self, left: &Value<'_>) -> bool {
         match self {
             Self::Coalesce => *left != Value::Undefined,
             Self::Or => *left == Value::Bool(true),
@@ -99,7 +99,7 @@ impl Operator {
         };
         let truth = match self {
             Self::Coalesce => return right,
-            Self::Or | Self::And if self.is_decided_by(&right) => return right,
+            Self::Or | Self::And if self.short_circuits_on(&right) => return right,
             Self::Or | Self::And => match (&left, &right) {
                 (Value::Bool(_), Value::Bool(right)) => Some(*right),
                 _ => None,

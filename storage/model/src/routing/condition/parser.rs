@@ -28,7 +28,7 @@ struct Parser<'p> {
 }
 
 /// An expression with its type and its byte range in the condition.
-struct Typed(Expression, Type, Range<usize>);
+struct TypedExpr(Expression, Type, Range<usize>);
 
 pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, SpannedError> {
     let mut parser = Parser {
@@ -39,8 +39,8 @@ pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, Spa
         reads_twin: false,
         system_names: Vec::new(),
     };
-    let Typed(expression, result, _) = match tokens {
-        [] => Typed(Expression::Constant(Value::Bool(true)), Type::Bool, 0..0),
+    let TypedExpr(expression, result, _) = match tokens {
+        [] => TypedExpr(Expression::Constant(Value::Bool(true)), Type::Bool, 0..0),
         _ => parser.binary(0)?,
     };
     if !parser.rest.is_empty() {
@@ -99,9 +99,9 @@ impl<'p> Parser<'p> {
     }
 
     /// Parses an operand and all following operators of at least the given precedence.
-    fn binary(&mut self, min_precedence: u8) -> Result<Typed, SpannedError> {
-        let Typed(first, mut type_so_far, Range { start, .. }) = self.unary()?;
-        let mut links = Vec::new();
+    fn binary(&mut self, min_precedence: u8) -> Result<TypedExpr, SpannedError> {
+        let TypedExpr(first, mut type_so_far, Range { start, .. }) = self.unary()?;
+        let mut operations = Vec::new();
         while let Some(Token::Operator(operator)) = self.peek()
             && operator.precedence() >= min_precedence
         {
@@ -121,17 +121,17 @@ impl<'p> Parser<'p> {
                 None if type_so_far == right.1 => type_so_far,
                 None => Type::Any,
             };
-            links.push((*operator, right.0));
+            operations.push((*operator, right.0));
         }
-        let expression = if links.is_empty() {
+        let expression = if operations.is_empty() {
             first
         } else {
-            Expression::Chain(Box::new(first), links)
+            Expression::Chain(Box::new(first), operations)
         };
-        Ok(Typed(expression, type_so_far, start..self.end))
+        Ok(TypedExpr(expression, type_so_far, start..self.end))
     }
 
-    fn unary(&mut self) -> Result<Typed, SpannedError> {
+    fn unary(&mut self) -> Result<TypedExpr, SpannedError> {
         let range = self.next_range();
         if self.depth > MAX_CONDITION_DEPTH {
             let message = format!("a condition nests at most {MAX_CONDITION_DEPTH} deep");
@@ -154,7 +154,7 @@ impl<'p> Parser<'p> {
             _ => self.primary()?,
         };
         self.depth -= 1;
-        Ok(Typed(expression, expr_type, range.start..self.end))
+        Ok(TypedExpr(expression, expr_type, range.start..self.end))
     }
 
     /// Consumes a prefix operator and parses its operand.
@@ -164,14 +164,14 @@ impl<'p> Parser<'p> {
         required: Type,
     ) -> Result<Expression, SpannedError> {
         self.advance();
-        let Typed(operand, found, range) = self.binary(precedence)?;
+        let TypedExpr(operand, found, range) = self.binary(precedence)?;
         self.check(found, required, range)?;
         Ok(operand)
     }
 
     fn primary(&mut self) -> Result<(Expression, Type), SpannedError> {
         if self.accept('(') {
-            let Typed(inner, inner_type, _) = self.binary(0)?;
+            let TypedExpr(inner, inner_type, _) = self.binary(0)?;
             self.require(')')?;
             return Ok((inner, inner_type));
         }
@@ -295,7 +295,7 @@ impl<'p> Parser<'p> {
             if !arguments.is_empty() && !self.accept(',') {
                 return Err(self.expected("a comma or )"));
             }
-            let Typed(argument, found, at) = self.binary(0)?;
+            let TypedExpr(argument, found, at) = self.binary(0)?;
             self.check(found, function.parameter(arguments.len()), at)?;
             arguments.push(argument);
         }

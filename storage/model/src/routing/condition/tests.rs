@@ -49,7 +49,7 @@ fn result(condition: &str, sample: &Sample) -> &'static str {
 }
 
 #[test]
-fn every_vector_gives_its_result() {
+fn every_test_vector_evaluates_to_its_expected_result() {
     let vectors = include_str!("vectors.txt").lines();
     let vectors: Vec<_> = vectors.filter(|line| !line.starts_with('#')).collect();
     assert!(vectors.len() > 100);
@@ -102,7 +102,7 @@ fn an_error_has_its_cause_and_position() {
 }
 
 #[test]
-fn length_depth_and_texts_have_their_limits() {
+fn length_depth_and_string_size_limits_are_enforced() {
     let padded = |bytes: usize| format!("true{}", " ".repeat(bytes - 4));
     assert_eq!(result(&padded(MAX_CONDITION_BYTES), &sample()), "T");
     assert_eq!(result(&padded(MAX_CONDITION_BYTES + 1), &sample()), "E");

@@ -11,7 +11,7 @@ use crate::id::PartitionId;
 use crate::routing::lane::Seal;
 
 const DEFAULT_NAME_FORMAT: &str = "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}";
-const TOKENS: [&str; 7] = [
+const PLACEHOLDERS: [&str; 7] = [
     "{iothub}",
     "{partition}",
     "{YYYY}",
@@ -21,7 +21,7 @@ const TOKENS: [&str; 7] = [
     "{mm}",
 ];
 /// The allowed time spans and sizes of a file. IoT Hub's minimums are higher: 60 s and 10 MiB.
-const SECONDS: RangeInclusive<u64> = 1..=720;
+const SPAN_SECONDS: RangeInclusive<u64> = 1..=720;
 const CHUNK_BYTES: RangeInclusive<u64> = 1 << 20..=500 << 20;
 
 /// The format in which an endpoint writes messages. Variants are encoded by position: append only.
@@ -78,13 +78,16 @@ impl FileSettings {
             _ => (self.name_format.as_str(), "avro"),
         };
         let replace = |name: String, (token, value): (&&str, &str)| name.replace(token, value);
-        let stem = TOKENS.iter().zip(values).fold(stem.to_owned(), replace);
+        let stem = PLACEHOLDERS
+            .iter()
+            .zip(values)
+            .fold(stem.to_owned(), replace);
         format!("{stem}-{:020}.{extension}", seal.first.get())
     }
 
     pub(super) fn validate(&self) -> Result<(), InvalidEndpoint> {
         let ranges = [
-            ("batchFrequencyInSeconds", self.span.as_secs(), SECONDS),
+            ("batchFrequencyInSeconds", self.span.as_secs(), SPAN_SECONDS),
             ("maxChunkSizeInBytes", self.max_bytes, CHUNK_BYTES),
         ];
         for (field, value, range) in ranges {
@@ -96,15 +99,17 @@ impl FileSettings {
                 });
             }
         }
-        if let Some(token) = TOKENS
+        if let Some(token) = PLACEHOLDERS
             .iter()
             .find(|token| !self.name_format.contains(**token))
         {
-            return Err(InvalidEndpoint::MissingToken(token, &TOKENS));
+            return Err(InvalidEndpoint::MissingToken(token, &PLACEHOLDERS));
         }
-        let rest = TOKENS.iter().fold(self.name_format.clone(), |rest, token| {
-            rest.replace(token, "x")
-        });
+        let rest = PLACEHOLDERS
+            .iter()
+            .fold(self.name_format.clone(), |rest, token| {
+                rest.replace(token, "x")
+            });
         let is_allowed =
             |character: char| character.is_ascii_alphanumeric() || "-._=/".contains(character);
         if !rest.chars().all(is_allowed)

@@ -25,7 +25,7 @@ const PUBLIC_PARAMETERS: [&str; 10] = [
     "client_id",
     "capability",
 ];
-/// Masking takes time for each secret and each byte, so both are limited.
+/// Maximum number of secrets to mask. The cost of masking grows with this number and with the length of the text.
 const MAX_MASKED_SECRETS: usize = 100;
 const MAX_MASKED_BYTES: usize = 1024;
 /// The shortest part of a key file that is masked. Shorter parts are labels and field names.

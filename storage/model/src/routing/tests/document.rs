@@ -183,7 +183,7 @@ fn an_invalid_document_is_refused_with_its_cause() {
 }
 
 #[test]
-fn counts_names_and_size_have_their_limits() {
+fn count_name_and_size_limits_are_enforced() {
     let list = |count: usize, make: &dyn Fn(&str) -> Value| -> Vec<Value> {
         (0..count)
             .map(|number| make(&format!("n{number}")))
@@ -269,7 +269,7 @@ fn a_file_is_named_by_its_first_event() {
 }
 
 #[test]
-fn a_key_in_the_query_is_masked_where_a_server_repeats_it() {
+fn a_query_string_key_that_a_server_echoes_is_masked() {
     let url = "https://example.com/write?db=plant&code=k3y%2Bk3y%3D&bare-key";
     let endpoint: Endpoint = serde_json::from_value(json!({"name": "b", "url": url})).unwrap();
     assert_eq!(

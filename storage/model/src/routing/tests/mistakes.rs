@@ -26,9 +26,9 @@ fn likely_mistakes_are_refused_unless_already_stored() {
         ),
         (
             value("$connectionDeviceId"),
-            "every message would get the text",
+            "would be added as literal text",
         ),
-        (value("$body.t"), "every message would get the text"),
+        (value("$body.t"), "would be added as literal text"),
         (value(".tags.site"), "did you mean $twin.tags.site?"),
     ];
     for (document, cause) in cases {
@@ -88,7 +88,7 @@ fn a_masked_secret_is_not_reused_for_another_server() {
 }
 
 #[test]
-fn no_error_repeats_a_secret() {
+fn no_error_message_contains_a_secret() {
     let error = |fields: Value| create(json!({"endpoints": {"http": [fields]}})).unwrap_err();
     let unquoted = error(json!({"name": "e", "password": 987_654_321}));
     assert!(

@@ -122,7 +122,7 @@ fn a_stored_message_has_its_system_properties() {
 }
 
 #[test]
-fn the_fallback_takes_the_telemetry_that_no_route_matches() {
+fn the_fallback_route_selects_telemetry_that_no_route_matches() {
     let stored = create(json!({
         "endpoints": {"http": [webhook("hot"), webhook("rest")]},
         "routes": [
@@ -154,7 +154,7 @@ fn the_fallback_takes_the_telemetry_that_no_route_matches() {
 }
 
 #[test]
-fn enrichments_replace_properties_of_their_names() {
+fn enrichments_replace_properties_with_the_same_name() {
     let values = [
         ("site", "$twin.tags.site"),
         ("n", "$twin.tags.n"),

@@ -14,7 +14,7 @@ fn concat_bytes(prefix: &[u8], bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_file_reads_the_same_whatever_program_saved_it() {
+fn all_supported_encodings_decode_to_the_same_text() {
     let little = utf16(SAMPLE, u16::to_le_bytes);
     let big = utf16(SAMPLE, u16::to_be_bytes);
     for (case, bytes) in [
@@ -68,7 +68,7 @@ fn binary_input_is_reported_with_its_format() {
 }
 
 #[test]
-fn zero_bytes_between_texts_are_not_ignored() {
+fn only_trailing_nul_bytes_are_stripped() {
     assert_eq!(decode(b"a\0\0b\0\0").as_deref(), Ok("a\0b"));
     assert_eq!(decode(b"\0\0\0\0").as_deref(), Ok(""));
 }

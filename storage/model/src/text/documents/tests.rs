@@ -157,7 +157,7 @@ fn a_table_with_a_header_is_a_list_of_devices() {
 }
 
 #[test]
-fn text_that_holds_no_documents_is_refused_once() {
+fn input_without_documents_yields_one_error() {
     for (text, expected) in [
         (
             "thermostat-1\nthermostat-2\n",

@@ -19,12 +19,12 @@ pub(super) fn value(text: &str, line: u64, ended: bool) -> Result<&str, ValueErr
     match <&RawValue>::deserialize(&mut parser) {
         Ok(value) => Ok(value.get()),
         Err(error) => {
-            let broken = if error.is_eof() && !ended {
+            let variant = if error.is_eof() && !ended {
                 ValueError::Incomplete
             } else {
                 ValueError::Invalid
             };
-            Err(broken(invalid(text, line, &error)))
+            Err(variant(invalid(text, line, &error)))
         }
     }
 }

@@ -28,7 +28,7 @@ fn a_key_may_have_1024_bytes_and_no_more() {
         result,
         TwinViolation::KeyTooLong { limit: 1024, .. }
     ));
-    // 341 characters of three bytes are 1023, one more is too much.
+    // 341 three-byte characters take 1023 bytes; one more exceeds the limit.
     assert!(check_property(&"€".repeat(341), Value::Null).is_ok());
     assert!(check_property(&"€".repeat(342), Value::Null).is_err());
 }
@@ -48,7 +48,7 @@ fn a_key_must_not_contain_control_or_path_characters() {
 }
 
 #[test]
-fn a_text_may_have_4096_bytes_and_no_more() {
+fn a_string_may_have_4096_bytes_and_no_more() {
     assert_eq!(check_property("a", text(4096)), Ok(()));
     let result = check_property("a", text(4097)).unwrap_err();
     assert_eq!(

@@ -58,7 +58,7 @@ fn update(change: SectionChange) -> TwinUpdate {
 
 proptest! {
     #[test]
-    fn a_document_reads_back(document in object(false)) {
+    fn a_document_round_trips(document in object(false)) {
         let bytes = twin_after(&[update(SectionChange::Replace(encoded(&document)))]);
         let twin = TwinRef::parse(&bytes).unwrap();
         prop_assert_eq!(twin.check(), Ok(()));

@@ -141,7 +141,7 @@ fn reimporting_an_unchanged_twin_is_a_no_op() {
         assert!(update.is_empty(), "{update:?}");
     }
 
-    // Sections that differ stay.
+    // Sections that differ from the twin remain in the update.
     let mut update = imported(&twin);
     update.leave_out_unchanged(&old);
     assert!(update.desired.is_none(), "{update:?}");
@@ -180,7 +180,7 @@ fn a_section_without_timestamps_is_not_a_restore() {
 }
 
 #[test]
-fn a_section_that_was_never_written_is_restored_as_such() {
+fn an_unwritten_section_round_trips_through_export_and_restore() {
     let text = exported(&TwinRef::NEW);
     let section = read(&text).unwrap();
     assert!(section.view().is_empty());
@@ -205,7 +205,7 @@ fn rules_and_size_limits_apply_to_restored_sections() {
 }
 
 #[test]
-fn a_stored_section_survives_the_codec_and_a_damaged_one_is_refused() {
+fn a_stored_section_round_trips_and_a_corrupt_one_is_refused() {
     let bytes = changed();
     let section = read(&exported(&TwinRef::parse(&bytes).unwrap())).unwrap();
     let encoded = codec::encode(1, &section);

@@ -25,7 +25,7 @@ pub enum InvalidRevocationList {
     TooLarge(usize),
     #[error("the revocation list was issued by another CA")]
     OtherIssuer,
-    #[error("the revocation list is not signed by the authority")]
+    #[error("the revocation list is not signed by the CA")]
     NotSigned,
     #[error("delta, partial and indirect revocation lists are not supported")]
     Unsupported,
@@ -52,7 +52,7 @@ pub struct RevocationList {
 }
 
 impl RevocationList {
-    /// Checks a list in DER against the CA that it is uploaded for and against the list that is in force.
+    /// Checks a list in DER against the CA that it is uploaded for and against the current list.
     ///
     /// # Errors
     /// Fails if the list is malformed, unsupported, too large, not current or not signed by the CA.
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_out_of_date_is_refused() {
+    fn an_expired_or_future_dated_crl_is_refused() {
         let ca = Ca::new("root");
         let accept = |dated: Timestamp, now| {
             RevocationList::accept(&ca.crl(1, &[], dated), &authority(&ca), now)

@@ -22,7 +22,7 @@ fn revoking(ca: &Ca, serials: &[u64]) -> CertificateAuthority {
 }
 
 #[test]
-fn a_certificate_of_a_verified_authority_with_the_right_name_is_trusted() {
+fn a_certificate_from_a_verified_ca_with_the_right_common_name_is_trusted() {
     let ca = Ca::new("root");
     let trusted = store(&ca)
         .verify(&ca.chain(ca.issue("dev1")), "dev1", NOW)
@@ -76,7 +76,7 @@ fn a_chain_through_presented_intermediates_is_trusted() {
 }
 
 #[test]
-fn a_certificate_of_version_1_is_held_to_the_same_rules() {
+fn a_version_1_certificate_is_validated_like_version_3() {
     let ca = Ca::new("root");
     let leaf = |change: fn(&mut rcgen::CertificateParams)| ca.issue_version_1_with("dev1", change);
     let verify = |leaf, name| store(&ca).verify(&ca.chain(leaf), name, NOW);
@@ -143,7 +143,7 @@ fn a_version_1_certificate_cannot_be_an_intermediate() {
     let ca = Ca::new("root");
     let middle = ca.intermediate("middle");
     let leaf = middle.issue("dev1");
-    // Substitute it for the intermediate, under the same name.
+    // Replace the intermediate with a version 1 certificate of the same name.
     let older = ca.issue_version_1("middle");
     let chain = CertificateChain::from_der(vec![leaf, older]).unwrap();
     assert!(store(&ca).verify(&chain, "dev1", NOW).is_err());
@@ -246,7 +246,7 @@ fn a_device_cannot_sign_for_another_one() {
 }
 
 #[test]
-fn a_revoked_certificate_is_refused_wherever_it_stands_on_the_path() {
+fn a_revoked_certificate_anywhere_on_the_path_is_refused() {
     let ca = Ca::new("root");
     let leaf = ca.issue_with("dev1", |params| {
         params.serial_number = Some(SerialNumber::from(300u64));
@@ -307,7 +307,7 @@ fn a_revoked_intermediate_is_refused_even_if_registered() {
 }
 
 #[test]
-fn a_stored_intermediate_counts_only_until_it_expires() {
+fn a_stored_intermediate_is_used_only_until_it_expires() {
     let ca = Ca::new("root");
     let old = ca.intermediate_with("line", |params| {
         params.not_after = date_time_ymd(2027, 2, 1)
