@@ -50,7 +50,7 @@ pub struct PartitionBackup {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupRow {
     table: TableId,
-    tail: Bytes,
+    suffix: Bytes,
     value: Bytes,
 }
 
@@ -98,10 +98,11 @@ impl PartitionBackup {
         };
         self.rows += rows.len() as u64;
         for row in rows.iter().filter(|row| row.table == PARTITION) {
-            self.files.track_row(&row.tail, &row.value)?;
+            self.files.track_row(&row.suffix, &row.value)?;
         }
-        let is_partition_row =
-            |row: &&BackupRow| row.table == PARTITION && row.tail[..] == partition_row::TAIL;
+        let is_partition_row = |row: &&BackupRow| {
+            row.table == PARTITION && row.suffix[..] == partition_row::KEY_SUFFIX
+        };
         if let Some(stored) = rows.iter().find(is_partition_row) {
             self.row = PartitionRow::decode(self.row.partition, &stored.value)?;
             check::counters(&self.row)?;
@@ -118,7 +119,7 @@ impl PartitionBackup {
         self.require_all_rows()?;
         let rows = BackupRow::split(page, &[EVENT])?;
         for (index, row) in rows.iter().enumerate() {
-            let batch = event::decode(&row.tail, row.value.clone())?;
+            let batch = event::decode(&row.suffix, row.value.clone())?;
             let base = batch.header.base_sequence;
             let next = batch.header.next_sequence();
             if index == 0 && base > self.received.end {
@@ -225,22 +226,22 @@ impl PartitionBackup {
         if row.begin == self.row.begin {
             return Ok(());
         }
-        let key = |tail: &[u8]| rows.prefix.key(tail);
+        let key = |suffix: &[u8]| rows.prefix.key(suffix);
         let from = self.row.begin;
         let to = row.begin;
         let mut batch = Batch::default();
-        batch.delete_range(EVENT, &key(&event::tail(from)), &key(&event::tail(to)));
+        batch.delete_range(EVENT, &key(&event::suffix(from)), &key(&event::suffix(to)));
         batch.delete_range(
             PARTITION,
-            &key(&mark::tail(from)),
-            &key(&mark::tail(to.next())),
+            &key(&mark::suffix(from)),
+            &key(&mark::suffix(to.next())),
         );
         for window in Window::up_to(&rows, to) {
-            for tail in window?.tails() {
-                batch.delete(PARTITION, &key(&tail));
+            for suffix in window?.suffixes() {
+                batch.delete(PARTITION, &key(&suffix));
             }
         }
-        batch.put(PARTITION, &key(&partition_row::TAIL), &row.encode());
+        batch.put(PARTITION, &key(&partition_row::KEY_SUFFIX), &row.encode());
         Ok(store.write(batch)?)
     }
 }
@@ -250,17 +251,21 @@ impl PartitionBackup {
 impl BackupRow {
     /// Returns the size of the key and value.
     pub fn size(&self) -> usize {
-        self.tail.len() + self.value.len()
+        self.suffix.len() + self.value.len()
     }
 
     fn split(mut content: Bytes, tables: &[TableId]) -> Result<Vec<Self>, SnapshotError> {
         let mut rows = Vec::new();
-        while let Some((table, tail, value)) = chunk::take_row(&mut content)? {
+        while let Some((table, suffix, value)) = chunk::take_row(&mut content)? {
             let table = TableId(usize::from(table));
             if !tables.contains(&table) {
                 return Err(SnapshotError::Malformed);
             }
-            rows.push(Self { table, tail, value });
+            rows.push(Self {
+                table,
+                suffix,
+                value,
+            });
         }
         Ok(rows)
     }
@@ -278,7 +283,7 @@ impl BackupRow {
         let prefix = Rows::current(store, group)?.prefix;
         let mut batch = Batch::default();
         for row in rows {
-            batch.put(row.table, &prefix.key(&row.tail), &row.value);
+            batch.put(row.table, &prefix.key(&row.suffix), &row.value);
         }
         Ok(store.write(batch)?)
     }
@@ -289,7 +294,7 @@ impl BackupRow {
             return key == device.as_str().as_bytes();
         }
         [IDENTITY, TWIN].contains(&self.table)
-            && table::identity::device_part(&self.tail) == table::identity::device_key(device)
+            && table::identity::device_part(&self.suffix) == table::identity::device_key(device)
     }
 
     /// Returns the record, if this is an identity row.
@@ -314,7 +319,7 @@ impl BackupRow {
         twin.view()
             .check()
             .map_err(|error| PartitionError::row("twin", error))?;
-        Ok(Some((table::identity::parse_key(&self.tail)?, twin)))
+        Ok(Some((table::identity::parse_key(&self.suffix)?, twin)))
     }
 
     /// Returns the device and its plain MQTT login, if this is a login row.
@@ -338,11 +343,13 @@ impl BackupRow {
         if self.table != PARTITION {
             return Ok(None);
         }
-        table::file::file_in(&self.tail, &self.value)
+        table::file::file_in(&self.suffix, &self.value)
     }
 
     fn login_key(&self) -> Option<&[u8]> {
-        let key = self.tail.strip_prefix(&[entry::TAG, Keyspace::Login as u8]);
+        let key = self
+            .suffix
+            .strip_prefix(&[entry::TAG, Keyspace::Login as u8]);
         key.filter(|_| self.table == PARTITION)
     }
 
@@ -351,7 +358,7 @@ impl BackupRow {
     /// # Errors
     /// Fails if the row is corrupt.
     pub fn check(&self) -> Result<(), PartitionError> {
-        check::row(self.table, &self.tail, &self.value)?;
+        check::row(self.table, &self.suffix, &self.value)?;
         self.identity()?;
         self.twin().map(drop)
     }

@@ -1,4 +1,4 @@
-//! The chunks of a snapshot stream. A row's *tail* is its key without the replica's prefix.
+//! The chunks of a snapshot stream. A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
 //! chunk = u8      version, 1
@@ -8,7 +8,7 @@
 //!         …       content
 //!         u64 LE  checksum of everything before it
 //!
-//! rows  = { u8 table, u32 LE length of the tail, u32 LE length of the value, tail, value } …
+//! rows  = { u8 table, u32 LE length of the suffix, u32 LE length of the value, suffix, value } …
 //! end   = u64 LE  number of rows
 //!         u64 LE  checksum over the checksums of all chunks before
 //! ```
@@ -119,13 +119,13 @@ impl Sequence {
 }
 
 /// Appends a row to a chunk's content.
-pub(crate) fn put_row(out: &mut BytesMut, table: usize, tail: &[u8], value: &[u8]) {
-    out.reserve(ROW_HEADER + tail.len() + value.len());
+pub(crate) fn put_row(out: &mut BytesMut, table: usize, suffix: &[u8], value: &[u8]) {
+    out.reserve(ROW_HEADER + suffix.len() + value.len());
     // The casts are safe: there are few tables, and no row approaches 4 GiB.
     out.put_u8(table as u8);
-    out.put_u32_le(tail.len() as u32);
+    out.put_u32_le(suffix.len() as u32);
     out.put_u32_le(value.len() as u32);
-    out.put_slice(tail);
+    out.put_slice(suffix);
     out.put_slice(value);
 }
 
@@ -138,14 +138,14 @@ pub(crate) fn take_row(content: &mut Bytes) -> Result<Option<(u8, Bytes, Bytes)>
         return Err(SnapshotError::Malformed);
     }
     let table = content.get_u8();
-    let tail = content.get_u32_le() as usize;
+    let suffix = content.get_u32_le() as usize;
     let value = content.get_u32_le() as usize;
-    if content.len() < tail.saturating_add(value) {
+    if content.len() < suffix.saturating_add(value) {
         return Err(SnapshotError::Malformed);
     }
     Ok(Some((
         table,
-        content.split_to(tail),
+        content.split_to(suffix),
         content.split_to(value),
     )))
 }
@@ -206,13 +206,13 @@ mod tests {
             rows in prop::collection::vec((0u8..5, any::<Vec<u8>>(), any::<Vec<u8>>()), 0..10)
         ) {
             let mut out = BytesMut::new();
-            for (table, tail, value) in &rows {
-                put_row(&mut out, usize::from(*table), tail, value);
+            for (table, suffix, value) in &rows {
+                put_row(&mut out, usize::from(*table), suffix, value);
             }
             let mut content = out.freeze();
             let mut decoded = Vec::new();
-            while let Some((table, tail, value)) = take_row(&mut content).unwrap() {
-                decoded.push((table, tail.to_vec(), value.to_vec()));
+            while let Some((table, suffix, value)) = take_row(&mut content).unwrap() {
+                decoded.push((table, suffix.to_vec(), value.to_vec()));
             }
             prop_assert_eq!(decoded, rows);
         }

@@ -34,12 +34,11 @@ pub struct Export {
 #[derive(Debug)]
 enum Cursor {
     /// At the key `from` (without the replica's prefix) in the table with index `table`.
-    Rows {
-        table: usize,
-        from: Vec<u8>,
-    },
-    End,
-    Done,
+    Rows { table: usize, from: Vec<u8> },
+    /// All rows were exported, and the end chunk is next.
+    EndChunk,
+    /// The end chunk was returned.
+    Exhausted,
 }
 
 impl Export {
@@ -92,20 +91,20 @@ impl Export {
                 break;
             };
             let Some(table) = self.tables.get(*number) else {
-                self.cursor = Cursor::End;
+                self.cursor = Cursor::EndChunk;
                 break;
             };
             let mut next = Vec::new();
             let mut rows = 0;
-            let finished = self.view.walk(*table, from, |tail, value| {
+            let finished = self.view.walk(*table, from, |suffix, value| {
                 if content.len() >= CHUNK_BYTES {
-                    next = tail.to_vec();
+                    next = suffix.to_vec();
                     return false;
                 }
-                if !self.includes_slots && *table == PARTITION && *tail == slot::TAIL {
+                if !self.includes_slots && *table == PARTITION && *suffix == slot::KEY_SUFFIX {
                     return true;
                 }
-                chunk::put_row(&mut content, table.0, tail, value);
+                chunk::put_row(&mut content, table.0, suffix, value);
                 rows += 1;
                 true
             })?;
@@ -114,7 +113,7 @@ impl Export {
                 let from = self
                     .tables
                     .get(number + 1)
-                    .map(|t| self.view.first_tail(*t));
+                    .map(|t| self.view.first_suffix(*t));
                 Cursor::Rows {
                     table: number + 1,
                     from: from.unwrap_or_default(),
@@ -129,8 +128,8 @@ impl Export {
         if !content.is_empty() {
             return Ok(Some(self.sequence.rows(&content)));
         }
-        match std::mem::replace(&mut self.cursor, Cursor::Done) {
-            Cursor::Done => Ok(None),
+        match std::mem::replace(&mut self.cursor, Cursor::Exhausted) {
+            Cursor::Exhausted => Ok(None),
             _ => Ok(Some(self.sequence.end(self.rows))),
         }
     }

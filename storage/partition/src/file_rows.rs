@@ -30,21 +30,22 @@ impl<'t, 'a> FileRows<'t, 'a> {
             tx,
             counters: Counters::default(),
         };
-        rows.counters = rows.get(&Kind::Counters.tail(&[]))?.unwrap_or_default();
+        rows.counters = rows.get(&Kind::Counters.suffix(&[]))?.unwrap_or_default();
         Ok(rows)
     }
 
     pub(crate) fn save(self) {
         let counters = file::encode(&self.counters);
-        self.tx.put(PARTITION, &Kind::Counters.tail(&[]), counters);
+        self.tx
+            .put(PARTITION, &Kind::Counters.suffix(&[]), counters);
     }
 
     pub(crate) fn upload(&self, id: UploadId) -> Result<Option<Upload>, PartitionError> {
-        self.get(&Kind::Upload.tail(id.as_bytes()))
+        self.get(&Kind::Upload.suffix(id.as_bytes()))
     }
 
     pub(crate) fn file(&self, name: &FileName) -> Result<Option<StoredFile>, PartitionError> {
-        self.get(&file::name_tail(name))
+        self.get(&file::name_suffix(name))
     }
 
     pub(crate) fn notification(
@@ -62,14 +63,14 @@ impl<'t, 'a> FileRows<'t, 'a> {
         let from = Kind::Notification.numbered(self.counters.first_notification);
         let rows = self.tx.rows(PARTITION, &from, &Kind::Notification.end());
         rows.map(|row| {
-            let (tail, value) = row?;
-            Ok((file::number_of(&tail)?, file::decode(&value)?))
+            let (suffix, value) = row?;
+            Ok((file::number_of(&suffix)?, file::decode(&value)?))
         })
     }
 
     /// Returns the ids of a device's unfinished uploads.
     pub(crate) fn uploads_of(&self, uploader: &Uploader) -> Result<Vec<UploadId>, PartitionError> {
-        let from = file::device_tail(Kind::OfDevice, uploader);
+        let from = file::device_suffix(Kind::OfDevice, uploader);
         let rows = self.tx.rows(PARTITION, &from, &file::end_of_ids(&from));
         rows.map(|row| file::id_of(&row?.0)).collect()
     }
@@ -110,9 +111,9 @@ impl<'t, 'a> FileRows<'t, 'a> {
         self.index_upload(upload, false);
         self.update_charge(upload.id)?;
         for kind in [Kind::UrlExpiry, Kind::Credential] {
-            let tail = kind.tail(upload.id.as_bytes());
-            if self.tx.get(PARTITION, &tail)?.is_some() {
-                self.tx.delete(PARTITION, &tail);
+            let suffix = kind.suffix(upload.id.as_bytes());
+            if self.tx.get(PARTITION, &suffix)?.is_some() {
+                self.tx.delete(PARTITION, &suffix);
             }
         }
         Ok(())
@@ -122,7 +123,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     pub(crate) fn put_credential(&mut self, id: UploadId, credential: &DeviceCredential) {
         self.tx.put(
             PARTITION,
-            &Kind::Credential.tail(id.as_bytes()),
+            &Kind::Credential.suffix(id.as_bytes()),
             file::encode(credential),
         );
     }
@@ -133,7 +134,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         upload: &mut Upload,
         expires_at: Timestamp,
     ) -> Result<(), PartitionError> {
-        let url_expiry = Kind::UrlExpiry.tail(upload.id.as_bytes());
+        let url_expiry = Kind::UrlExpiry.suffix(upload.id.as_bytes());
         if self.get::<Timestamp>(&url_expiry)?.is_none() {
             self.tx
                 .put(PARTITION, &url_expiry, file::encode(&upload.expires_at));
@@ -143,7 +144,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
     }
 
     pub(crate) fn staged(&self, id: UploadId) -> Result<Option<StagedBlocks>, PartitionError> {
-        self.get(&Kind::Staged.tail(id.as_bytes()))
+        self.get(&Kind::Staged.suffix(id.as_bytes()))
     }
 
     /// Returns a device's staged (uploaded but uncommitted) blocks, for all file names.
@@ -151,7 +152,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         &self,
         uploader: &Uploader,
     ) -> Result<Vec<StagedBlocks>, PartitionError> {
-        let from = file::device_tail(Kind::StagedOfDevice, uploader);
+        let from = file::device_suffix(Kind::StagedOfDevice, uploader);
         let mut found = Vec::new();
         for row in self.tx.rows(PARTITION, &from, &file::end_of_ids(&from)) {
             found.extend(self.staged(file::id_of(&row?.0)?)?);
@@ -174,14 +175,14 @@ impl<'t, 'a> FileRows<'t, 'a> {
             .is_none_or(|upload| upload.is_finished);
         self.counters.releases += u64::from(has_ended);
         self.index_staged(staged, false);
-        let from = Kind::BlockRecords.tail(staged.upload.as_bytes());
+        let from = Kind::BlockRecords.suffix(staged.upload.as_bytes());
         let mut buckets: Vec<u8> = Vec::new();
         for row in self.tx.rows(PARTITION, &from, &file::end_of_ids(&from)) {
             buckets.extend(row?.0.last().copied());
         }
         for bucket in buckets {
             self.tx
-                .delete(PARTITION, &file::bucket_tail(staged.upload, bucket));
+                .delete(PARTITION, &file::bucket_suffix(staged.upload, bucket));
         }
         self.update_charge(staged.upload)
     }
@@ -194,8 +195,8 @@ impl<'t, 'a> FileRows<'t, 'a> {
         block: BlockRecord,
         size: u64,
     ) -> Result<bool, PartitionError> {
-        let tail = file::bucket_tail(upload.id, block.id_hash.to_le_bytes()[0]);
-        let mut records: Vec<BlockRecord> = self.get(&tail)?.unwrap_or_default();
+        let suffix = file::bucket_suffix(upload.id, block.id_hash.to_le_bytes()[0]);
+        let mut records: Vec<BlockRecord> = self.get(&suffix)?.unwrap_or_default();
         match records
             .iter()
             .position(|record| record.id_hash == block.id_hash)
@@ -205,7 +206,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
             None if records.len() < MAX_BUCKET_RECORDS => records.push(block),
             None => return Ok(false),
         }
-        self.tx.put(PARTITION, &tail, file::encode(&records));
+        self.tx.put(PARTITION, &suffix, file::encode(&records));
         self.charge(upload, Some(size))?;
         Ok(true)
     }
@@ -239,8 +240,8 @@ impl<'t, 'a> FileRows<'t, 'a> {
     }
 
     pub(crate) fn put_notification(&mut self, number: u64, notification: &FileNotification) {
-        let tail = Kind::Notification.numbered(number);
-        self.tx.put(PARTITION, &tail, file::encode(notification));
+        let suffix = Kind::Notification.numbered(number);
+        self.tx.put(PARTITION, &suffix, file::encode(notification));
     }
 
     /// Removes a notification, which must exist.
@@ -258,26 +259,26 @@ impl<'t, 'a> FileRows<'t, 'a> {
 
     fn index_upload(&mut self, upload: &Upload, is_added: bool) {
         let id = upload.id.as_bytes();
-        self.set(&Kind::Upload.tail(id), file::encode(upload), is_added);
-        let expiry = file::expiry_tail(upload.expires_at, upload.id);
+        self.set(&Kind::Upload.suffix(id), file::encode(upload), is_added);
+        let expiry = file::expiry_suffix(upload.expires_at, upload.id);
         self.set(&expiry, file::encode(&()), is_added);
         if upload.is_finished {
             return;
         }
         adjust(&mut self.counters.totals.open_uploads, 1, is_added);
         if let Some(uploader) = &upload.uploader {
-            let tail = [&file::device_tail(Kind::OfDevice, uploader)[..], id].concat();
-            self.set(&tail, file::encode(&()), is_added);
+            let suffix = [&file::device_suffix(Kind::OfDevice, uploader)[..], id].concat();
+            self.set(&suffix, file::encode(&()), is_added);
         }
     }
 
     fn index_staged(&mut self, staged: &StagedBlocks, is_added: bool) {
         let id = staged.upload.as_bytes();
-        self.set(&Kind::Staged.tail(id), file::encode(staged), is_added);
-        let device = file::device_tail(Kind::StagedOfDevice, &staged.uploader);
+        self.set(&Kind::Staged.suffix(id), file::encode(staged), is_added);
+        let device = file::device_suffix(Kind::StagedOfDevice, &staged.uploader);
         self.set(&[&device[..], id].concat(), file::encode(&()), is_added);
         self.set(
-            &file::staged_expiry_tail(staged),
+            &file::staged_expiry_suffix(staged),
             file::encode(&()),
             is_added,
         );
@@ -287,7 +288,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         let name = file::encode(&stored.name);
         let content = stored.content;
         self.set(
-            &file::name_tail(&stored.name),
+            &file::name_suffix(&stored.name),
             file::encode(stored),
             is_added,
         );
@@ -306,7 +307,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
         }
         adjust(&mut totals.local_bytes, content.size, is_added);
         self.set(
-            &Kind::Local.tail(content.upload.as_bytes()),
+            &Kind::Local.suffix(content.upload.as_bytes()),
             name.clone(),
             is_added,
         );
@@ -325,16 +326,16 @@ impl<'t, 'a> FileRows<'t, 'a> {
         Ok(())
     }
 
-    fn get<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
-        let value = self.tx.get(PARTITION, tail)?;
+    fn get<T: Decode<()>>(&self, suffix: &[u8]) -> Result<Option<T>, PartitionError> {
+        let value = self.tx.get(PARTITION, suffix)?;
         value.as_deref().map(file::decode).transpose()
     }
 
-    fn set(&mut self, tail: &[u8], value: Vec<u8>, is_added: bool) {
+    fn set(&mut self, suffix: &[u8], value: Vec<u8>, is_added: bool) {
         if is_added {
-            self.tx.put(PARTITION, tail, value)
+            self.tx.put(PARTITION, suffix, value)
         } else {
-            self.tx.delete(PARTITION, tail)
+            self.tx.delete(PARTITION, suffix)
         }
     }
 }

@@ -33,7 +33,7 @@ impl Flusher {
         let before = self.shared.published();
         self.store.flush()?;
         if self.shared.needs_compaction(&before.row) {
-            let key = |at| before.prefix.key(&table::event::tail(at));
+            let key = |at| before.prefix.key(&table::event::suffix(at));
             let from = key(SequenceNumber::FIRST);
             let to = key(before.row.begin);
             self.store.compact(EVENT, &from, &to)?;

@@ -118,12 +118,16 @@ pub fn fork_in_term(
     row.position = Some(position);
     let prefix = rows.prefix;
     // Continuous backups must not mistake the new history for a continuation of the old one.
-    batch.delete(PARTITION, &prefix.key(&table::slot::TAIL));
+    batch.delete(PARTITION, &prefix.key(&table::slot::KEY_SUFFIX));
     // Queries rebuild indexes on demand.
     batch.delete_range(INDEX, &prefix.start(), &prefix.end());
     let members = membership::encode(&(row.position, members));
-    batch.put(PARTITION, &prefix.key(&membership::TAIL), &members);
-    batch.put(PARTITION, &prefix.key(&partition_row::TAIL), &row.encode());
+    batch.put(PARTITION, &prefix.key(&membership::KEY_SUFFIX), &members);
+    batch.put(
+        PARTITION,
+        &prefix.key(&partition_row::KEY_SUFFIX),
+        &row.encode(),
+    );
     store.write(batch)?;
     Ok(position)
 }
@@ -146,7 +150,7 @@ pub fn begin_stream_at(
     first: SequenceNumber,
 ) -> Result<(), PartitionError> {
     let rows = Rows::current(store, group)?;
-    if rows.get(PARTITION, &partition_row::TAIL)?.is_some() {
+    if rows.get(PARTITION, &partition_row::KEY_SUFFIX)?.is_some() {
         return Ok(());
     }
     let mut row = PartitionRow::new(id);
@@ -154,7 +158,7 @@ pub fn begin_stream_at(
     skip_event_numbers(&rows, &mut row, first, &mut batch);
     batch.put(
         PARTITION,
-        &rows.prefix.key(&partition_row::TAIL),
+        &rows.prefix.key(&partition_row::KEY_SUFFIX),
         &row.encode(),
     );
     Ok(store.write(batch)?)
@@ -181,12 +185,12 @@ pub fn schedule_wills(
     }
     let rows = Rows::current(store, group)?;
     for session in rows.scan_from(SESSION, &[]) {
-        let (tail, state) = session?;
+        let (suffix, state) = session?;
         let state = table::session::decode(&state)?;
         if state.will.is_none() {
             continue;
         }
-        let Some(record) = rows.get(IDENTITY, &tail)? else {
+        let Some(record) = rows.get(IDENTITY, &suffix)? else {
             continue;
         };
         let identity = table::identity::decode(&record)?.identity;
@@ -198,7 +202,7 @@ pub fn schedule_wills(
             (pending_will::key(&identity), entry::encode_internal(&will)),
             (will.due_key(), entry::encode_internal(&identity)),
         ] {
-            batch.put(PARTITION, &rows.prefix.key(&entry::tail(&key)), &row);
+            batch.put(PARTITION, &rows.prefix.key(&entry::suffix(&key)), &row);
         }
         store.write(batch)?;
     }
@@ -223,18 +227,18 @@ pub fn save_last_messages(
     let row = PartitionRow::read(&rows, id)?;
     let mut sessions = Sessions::default();
     for session in rows.scan_from(SESSION, &[]) {
-        let (tail, state) = session?;
-        sessions.insert(&tail, table::session::decode(&state)?);
+        let (suffix, state) = session?;
+        sessions.insert(&suffix, table::session::decode(&state)?);
     }
     for batch in event::scan(&rows, row.sessions_written_at.max(row.begin), row.next) {
-        sessions.fold(&batch?)?;
+        sessions.replay(&batch?)?;
     }
     for (key, state) in sessions.iter() {
-        let tail = entry::tail(&Key::new(
+        let suffix = entry::suffix(&Key::new(
             Keyspace::LastMessage,
             table::identity::device_part(key),
         ));
-        let saved = rows.get(PARTITION, &tail)?;
+        let saved = rows.get(PARTITION, &suffix)?;
         let saved = saved
             .map(|row| entry::decode_internal::<Timestamp>(&row))
             .transpose()?;
@@ -242,7 +246,7 @@ pub fn save_last_messages(
             let mut batch = Batch::default();
             batch.put(
                 PARTITION,
-                &rows.prefix.key(&tail),
+                &rows.prefix.key(&suffix),
                 &entry::encode_internal(&at),
             );
             store.write(batch)?;
@@ -255,10 +259,10 @@ pub fn save_last_messages(
 fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
     let mut clients = 0;
     for session in rows.scan_from(SESSION, &[]) {
-        let (tail, state) = session?;
-        let key = rows.prefix.key(&tail);
+        let (suffix, state) = session?;
+        let key = rows.prefix.key(&suffix);
         let mut batch = Batch::default();
-        if let Some(record) = rows.get(IDENTITY, &tail)? {
+        if let Some(record) = rows.get(IDENTITY, &suffix)? {
             let mut record = table::identity::decode(&record)?;
             let state = table::session::decode(&state)?;
             state.record_end(&mut record, at, DetachReason::NodeLost);
@@ -280,11 +284,11 @@ fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
 /// Raises the versions of all twins, including those without a row, which the old cluster may have written.
 fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
     for identity in rows.scan_from(IDENTITY, &[]) {
-        let (tail, _) = identity?;
-        let twin = rows.get(TWIN, &tail)?.map(table::twin::decode);
+        let (suffix, _) = identity?;
+        let twin = rows.get(TWIN, &suffix)?.map(table::twin::decode);
         let raised = fork_twin(&twin.transpose()?.unwrap_or_default(), at);
         let mut batch = Batch::default();
-        batch.put(TWIN, &rows.prefix.key(&tail), &raised);
+        batch.put(TWIN, &rows.prefix.key(&suffix), &raised);
         rows.store.write(batch)?;
     }
     Ok(())
@@ -294,35 +298,38 @@ fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError>
 /// export jobs, and resets the partition's share of each job to accept a directive of any revision.
 fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), PartitionError> {
     // Forget the settings revision, because the restored hub settings may be older than this partition's data.
-    batch.delete(PARTITION, &rows.prefix.key(&job::Kind::Revision.tail(&[])));
+    batch.delete(
+        PARTITION,
+        &rows.prefix.key(&job::Kind::Revision.suffix(&[])),
+    );
     let scan = |kind: job::Kind| rows.scan(PARTITION, &kind.all().start, &kind.all().end);
     let mut put =
-        |tail: &[u8], value: Vec<u8>| batch.put(PARTITION, &rows.prefix.key(tail), &value);
+        |suffix: &[u8], value: Vec<u8>| batch.put(PARTITION, &rows.prefix.key(suffix), &value);
     for row in scan(job::Kind::Job) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let mut stored: Job = job::decode(&value)?;
         // Fails only for a job that is already ending or has ended.
         let _ = stored.pause("the hub was restored or rescued");
         stored.revision = raise(stored.revision, at);
-        put(&tail, job::encode(&stored));
+        put(&suffix, job::encode(&stored));
     }
     for row in scan(job::Kind::Share) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let mut share: JobShare = job::decode(&value)?;
         share.directive.revision = 0;
         if share.directive.mode == ShareMode::Run {
             share.directive.mode = ShareMode::Hold;
         }
-        put(&tail, job::encode(&share));
+        put(&suffix, job::encode(&share));
     }
     for row in scan(job::Kind::Transfer) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let mut stored: TransferJob = job::decode(&value)?;
         if !stored.has_ended() {
             stored.end(TransferStatus::Failed, at);
             stored.failure_reason =
                 Some("the hub was restored or rescued before the job had ended".to_owned());
-            put(&tail, job::encode(&stored));
+            put(&suffix, job::encode(&stored));
         }
     }
     Ok(())
@@ -345,7 +352,7 @@ fn advance_route_workers(
         }
         batch.put(
             PARTITION,
-            &rows.prefix.key(&lane::tail(lane.id)),
+            &rows.prefix.key(&lane::suffix(lane.id)),
             &lane.encode(),
         );
     }
@@ -372,8 +379,8 @@ fn close_window(
         window.add(&stored.header, &stored.records);
     }
     window.range.end = next;
-    for (tail, value) in window.into_rows() {
-        batch.put(PARTITION, &rows.prefix.key(&tail), &value);
+    for (suffix, value) in window.into_rows() {
+        batch.put(PARTITION, &rows.prefix.key(&suffix), &value);
     }
     Ok(())
 }
@@ -394,15 +401,15 @@ fn skip_event_numbers(
         row.begin = next;
         row.next = next;
     } else {
-        let key = |tail: &[u8]| rows.prefix.key(tail);
+        let key = |suffix: &[u8]| rows.prefix.key(suffix);
         while row.next < next {
             let count = u32::try_from(next.get() - row.next.get()).unwrap_or(u32::MAX);
             let gap = BatchHeader::new(row.next, row.last_enqueued_at, count);
             let value = event::encode(&gap, &[]);
-            batch.put(EVENT, &key(&event::tail(row.next)), &value);
+            batch.put(EVENT, &key(&event::suffix(row.next)), &value);
             row.next = gap.next_sequence();
         }
-        batch.put(PARTITION, &key(&mark::tail(next)), &end.encode());
+        batch.put(PARTITION, &key(&mark::suffix(next)), &end.encode());
     }
     row.sessions_written_at = end.sequence;
     row.sessions_written_bytes = end.bytes;

@@ -90,8 +90,8 @@ impl Import {
         }
         match self.sequence.open(chunk)? {
             Content::Rows(mut content) => {
-                while let Some((table, tail, value)) = chunk::take_row(&mut content)? {
-                    self.put(table, tail, &value)?;
+                while let Some((table, suffix, value)) = chunk::take_row(&mut content)? {
+                    self.put(table, suffix, &value)?;
                 }
                 Ok(())
             }
@@ -132,7 +132,7 @@ impl Import {
         })
     }
 
-    fn put(&mut self, number: u8, tail: Bytes, value: &[u8]) -> Result<(), PartitionError> {
+    fn put(&mut self, number: u8, suffix: Bytes, value: &[u8]) -> Result<(), PartitionError> {
         let table = PARTITION_TABLES
             .into_iter()
             .find(|table| table.0 == usize::from(number))
@@ -140,19 +140,19 @@ impl Import {
         if self
             .last
             .as_ref()
-            .is_some_and(|last| *last >= (number, tail.clone()))
+            .is_some_and(|last| *last >= (number, suffix.clone()))
         {
             return Err(SnapshotError::Unsorted.into());
         }
-        if table == PARTITION && tail[..] == partition_row::TAIL {
+        if table == PARTITION && suffix[..] == partition_row::KEY_SUFFIX {
             self.applied.position = PartitionRow::decode(self.partition, value)?.position;
-        } else if table == PARTITION && tail[..] == membership::TAIL {
+        } else if table == PARTITION && suffix[..] == membership::KEY_SUFFIX {
             self.applied.membership = Some(membership::decode(value)?);
         }
         let writer = self.writer.as_mut().ok_or(SnapshotError::AfterEnd)?;
-        writer.put(table, &self.prefix.key(&tail), value)?;
+        writer.put(table, &self.prefix.key(&suffix), value)?;
         self.rows += 1;
-        self.last = Some((number, tail));
+        self.last = Some((number, suffix));
         Ok(())
     }
 }

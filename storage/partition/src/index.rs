@@ -2,11 +2,11 @@
 //!
 //! Paths are indexed on demand from queries. An index is built incrementally through the log and updated on every twin
 //! write, so it is identical on all replicas. Rows store only a digest of the value, so a query must check each
-//! candidate's twin. A *tail* is a row's key without the replica's prefix.
+//! candidate's twin. A *key suffix* is a row's key without the replica's prefix.
 //!
 //! ```text
-//! tail  0                                                            Catalog
-//!       1, index u32 BE, digest of the value u64 BE, identity key    (no value)
+//! suffix  0                                                            Catalog
+//!         1, index u32 BE, digest of the value u64 BE, identity key    (no value)
 //! ```
 
 mod catalog;

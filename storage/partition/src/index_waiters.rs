@@ -22,7 +22,7 @@ pub(crate) struct IndexWaiters {
 struct Waiter {
     index: u64,
     view: SyncSender<ReadView>,
-    /// Dangles once the waiter has given up.
+    /// A weak reference that can no longer be upgraded once the waiter has given up.
     alive: Weak<()>,
 }
 

@@ -157,7 +157,7 @@ impl Partition {
             let rows = self.rows.scan_from(table, &[]);
             dump.extend(
                 rows.map(|row| row.unwrap())
-                    .map(|(tail, value)| (table.0, tail, value)),
+                    .map(|(suffix, value)| (table.0, suffix, value)),
             );
         }
         dump

@@ -1,4 +1,4 @@
-//! A point-in-time view of a partition's rows. A row's *tail* is its key without the replica's prefix.
+//! A point-in-time view of a partition's rows. A row's *key suffix* is its key without the replica's prefix.
 
 use std::ops::{ControlFlow, Range};
 
@@ -28,12 +28,12 @@ impl ReadView {
         prefix: Prefix,
         partition: PartitionId,
     ) -> Result<Self, PartitionError> {
-        let row = match view.get(PARTITION, &prefix.key(&partition_row::TAIL))? {
+        let row = match view.get(PARTITION, &prefix.key(&partition_row::KEY_SUFFIX))? {
             None => PartitionRow::new(partition),
             Some(bytes) => PartitionRow::decode(partition, &bytes)?,
         };
         let membership = view
-            .get(PARTITION, &prefix.key(&membership::TAIL))?
+            .get(PARTITION, &prefix.key(&membership::KEY_SUFFIX))?
             .map(|bytes| membership::decode(&bytes))
             .transpose()?;
         let applied = Applied {
@@ -57,21 +57,25 @@ impl ReadView {
         self.row.begin..self.row.next
     }
 
-    /// Returns the tail at which a table's live rows begin. Rows of trimmed events may linger on disk.
-    pub(crate) fn first_tail(&self, table: TableId) -> Vec<u8> {
+    /// Returns the key suffix at which a table's live rows begin. Rows of trimmed events may linger on disk.
+    pub(crate) fn first_suffix(&self, table: TableId) -> Vec<u8> {
         if table == EVENT {
-            table::event::tail(self.row.begin).to_vec()
+            table::event::suffix(self.row.begin).to_vec()
         } else {
             Vec::new()
         }
     }
 
-    pub(crate) fn get(&self, table: TableId, tail: &[u8]) -> Result<Option<Bytes>, PartitionError> {
-        Ok(self.view.get(table, &self.prefix.key(tail))?)
+    pub(crate) fn get(
+        &self,
+        table: TableId,
+        suffix: &[u8],
+    ) -> Result<Option<Bytes>, PartitionError> {
+        Ok(self.view.get(table, &self.prefix.key(suffix))?)
     }
 
-    /// Calls `visit` with each row's tail and value, starting at `from`, until it returns `false`. Returns whether the
-    /// end of the table was reached.
+    /// Calls `visit` with each row's key suffix and value, starting at `from`, until it returns `false`. Returns
+    /// whether the end of the table was reached.
     pub(crate) fn walk(
         &self,
         table: TableId,
@@ -84,7 +88,7 @@ impl ReadView {
             &self.prefix.key(from),
             &self.prefix.end(),
             |key, value| {
-                is_complete = visit(self.prefix.tail(key), value);
+                is_complete = visit(self.prefix.suffix(key), value);
                 let next = if is_complete {
                     ControlFlow::Continue(())
                 } else {
@@ -96,7 +100,8 @@ impl ReadView {
         Ok(is_complete)
     }
 
-    /// Calls `visit` with the tail and value of each row in `from..to`, until it breaks. Bypasses the block cache.
+    /// Calls `visit` with the key suffix and value of each row in `from..to`, until it breaks. Bypasses the block
+    /// cache.
     pub(crate) fn scan<T>(
         &self,
         table: TableId,
@@ -109,7 +114,7 @@ impl ReadView {
         let to = self.prefix.key(to);
         let mut result = ControlFlow::Continue(());
         let visit_row = |key: &[u8], value: &[u8]| {
-            let flow = visit(self.prefix.tail(key), value)?;
+            let flow = visit(self.prefix.suffix(key), value)?;
             Ok::<_, PartitionError>(flow.map_break(|found| result = ControlFlow::Break(found)))
         };
         if reverse {
@@ -124,8 +129,8 @@ impl ReadView {
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();
         for table in PARTITION_TABLES {
-            self.walk(table, &self.first_tail(table), |tail, value| {
-                add_row(&mut digest, table, tail, value);
+            self.walk(table, &self.first_suffix(table), |suffix, value| {
+                add_row(&mut digest, table, suffix, value);
                 true
             })?;
         }
@@ -134,10 +139,10 @@ impl ReadView {
 }
 
 /// Adds a row to a checksum.
-pub(crate) fn add_row(digest: &mut Digest, table: TableId, tail: &[u8], value: &[u8]) {
-    for number in [table.0, tail.len(), value.len()] {
+pub(crate) fn add_row(digest: &mut Digest, table: TableId, suffix: &[u8], value: &[u8]) {
+    for number in [table.0, suffix.len(), value.len()] {
         digest.update(&(number as u64).to_le_bytes());
     }
-    digest.update(tail);
+    digest.update(suffix);
     digest.update(value);
 }

@@ -97,7 +97,7 @@ impl Repartition {
             derived::rebuild_entries(target, &sources)?;
             jobs::count_configurations(target)?;
             files::commit(target, sources.get(index), &mut row)?;
-            target.put(PARTITION, &partition_row::TAIL, &row.encode())?;
+            target.put(PARTITION, &partition_row::KEY_SUFFIX, &row.encode())?;
         }
         Ok(counters.iter().map(|row| row.next).collect())
     }
@@ -148,17 +148,18 @@ impl Repartition {
         let mut bytes = 0;
         for table in BACKUP_TABLES {
             for row in source.scan_from(table, &[]) {
-                let (tail, value) = row?;
-                let owners = match owner(table, &tail, &value, self.count)? {
+                let (suffix, value) = row?;
+                let owners = match owner(table, &suffix, &value, self.count)? {
                     Owner::Partition(id) => std::slice::from_ref(&targets[usize::from(id.get())]),
                     Owner::Source => std::slice::from_ref(&targets[index]),
                     Owner::All => targets,
                     Owner::Rebuilt | Owner::Dropped => continue,
                 };
                 for target in owners {
-                    if table != PARTITION || !derived::has_later_retained(target, &tail, &value)? {
-                        batch.put(table, &target.prefix.key(&tail), &value);
-                        bytes += tail.len() + value.len();
+                    if table != PARTITION || !derived::has_later_retained(target, &suffix, &value)?
+                    {
+                        batch.put(table, &target.prefix.key(&suffix), &value);
+                        bytes += suffix.len() + value.len();
                     }
                 }
                 if bytes >= CHUNK_BYTES {
@@ -185,8 +186,8 @@ fn export<E: From<PartitionError>>(
     let mut count = 0;
     for table in tables {
         for row in rows.scan_from(*table, &[]) {
-            let (tail, value) = row?;
-            chunk::put_row(&mut page, table.0, &tail, &value);
+            let (suffix, value) = row?;
+            chunk::put_row(&mut page, table.0, &suffix, &value);
             count += 1;
             if page.len() >= CHUNK_BYTES {
                 write(page.split().freeze())?;

@@ -15,7 +15,7 @@ use crate::table::PARTITION_TABLES;
 pub struct RowCursor {
     /// The position among the partition's tables.
     table: u8,
-    tail: Vec<u8>,
+    suffix: Vec<u8>,
 }
 
 /// The result of reading a slice. Consistent replicas return equal results at the same log entry.
@@ -50,20 +50,20 @@ impl PendingView {
         let mut read = 0;
         let mut next = None;
         for (number, table) in (0..).zip(PARTITION_TABLES).skip(from.table.into()) {
-            let mut first = view.first_tail(table);
+            let mut first = view.first_suffix(table);
             if number == from.table {
-                first = first.max(from.tail.clone());
+                first = first.max(from.suffix.clone());
             }
-            view.walk(table, &first, |tail, value| {
+            view.walk(table, &first, |suffix, value| {
                 if read >= bytes {
                     next = Some(RowCursor {
                         table: number,
-                        tail: tail.to_vec(),
+                        suffix: suffix.to_vec(),
                     });
                     return false;
                 }
-                add_row(&mut digest, table, tail, value);
-                read += tail.len() + value.len();
+                add_row(&mut digest, table, suffix, value);
+                read += suffix.len() + value.len();
                 true
             })?;
             if next.is_some() {

@@ -231,7 +231,7 @@ impl Sessions {
     }
 
     /// Replays a stored batch, advancing sessions as [`Sessions::admit`] did.
-    pub(crate) fn fold(&mut self, batch: &StoredBatch) -> Result<(), PartitionError> {
+    pub(crate) fn replay(&mut self, batch: &StoredBatch) -> Result<(), PartitionError> {
         for record in batch {
             let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
             let epoch = record.epoch();

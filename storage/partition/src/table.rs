@@ -1,9 +1,9 @@
 //! The tables that all groups of a node share, and their key layout.
 //!
 //! ```text
-//! key = group u32 BE │ copy u32 BE │ tail
+//! key = group u32 BE │ copy u32 BE │ suffix
 //!
-//! id  table       tail                          value
+//! id  table       suffix                        value
 //!  0  partition   0                             PartitionRow
 //!                 1                             membership
 //!                 2, sequence number u64 BE     Mark
@@ -14,7 +14,7 @@
 //!                 7, see [`entry`]              key-value entries
 //!                 8, see [`window`]             the index from devices to their events
 //!                 9                             Slots
-//!  0  partition   (no copy, no tail)            pointer: the current copy
+//!  0  partition   (no copy, no suffix)          pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
 //!  3  event       base sequence number u64 BE   batch header, records

@@ -40,11 +40,15 @@ impl<'a> Transaction<'a> {
         self.batch
     }
 
-    pub(crate) fn get(&self, table: TableId, tail: &[u8]) -> Result<Option<Bytes>, PartitionError> {
-        match self.written.get(&(table.0, tail.to_vec())) {
+    pub(crate) fn get(
+        &self,
+        table: TableId,
+        suffix: &[u8],
+    ) -> Result<Option<Bytes>, PartitionError> {
+        match self.written.get(&(table.0, suffix.to_vec())) {
             Some(value) => Ok(value.clone()),
-            None if self.is_cleared(table, tail) => Ok(None),
-            None => Ok(self.rows.get(table, tail)?),
+            None if self.is_cleared(table, suffix) => Ok(None),
+            None => Ok(self.rows.get(table, suffix)?),
         }
     }
 
@@ -76,7 +80,7 @@ impl<'a> Transaction<'a> {
                     (None, None) => return None,
                     (Some(_), None) | (Some(Err(_)), _) => Ordering::Less,
                     (None, Some(_)) => Ordering::Greater,
-                    (Some(Ok((tail, _))), Some(((_, newer), _))) => (**tail).cmp(newer),
+                    (Some(Ok((suffix, _))), Some(((_, newer), _))) => (**suffix).cmp(newer),
                 };
                 if order.is_le() {
                     let row = stored.next();
@@ -84,8 +88,8 @@ impl<'a> Transaction<'a> {
                         return row;
                     }
                 }
-                if let ((_, tail), Some(value)) = written.next()? {
-                    return Some(Ok((tail.as_slice().into(), value.clone())));
+                if let ((_, suffix), Some(value)) = written.next()? {
+                    return Some(Ok((suffix.as_slice().into(), value.clone())));
                 }
             }
         })
@@ -113,52 +117,52 @@ impl<'a> Transaction<'a> {
             };
             if stored_first {
                 if let Some(row) = stored.next() {
-                    let (tail, value) = row?;
-                    found.push((tail.into_vec(), value));
+                    let (suffix, value) = row?;
+                    found.push((suffix.into_vec(), value));
                 }
-            } else if let Some(((_, tail), value)) = written.next() {
+            } else if let Some(((_, suffix), value)) = written.next() {
                 let replaced =
-                    |row: &Result<Row, _>| matches!(row, Ok((stored, _)) if **stored == **tail);
+                    |row: &Result<Row, _>| matches!(row, Ok((stored, _)) if **stored == **suffix);
                 stored.next_if(replaced);
-                found.extend(value.clone().map(|value| (tail.clone(), value)));
+                found.extend(value.clone().map(|value| (suffix.clone(), value)));
             }
         }
         Ok(found)
     }
 
-    pub(crate) fn put(&mut self, table: TableId, tail: &[u8], value: impl Into<Bytes>) {
+    pub(crate) fn put(&mut self, table: TableId, suffix: &[u8], value: impl Into<Bytes>) {
         let value = value.into();
-        self.put_unread(table, tail, &value);
-        self.written.insert((table.0, tail.to_vec()), Some(value));
+        self.put_unread(table, suffix, &value);
+        self.written.insert((table.0, suffix.to_vec()), Some(value));
     }
 
-    pub(crate) fn delete(&mut self, table: TableId, tail: &[u8]) {
-        self.delete_unread(table, tail);
-        self.written.insert((table.0, tail.to_vec()), None);
+    pub(crate) fn delete(&mut self, table: TableId, suffix: &[u8]) {
+        self.delete_unread(table, suffix);
+        self.written.insert((table.0, suffix.to_vec()), None);
     }
 
     /// Deletes a range whose rows commands read back with [`Transaction::get`], and never scan.
     pub(crate) fn delete_range(&mut self, table: TableId, range: Range<Vec<u8>>) {
         self.delete_range_unread(table, &range.start, &range.end);
         self.written
-            .retain(|(row_table, tail), _| *row_table != table.0 || !range.contains(tail));
+            .retain(|(row_table, suffix), _| *row_table != table.0 || !range.contains(suffix));
         self.cleared.push((table, range));
     }
 
-    fn is_cleared(&self, table: TableId, tail: &[u8]) -> bool {
+    fn is_cleared(&self, table: TableId, suffix: &[u8]) -> bool {
         let mut ranges = self
             .cleared
             .iter()
             .filter(|(row_table, _)| *row_table == table);
-        ranges.any(|(_, range)| *range.start <= *tail && *tail < *range.end)
+        ranges.any(|(_, range)| *range.start <= *suffix && *suffix < *range.end)
     }
 
-    pub(crate) fn put_unread(&mut self, table: TableId, tail: &[u8], value: &[u8]) {
-        self.batch.put(table, &self.rows.prefix.key(tail), value);
+    pub(crate) fn put_unread(&mut self, table: TableId, suffix: &[u8], value: &[u8]) {
+        self.batch.put(table, &self.rows.prefix.key(suffix), value);
     }
 
-    pub(crate) fn delete_unread(&mut self, table: TableId, tail: &[u8]) {
-        self.batch.delete(table, &self.rows.prefix.key(tail));
+    pub(crate) fn delete_unread(&mut self, table: TableId, suffix: &[u8]) {
+        self.batch.delete(table, &self.rows.prefix.key(suffix));
     }
 
     pub(crate) fn delete_range_unread(&mut self, table: TableId, from: &[u8], to: &[u8]) {

@@ -16,33 +16,33 @@ use crate::table::{
 /// The highest accepted counter value. It is far above any real one, and low enough that counters cannot overflow.
 const MAX_COUNTER: u64 = 1 << 62;
 
-/// Checks that a row decodes. Skips identity and twin rows. `tail` is the row's key without the replica's prefix.
-pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
+/// Checks that a row decodes. Skips identity and twin rows. `suffix` is the row's key without the replica's prefix.
+pub(super) fn row(table: TableId, suffix: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
     match table {
         // `PartitionBackup::read_rows` has already decoded this row.
-        PARTITION if tail[..] == partition_row::TAIL => Ok(()),
-        PARTITION if tail[..] == membership::TAIL => membership::decode(value).map(drop),
-        PARTITION if tail.first() == Some(&lane::TAG) => StoredLane::decode(value).map(drop),
-        PARTITION if tail.first() == Some(&lane::DEAD_LETTER_TAG) => {
+        PARTITION if suffix[..] == partition_row::KEY_SUFFIX => Ok(()),
+        PARTITION if suffix[..] == membership::KEY_SUFFIX => membership::decode(value).map(drop),
+        PARTITION if suffix.first() == Some(&lane::TAG) => StoredLane::decode(value).map(drop),
+        PARTITION if suffix.first() == Some(&lane::DEAD_LETTER_TAG) => {
             lane::decode_dead_letter(value).map(drop)
         }
-        PARTITION if tail.first() == Some(&file::TAG) => file::check(tail, value, MAX_COUNTER),
-        PARTITION if tail.first() == Some(&job::TAG) => job::check(tail, value),
-        PARTITION if tail.first() == Some(&entry::TAG) => entry::check(tail, value),
-        PARTITION if tail.first() == Some(&window::TAG) => window::check(tail, value),
-        PARTITION => Mark::decode(tail, value).map(drop),
+        PARTITION if suffix.first() == Some(&file::TAG) => file::check(suffix, value, MAX_COUNTER),
+        PARTITION if suffix.first() == Some(&job::TAG) => job::check(suffix, value),
+        PARTITION if suffix.first() == Some(&entry::TAG) => entry::check(suffix, value),
+        PARTITION if suffix.first() == Some(&window::TAG) => window::check(suffix, value),
+        PARTITION => Mark::decode(suffix, value).map(drop),
         SESSION => session::decode(value).map(drop),
         CHECKPOINT => checkpoint::decode(value).map(drop),
-        EVENT => events(tail, value),
-        QUEUE => match queue::split_tail(tail).map(|(_, kind)| kind) {
+        EVENT => events(suffix, value),
+        QUEUE => match queue::split_suffix(suffix).map(|(_, kind)| kind) {
             Some(RowKind::Header) => QueueHeader::decode(value).map(drop),
             Some(RowKind::Message(_)) => queue::decode_message(value).map(drop),
             Some(RowKind::Content(_)) => queue::decode_content(value).map(drop),
             Some(RowKind::DeadLetter(_)) => queue::decode_dead_letter(value).map(drop),
             None => Err(PartitionError::row("queue", "unknown kind of key")),
         },
-        QUEUE_EXPIRY => queue_expiry::parse(tail).map(drop),
-        FEEDBACK if tail[..] == feedback::record_tail(feedback::number_of(tail)?) => {
+        QUEUE_EXPIRY => queue_expiry::parse(suffix).map(drop),
+        FEEDBACK if suffix[..] == feedback::record_suffix(feedback::number_of(suffix)?) => {
             feedback::decode_record(value).map(drop)
         }
         FEEDBACK => feedback::decode_batch(value).map(drop),
@@ -50,8 +50,8 @@ pub(super) fn row(table: TableId, tail: &Bytes, value: &Bytes) -> Result<(), Par
     }
 }
 
-fn events(tail: &[u8], value: &Bytes) -> Result<(), PartitionError> {
-    let batch = event::decode(tail, value.clone())?;
+fn events(suffix: &[u8], value: &Bytes) -> Result<(), PartitionError> {
+    let batch = event::decode(suffix, value.clone())?;
     if event::is_gap(&batch) {
         return Ok(());
     }

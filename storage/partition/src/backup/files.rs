@@ -41,8 +41,8 @@ impl BackupFiles {
         self.received += u64::from(self.missing.remove(content));
     }
 
-    pub(super) fn track_row(&mut self, tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
-        let local = file::file_in(tail, value)?.filter(|file| file.object.is_none());
+    pub(super) fn track_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+        let local = file::file_in(suffix, value)?.filter(|file| file.object.is_none());
         if let Some(file) = local {
             self.missing.insert(file.content);
             self.missing_names.insert(file.content, file.name);
@@ -53,8 +53,8 @@ impl BackupFiles {
     /// Removes the rows of the missing files, so that no file is listed that cannot be read.
     pub(super) fn drop_missing(&self, rows: &Rows) -> Result<(), PartitionError> {
         for content in &self.missing {
-            let tail = Kind::Local.tail(content.upload.as_bytes());
-            let Some(name) = rows.get(PARTITION, &tail)? else {
+            let suffix = Kind::Local.suffix(content.upload.as_bytes());
+            let Some(name) = rows.get(PARTITION, &suffix)? else {
                 continue;
             };
             let mut tx = Transaction::new(rows);

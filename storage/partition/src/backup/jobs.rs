@@ -36,12 +36,12 @@ pub fn suspend_jobs(
         let active = Kind::Active.all();
         for row in rows.scan(PARTITION, &active.start, &active.end) {
             let (_, value) = row?;
-            let tail = Kind::Suspended.of(&job::decode::<JobId>(&value)?);
+            let suffix = Kind::Suspended.of(&job::decode::<JobId>(&value)?);
             // A job may still be suspended by an earlier restore.
-            if rows.get(PARTITION, &tail)?.is_none() {
+            if rows.get(PARTITION, &suffix)?.is_none() {
                 batch.put(
                     PARTITION,
-                    &rows.prefix.key(&tail),
+                    &rows.prefix.key(&suffix),
                     &job::encode(&downtime.start),
                 );
             }
@@ -56,22 +56,22 @@ pub fn suspend_jobs(
 fn postpone_attempts(rows: &Rows, delay: Duration) -> Result<(), PartitionError> {
     let records = Kind::Record.all();
     for row in rows.scan(PARTITION, &records.start, &records.end) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let mut record: TargetRecord = job::decode(&value)?;
         let before = record.state;
         let TargetState::Awaiting { deadline, .. } = &mut record.state else {
             continue;
         };
         *deadline = deadline.saturating_add(delay);
-        let (id, key) = job::split_record_key(&tail[records.start.len()..])?;
+        let (id, key) = job::split_record_key(&suffix[records.start.len()..])?;
         let mut batch = Batch::default();
-        if let Some(index) = job::index_tail(&id, key, before) {
+        if let Some(index) = job::index_suffix(&id, key, before) {
             batch.delete(PARTITION, &rows.prefix.key(&index));
         }
-        if let Some(index) = job::index_tail(&id, key, record.state) {
+        if let Some(index) = job::index_suffix(&id, key, record.state) {
             batch.put(PARTITION, &rows.prefix.key(&index), &job::encode(&()));
         }
-        batch.put(PARTITION, &rows.prefix.key(&tail), &job::encode(&record));
+        batch.put(PARTITION, &rows.prefix.key(&suffix), &job::encode(&record));
         rows.store.write(batch)?;
     }
     Ok(())

@@ -15,8 +15,8 @@ impl Context<'_> {
         identity: &Identity,
         after: &[AppliedConfiguration],
     ) -> Result<(), PartitionError> {
-        let tail = Kind::Applied.tail(&identity_key(identity));
-        let before: Vec<AppliedConfiguration> = self.job_row(&tail)?.unwrap_or_default();
+        let suffix = Kind::Applied.suffix(&identity_key(identity));
+        let before: Vec<AppliedConfiguration> = self.job_row(&suffix)?.unwrap_or_default();
         if before == after {
             return Ok(());
         }
@@ -33,8 +33,8 @@ impl Context<'_> {
             self.count_configuration(configuration, |counter| counter + 1)?;
         }
         match after {
-            [] => self.tx.delete(PARTITION, &tail),
-            _ => self.put_job_row(&tail, &after),
+            [] => self.tx.delete(PARTITION, &suffix),
+            _ => self.put_job_row(&suffix, &after),
         }
         Ok(())
     }
@@ -65,8 +65,8 @@ impl Context<'_> {
         if !after.iter().any(AppliedConfiguration::is_overwritten) {
             return Ok(false);
         }
-        let tail = Kind::Applied.tail(&identity_key(identity));
-        let before: Vec<AppliedConfiguration> = self.job_row(&tail)?.unwrap_or_default();
+        let suffix = Kind::Applied.suffix(&identity_key(identity));
+        let before: Vec<AppliedConfiguration> = self.job_row(&suffix)?.unwrap_or_default();
         Ok(before.iter().filter(|old| !old.was_applied()).any(|old| {
             after
                 .iter()
@@ -79,8 +79,8 @@ impl Context<'_> {
         identity: &Identity,
         is_affected: fn(&AppliedConfiguration) -> bool,
     ) -> Result<(), PartitionError> {
-        let tail = Kind::Applied.tail(&identity_key(identity));
-        let Some(mut applied) = self.job_row::<Vec<AppliedConfiguration>>(&tail)? else {
+        let suffix = Kind::Applied.suffix(&identity_key(identity));
+        let Some(mut applied) = self.job_row::<Vec<AppliedConfiguration>>(&suffix)? else {
             return Ok(());
         };
         for configuration in &mut applied {
@@ -97,8 +97,8 @@ impl Context<'_> {
         configuration: &AppliedConfiguration,
         change: impl Fn(u64) -> u64,
     ) -> Result<(), PartitionError> {
-        let tail = Kind::Counts.numbered(configuration.instance);
-        let mut counts: ConfigurationCounts = self.job_row(&tail)?.unwrap_or_default();
+        let suffix = Kind::Counts.numbered(configuration.instance);
+        let mut counts: ConfigurationCounts = self.job_row(&suffix)?.unwrap_or_default();
         counts.targeted = change(counts.targeted);
         match configuration.status {
             ConfigurationStatus::Targeted => {}
@@ -106,8 +106,8 @@ impl Context<'_> {
             ConfigurationStatus::Refused => counts.refused = change(counts.refused),
         }
         match counts.targeted {
-            0 => self.tx.delete(PARTITION, &tail),
-            _ => self.put_job_row(&tail, &counts),
+            0 => self.tx.delete(PARTITION, &suffix),
+            _ => self.put_job_row(&suffix, &counts),
         }
         Ok(())
     }

@@ -14,33 +14,36 @@ use crate::table::entry::{self, ChildIndex};
 impl Context<'_> {
     /// Reads a value from one of the state machine's own keyspaces.
     pub(crate) fn entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
-        let row = self.tx.get(PARTITION, &entry::tail(key))?;
+        let row = self.tx.get(PARTITION, &entry::suffix(key))?;
         row.map(|row| entry::decode_internal(&row)).transpose()
     }
 
     pub(crate) fn put_entry(&mut self, key: &Key, value: &impl Encode) {
-        self.tx
-            .put(PARTITION, &entry::tail(key), entry::encode_internal(value));
+        self.tx.put(
+            PARTITION,
+            &entry::suffix(key),
+            entry::encode_internal(value),
+        );
     }
 
     pub(crate) fn delete_entry(&mut self, key: &Key) {
-        self.tx.delete(PARTITION, &entry::tail(key));
+        self.tx.delete(PARTITION, &entry::suffix(key));
     }
 
     /// Deletes the entries whose keys begin with `prefix`, and returns the rest of each key.
     pub(crate) fn delete_entries(&mut self, prefix: &Key) -> Result<Vec<Vec<u8>>, PartitionError> {
-        let from = entry::tail(prefix);
+        let from = entry::suffix(prefix);
         let to = entry::end_of_prefix(prefix);
         let rows = self.tx.rows(PARTITION, &from, &to);
-        let tails = rows
+        let suffixes = rows
             .map(|row| Ok(row?.0))
             .collect::<Result<Vec<_>, PartitionError>>()?;
-        tails
+        suffixes
             .iter()
-            .for_each(|tail| self.tx.delete(PARTITION, tail));
-        Ok(tails
+            .for_each(|suffix| self.tx.delete(PARTITION, suffix));
+        Ok(suffixes
             .iter()
-            .map(|tail| tail[from.len()..].to_vec())
+            .map(|suffix| suffix[from.len()..].to_vec())
             .collect())
     }
 
@@ -104,7 +107,7 @@ impl Context<'_> {
             MoveLock::of(record)
         };
         if let Some(MoveLock { key, value }) = lock
-            && let Some(row) = self.tx.get(PARTITION, &entry::tail(&key))?
+            && let Some(row) = self.tx.get(PARTITION, &entry::suffix(&key))?
             && entry::decode(key, &row)?.value == value
         {
             return Err(Rejection::Moving.into());

@@ -27,7 +27,8 @@ impl Context<'_> {
             .checked_add(u64::from(count))
             .ok_or(PartitionError::Records(BatchError::SequenceOverflow))?;
         let value = table::event::encode(&header, records);
-        self.tx.put_unread(EVENT, &table::event::tail(base), &value);
+        self.tx
+            .put_unread(EVENT, &table::event::suffix(base), &value);
         self.new_batches.push(base);
         self.open_window.write().add(&header, records);
         self.row.next = next;
@@ -55,7 +56,7 @@ impl Context<'_> {
             bytes: self.row.appended_bytes,
         };
         self.tx
-            .put_unread(PARTITION, &mark::tail(mark.sequence), &mark.encode());
+            .put_unread(PARTITION, &mark::suffix(mark.sequence), &mark.encode());
         self.new_marks.push(mark);
         self.row.sessions_written_at = mark.sequence;
         self.row.sessions_written_bytes = mark.bytes;
@@ -65,8 +66,8 @@ impl Context<'_> {
         );
         debug_assert_eq!(closed.range.end, mark.sequence);
         if self.level >= Level::V0_4 {
-            for (tail, value) in closed.into_rows() {
-                self.tx.put(PARTITION, &tail, value);
+            for (suffix, value) in closed.into_rows() {
+                self.tx.put(PARTITION, &suffix, value);
             }
         }
     }
@@ -74,15 +75,15 @@ impl Context<'_> {
     /// Deletes the event index's windows that end at or before `end`. Deletes by key, because a range tombstone for
     /// each bucket at every trim would slow down reads of the whole table.
     fn trim_windows(&mut self, end: SequenceNumber) -> Result<(), PartitionError> {
-        let from = window::tail(self.row.begin);
-        let to = window::tail(end.next());
+        let from = window::suffix(self.row.begin);
+        let to = window::suffix(end.next());
         let rows: Vec<_> = self
             .tx
             .rows(PARTITION, &from, &to)
             .collect::<Result<_, _>>()?;
-        for (tail, value) in rows {
-            for tail in Window::decode(&tail, &value)?.tails() {
-                self.tx.delete(PARTITION, &tail);
+        for (suffix, value) in rows {
+            for suffix in Window::decode(&suffix, &value)?.suffixes() {
+                self.tx.delete(PARTITION, &suffix);
             }
         }
         Ok(())
@@ -102,9 +103,12 @@ impl Context<'_> {
         if let Some(mark) = self.mark_at_or_before(end)? {
             self.row.trimmed_bytes = self.row.trimmed_bytes.max(mark.bytes);
         }
-        self.tx
-            .delete_range_unread(EVENT, &table::event::tail(begin), &table::event::tail(end));
-        let marks = (mark::tail(begin), mark::tail(end.next()));
+        self.tx.delete_range_unread(
+            EVENT,
+            &table::event::suffix(begin),
+            &table::event::suffix(end),
+        );
+        let marks = (mark::suffix(begin), mark::suffix(end.next()));
         self.tx.delete_range_unread(PARTITION, &marks.0, &marks.1);
         self.trim_windows(end)?;
         self.row.begin = end;

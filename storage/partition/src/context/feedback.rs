@@ -14,15 +14,15 @@ impl Context<'_> {
         let Some(record) = record else { return };
         let pending = self.row.feedback_next - self.row.feedback_begin;
         if pending >= u64::from(limits.feedback_records.max(1)) {
-            let oldest = feedback::record_tail(self.row.feedback_begin);
+            let oldest = feedback::record_suffix(self.row.feedback_begin);
             self.tx.delete(FEEDBACK, &oldest);
             self.row.feedback_begin += 1;
             self.tally.feedback_dropped(1);
         }
-        let tail = feedback::record_tail(self.row.feedback_next);
+        let suffix = feedback::record_suffix(self.row.feedback_next);
         self.row.feedback_next += 1;
         let value = feedback::encode_record(&record);
-        self.tx.put(FEEDBACK, &tail, value);
+        self.tx.put(FEEDBACK, &suffix, value);
     }
 
     /// Reads a pending feedback record.
@@ -31,7 +31,7 @@ impl Context<'_> {
         number: u64,
     ) -> Result<Option<FeedbackRecord>, PartitionError> {
         self.tx
-            .get(FEEDBACK, &feedback::record_tail(number))?
+            .get(FEEDBACK, &feedback::record_suffix(number))?
             .map(|bytes| feedback::decode_record(&bytes))
             .transpose()
     }

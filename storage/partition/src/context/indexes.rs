@@ -28,18 +28,18 @@ impl Context<'_> {
             if before == after {
                 continue;
             }
-            if let Some(tail) = before {
-                self.tx.delete_unread(INDEX, &tail);
+            if let Some(suffix) = before {
+                self.tx.delete_unread(INDEX, &suffix);
             }
-            if let Some(tail) = after {
-                self.tx.put_unread(INDEX, &tail, &[]);
+            if let Some(suffix) = after {
+                self.tx.put_unread(INDEX, &suffix, &[]);
             }
         }
         Ok(())
     }
 
     pub(crate) fn put_catalog(&mut self) {
-        let (tail, value) = self.catalog.row();
-        self.tx.put_unread(INDEX, &tail, &value);
+        let (suffix, value) = self.catalog.row();
+        self.tx.put_unread(INDEX, &suffix, &value);
     }
 }

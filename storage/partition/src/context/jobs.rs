@@ -10,22 +10,25 @@ use crate::table::PARTITION;
 use crate::table::job::{self, Kind, count};
 
 impl Context<'_> {
-    pub(crate) fn job_row<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+    pub(crate) fn job_row<T: Decode<()>>(
+        &self,
+        suffix: &[u8],
+    ) -> Result<Option<T>, PartitionError> {
         self.tx
-            .get(PARTITION, tail)?
+            .get(PARTITION, suffix)?
             .as_deref()
             .map(job::decode)
             .transpose()
     }
 
-    pub(crate) fn put_job_row(&mut self, tail: &[u8], value: &impl Encode) {
-        self.tx.put(PARTITION, tail, job::encode(value));
+    pub(crate) fn put_job_row(&mut self, suffix: &[u8], value: &impl Encode) {
+        self.tx.put(PARTITION, suffix, job::encode(value));
     }
 
     /// Writes a job's hub-wide state, and lists it as active or ended.
     pub(crate) fn put_job(&mut self, job: &Job) {
         self.put_job_row(&Kind::Job.of(&job.id), job);
-        match job::ended_tail(job) {
+        match job::ended_suffix(job) {
             Some(ended) => {
                 self.tx.delete(PARTITION, &Kind::Active.of(&job.id));
                 self.put_job_row(&ended, &job.id);
@@ -71,7 +74,7 @@ impl Context<'_> {
         id: &JobId,
         identity: &Identity,
     ) -> Result<Option<TargetRecord>, PartitionError> {
-        self.job_row(&job::record_tail(id, &identity_key(identity)))
+        self.job_row(&job::record_suffix(id, &identity_key(identity)))
     }
 
     /// Replaces `before` with `after` and updates the counts in `share`, which the caller must store.
@@ -89,16 +92,16 @@ impl Context<'_> {
             count(&mut share.counts, before, |counter| {
                 counter.saturating_sub(1)
             });
-            if let Some(tail) = job::index_tail(&share.id, &key, before.state) {
-                self.tx.delete_unread(PARTITION, &tail);
+            if let Some(suffix) = job::index_suffix(&share.id, &key, before.state) {
+                self.tx.delete_unread(PARTITION, &suffix);
             }
         }
         count(&mut share.counts, &after, |counter| counter + 1);
-        match job::index_tail(&share.id, &key, after.state) {
-            Some(tail) => self.tx.put_unread(PARTITION, &tail, &job::encode(&())),
+        match job::index_suffix(&share.id, &key, after.state) {
+            Some(suffix) => self.tx.put_unread(PARTITION, &suffix, &job::encode(&())),
             None => self.announce_job_record(&share.id, identity, &after)?,
         }
-        self.put_job_row(&job::record_tail(&share.id, &key), &after);
+        self.put_job_row(&job::record_suffix(&share.id, &key), &after);
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ impl<'q> Queue<'q> {
         identity: &'q Identity,
     ) -> Result<Self, PartitionError> {
         let key = identity_key(identity);
-        let header = match context.tx.get(QUEUE, &queue::header_tail(&key))? {
+        let header = match context.tx.get(QUEUE, &queue::header_suffix(&key))? {
             None => QueueHeader::default(),
             Some(bytes) => QueueHeader::decode(&bytes)?,
         };
@@ -49,7 +49,7 @@ impl<'q> Queue<'q> {
     ) -> Result<Option<QueuedMessage>, PartitionError> {
         context
             .tx
-            .get(QUEUE, &queue::message_tail(&self.key, sequence))?
+            .get(QUEUE, &queue::message_suffix(&self.key, sequence))?
             .map(|bytes| queue::decode_message(&bytes))
             .transpose()
     }
@@ -61,8 +61,8 @@ impl<'q> Queue<'q> {
     ) -> impl Iterator<Item = Result<(Sequence, QueuedMessage), PartitionError>> {
         let (from, to) = queue::messages_from(&self.key, self.header.first);
         context.tx.rows(QUEUE, &from, &to).map(|row| {
-            let (tail, value) = row?;
-            Ok((queue::sequence_of(&tail)?, queue::decode_message(&value)?))
+            let (suffix, value) = row?;
+            Ok((queue::sequence_of(&suffix)?, queue::decode_message(&value)?))
         })
     }
 
@@ -73,9 +73,9 @@ impl<'q> Queue<'q> {
     ) -> impl Iterator<Item = Result<(Sequence, DeadLetter), PartitionError>> {
         let (from, to) = queue::dead_letters_from(&self.key, self.header.first_dead);
         context.tx.rows(QUEUE, &from, &to).map(|row| {
-            let (tail, value) = row?;
+            let (suffix, value) = row?;
             let letter = queue::decode_dead_letter(&value)?;
-            Ok((queue::sequence_of(&tail)?, letter))
+            Ok((queue::sequence_of(&suffix)?, letter))
         })
     }
 
@@ -93,7 +93,7 @@ impl<'q> Queue<'q> {
         debug_assert!(sequence <= context.row.last_message);
         header.depth += 1;
         context.row.queued += 1;
-        let due = queue_expiry::tail(message.expires_at, sequence, &self.key);
+        let due = queue_expiry::suffix(message.expires_at, sequence, &self.key);
         context
             .tx
             .put(QUEUE_EXPIRY, &due, queue_expiry::VALUE.to_vec());
@@ -107,9 +107,9 @@ impl<'q> Queue<'q> {
         sequence: Sequence,
         message: &QueuedMessage,
     ) {
-        let tail = queue::message_tail(&self.key, sequence);
+        let suffix = queue::message_suffix(&self.key, sequence);
         let value = queue::encode_message(message);
-        context.tx.put(QUEUE, &tail, value);
+        context.tx.put(QUEUE, &suffix, value);
     }
 
     /// Deletes a message and its content.
@@ -148,9 +148,9 @@ impl<'q> Queue<'q> {
             at: context.at,
             message,
         };
-        let tail = queue::dead_letter_tail(&self.key, sequence);
+        let suffix = queue::dead_letter_suffix(&self.key, sequence);
         let value = queue::encode_dead_letter(&letter);
-        context.tx.put(QUEUE, &tail, value);
+        context.tx.put(QUEUE, &suffix, value);
         let header = &mut self.header;
         if header.dead == 0 || sequence < header.first_dead {
             header.first_dead = sequence;
@@ -168,8 +168,8 @@ impl<'q> Queue<'q> {
 
     /// Removes a dead letter but keeps its content.
     pub(crate) fn unlink_dead_letter(&mut self, context: &mut Context<'_>, sequence: Sequence) {
-        let tail = queue::dead_letter_tail(&self.key, sequence);
-        context.tx.delete(QUEUE, &tail);
+        let suffix = queue::dead_letter_suffix(&self.key, sequence);
+        context.tx.delete(QUEUE, &suffix);
         let header = &mut self.header;
         debug_assert!(sequence >= header.first_dead, "scans miss this dead letter");
         if sequence == header.first_dead {
@@ -198,11 +198,11 @@ impl<'q> Queue<'q> {
         if self.header == self.before {
             return;
         }
-        let tail = queue::header_tail(&self.key);
+        let suffix = queue::header_suffix(&self.key);
         if self.header.is_empty() {
-            context.tx.delete(QUEUE, &tail);
+            context.tx.delete(QUEUE, &suffix);
         } else {
-            context.tx.put(QUEUE, &tail, self.header.encode());
+            context.tx.put(QUEUE, &suffix, self.header.encode());
         }
     }
 
@@ -212,9 +212,9 @@ impl<'q> Queue<'q> {
         sequence: Sequence,
         message: &QueuedMessage,
     ) {
-        let tail = queue::message_tail(&self.key, sequence);
-        context.tx.delete(QUEUE, &tail);
-        let due = queue_expiry::tail(message.expires_at, sequence, &self.key);
+        let suffix = queue::message_suffix(&self.key, sequence);
+        context.tx.delete(QUEUE, &suffix);
+        let due = queue_expiry::suffix(message.expires_at, sequence, &self.key);
         context.tx.delete(QUEUE_EXPIRY, &due);
         let header = &mut self.header;
         debug_assert!(sequence >= header.first, "scans miss this message");
@@ -226,8 +226,8 @@ impl<'q> Queue<'q> {
     }
 
     fn remove_content(&self, context: &mut Context<'_>, sequence: Sequence) {
-        let tail = queue::content_tail(&self.key, sequence);
-        context.tx.delete_unread(QUEUE, &tail);
+        let suffix = queue::content_suffix(&self.key, sequence);
+        context.tx.delete_unread(QUEUE, &suffix);
     }
 }
 

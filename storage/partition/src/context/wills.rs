@@ -87,8 +87,8 @@ impl Context<'_> {
             .rows(PARTITION, &from, &to)
             .take(BATCH_WILLS)
             .collect::<Result<Vec<_>, _>>()?;
-        for (tail, row) in due {
-            self.tx.delete(PARTITION, &tail);
+        for (suffix, row) in due {
+            self.tx.delete(PARTITION, &suffix);
             self.resolve_pending_will(&entry::decode_internal::<Identity>(&row)?, false)?;
         }
         Ok(())
@@ -102,7 +102,7 @@ impl Context<'_> {
         let prefix = pending_will::key(&Identity::device(device.clone()));
         let rows = self.tx.collect(
             PARTITION,
-            &entry::tail(&prefix),
+            &entry::suffix(&prefix),
             &entry::end_of_prefix(&prefix),
         )?;
         for row in rows {

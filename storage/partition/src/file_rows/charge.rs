@@ -36,7 +36,7 @@ impl FileRows<'_, '_> {
 
     /// Frees the uncommitted blocks of ended uploads, oldest first, until at least `bytes` bytes are freed.
     pub(crate) fn evict_staged(&mut self, mut bytes: u64) -> Result<(), PartitionError> {
-        let from = Kind::Staged.tail(&[]);
+        let from = Kind::Staged.suffix(&[]);
         let mut candidates: Vec<StagedBlocks> = Vec::new();
         for row in self
             .tx
@@ -71,7 +71,7 @@ impl FileRows<'_, '_> {
     }
 
     fn charge_of(&self, id: UploadId) -> Result<Option<Charge>, PartitionError> {
-        self.get(&Kind::Charge.tail(id.as_bytes()))
+        self.get(&Kind::Charge.suffix(id.as_bytes()))
     }
 
     fn put_charge(&mut self, id: UploadId, mut charge: Charge) -> Result<(), PartitionError> {
@@ -102,16 +102,16 @@ impl FileRows<'_, '_> {
             );
         }
 
-        let tail = Kind::Overhead.tail(&[]);
-        let mut sum: FileOverhead = self.get(&tail)?.unwrap_or_default();
+        let suffix = Kind::Overhead.suffix(&[]);
+        let mut sum: FileOverhead = self.get(&suffix)?.unwrap_or_default();
         for (part, is_added) in [(charge.overhead, false), (overhead, true)] {
             adjust(&mut sum.block_bytes, part.block_bytes, is_added);
             adjust(&mut sum.metadata_bytes, part.metadata_bytes, is_added);
         }
-        self.set(&tail, file::encode(&sum), sum.total() > 0);
+        self.set(&suffix, file::encode(&sum), sum.total() > 0);
         charge.overhead = overhead;
         self.set(
-            &Kind::Charge.tail(id.as_bytes()),
+            &Kind::Charge.suffix(id.as_bytes()),
             file::encode(&charge),
             overhead.total() > 0,
         );

@@ -11,7 +11,7 @@ use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
 
 const VERSION: u8 = 1;
-const TAIL: [u8; 1] = [0];
+const KEY_SUFFIX: [u8; 1] = [0];
 
 /// The indexes of a partition, oldest first. The catalog is stored in one row.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
@@ -39,11 +39,11 @@ pub(crate) enum Progress {
 
 impl Catalog {
     pub(crate) fn read(rows: &Rows) -> Result<Self, PartitionError> {
-        Self::decode(rows.get(INDEX, &TAIL)?.as_deref())
+        Self::decode(rows.get(INDEX, &KEY_SUFFIX)?.as_deref())
     }
 
     pub(crate) fn read_at(view: &View, prefix: Prefix) -> Result<Self, PartitionError> {
-        Self::decode(view.get(INDEX, &prefix.key(&TAIL))?.as_deref())
+        Self::decode(view.get(INDEX, &prefix.key(&KEY_SUFFIX))?.as_deref())
     }
 
     fn decode(row: Option<&[u8]>) -> Result<Self, PartitionError> {
@@ -59,7 +59,7 @@ impl Catalog {
 
     /// Returns the catalog row's key, without the replica's prefix, and its value.
     pub(crate) fn row(&self) -> ([u8; 1], Vec<u8>) {
-        (TAIL, codec::encode(VERSION, self))
+        (KEY_SUFFIX, codec::encode(VERSION, self))
     }
 
     /// Returns the id of the index over a path, if it is built.

@@ -1,4 +1,4 @@
-//! The rows of twin indexes. A row's *tail* is its key without the replica's prefix.
+//! The rows of twin indexes. A row's *key suffix* is its key without the replica's prefix.
 
 use roost_engine::View;
 use roost_model::TwinRef;
@@ -15,14 +15,14 @@ const TAG: u8 = 1;
 /// The combined size of the tag, index id and value digest that precede the identity key.
 const PREFIX_LEN: usize = 1 + 4 + 8;
 
-/// Returns the tail at which an index's rows begin.
+/// Returns the key suffix at which an index's rows begin.
 pub(crate) fn prefix_of_index(id: u32) -> Vec<u8> {
     let mut prefix = vec![TAG];
     prefix.extend_from_slice(&id.to_be_bytes());
     prefix
 }
 
-/// Returns the tail of a twin's index row, or `None` if the value at `path` is not a primitive.
+/// Returns the key suffix of a twin's index row, or `None` if the value at `path` is not a primitive.
 pub(crate) fn entry_of(
     id: u32,
     path: &IndexPath,
@@ -37,12 +37,12 @@ pub(crate) fn entry_of(
         ValueRef::Text(text) => digest(3, text.as_bytes()),
         ValueRef::Array(_) | ValueRef::Object(_) => return None,
     };
-    let mut tail = with_digest(id, digest);
-    tail.extend_from_slice(identity_key);
-    Some(tail)
+    let mut suffix = with_digest(id, digest);
+    suffix.extend_from_slice(identity_key);
+    Some(suffix)
 }
 
-/// Returns the tail prefix of the rows whose value may equal a constant.
+/// Returns the start of the key suffix of the rows whose value may equal a constant.
 pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     let digest = match literal {
         Literal::Null => digest(0, &[]),
@@ -54,7 +54,7 @@ pub(crate) fn prefix_of_literal(id: u32, literal: &Literal) -> Option<Vec<u8>> {
     Some(with_digest(id, digest))
 }
 
-/// Returns the exclusive upper bound of the tails that start with `prefix`.
+/// Returns the exclusive upper bound of the key suffixes that start with `prefix`.
 pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -66,9 +66,9 @@ pub(crate) fn end_of(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// Returns the identity key in the tail of a row.
-pub(crate) fn identity_key(tail: &[u8]) -> Option<&[u8]> {
-    tail.get(PREFIX_LEN..)
+/// Returns the identity key in the key suffix of a row.
+pub(crate) fn identity_key(suffix: &[u8]) -> Option<&[u8]> {
+    suffix.get(PREFIX_LEN..)
 }
 
 /// Counts the rows that start with any of `prefixes`, up to `limit`.
@@ -110,9 +110,9 @@ fn digest(kind: u8, bytes: &[u8]) -> u64 {
 }
 
 fn with_digest(id: u32, digest: u64) -> Vec<u8> {
-    let mut tail = prefix_of_index(id);
-    tail.extend_from_slice(&digest.to_be_bytes());
-    tail
+    let mut suffix = prefix_of_index(id);
+    suffix.extend_from_slice(&digest.to_be_bytes());
+    suffix
 }
 
 #[cfg(test)]

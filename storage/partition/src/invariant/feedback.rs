@@ -11,9 +11,9 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
     let rows: Vec<_> =
         reader.read(|rows, _| rows.scan_from(FEEDBACK, &[]).collect::<Result<Vec<_>, _>>())?;
     let mut next = row.feedback_begin;
-    for (tail, value) in rows {
-        let number = feedback::number_of(&tail)?;
-        if (from.as_slice()..to.as_slice()).contains(&&*tail) {
+    for (suffix, value) in rows {
+        let number = feedback::number_of(&suffix)?;
+        if (from.as_slice()..to.as_slice()).contains(&&*suffix) {
             let batch = feedback::decode_batch(&value)?;
             findings.require(
                 !batch.records.is_empty() && number < row.feedback_begin,

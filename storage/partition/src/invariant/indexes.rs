@@ -12,20 +12,20 @@ use crate::table::{INDEX, TWIN};
 
 pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let (catalog, mut entries, twins) = reader.read(|rows, _| {
-        let tails = rows
+        let suffixes = rows
             .scan_from(INDEX, &[1])
             .map(|row| Ok(row?.0.into_vec()))
             .collect::<Result<BTreeSet<_>, PartitionError>>()?;
         let twins = rows.scan_from(TWIN, &[]).collect::<Result<Vec<_>, _>>()?;
-        Ok((Catalog::read(rows)?, tails, twins))
+        Ok((Catalog::read(rows)?, suffixes, twins))
     })?;
     for index in &catalog.indexes {
         for (key, bytes) in &twins {
             let twin = TwinRef::parse(bytes).map_err(|error| PartitionError::row("twin", error))?;
-            let Some(tail) = index::entry_of(index.id, &index.path, &twin, key) else {
+            let Some(suffix) = index::entry_of(index.id, &index.path, &twin, key) else {
                 continue;
             };
-            let is_indexed = entries.remove(&tail);
+            let is_indexed = entries.remove(&suffix);
             let is_expected = match &index.progress {
                 Progress::UpTo(done) => **key <= **done,
                 Progress::Built => true,

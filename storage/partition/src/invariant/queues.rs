@@ -104,10 +104,10 @@ fn rows(
     let rows: Vec<_> =
         reader.read(|rows, _| rows.scan_from(QUEUE, &[]).collect::<Result<Vec<_>, _>>())?;
     let mut queues: BTreeMap<Vec<u8>, QueueRows> = BTreeMap::new();
-    for (tail, value) in rows {
-        let split = queue::split_tail(&tail);
+    for (suffix, value) in rows {
+        let split = queue::split_suffix(&suffix);
         findings.require(split.is_some(), "a queue row has a valid key", || {
-            tail.escape_ascii().to_string()
+            suffix.escape_ascii().to_string()
         });
         let Some((key, kind)) = split else { continue };
         let queue = queues.entry(key.to_vec()).or_default();
@@ -117,7 +117,7 @@ fn rows(
                 let message = queue::decode_message(&value)?;
                 queue.generations.insert(message.generation);
                 let identity = identity_key(&identity::parse_key(key)?);
-                let expiry = queue_expiry::tail(message.expires_at, sequence, &identity);
+                let expiry = queue_expiry::suffix(message.expires_at, sequence, &identity);
                 queue.messages.insert(sequence, expiry);
             }
             RowKind::Content(sequence) => {

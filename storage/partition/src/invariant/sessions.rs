@@ -46,8 +46,8 @@ fn rows(reader: &Reader) -> Result<BTreeMap<Vec<u8>, SessionState>, PartitionErr
     reader.read(|rows, _| {
         rows.scan_from(SESSION, &[])
             .map(|row| {
-                let (tail, value) = row?;
-                Ok((tail.into_vec(), table::session::decode(&value)?))
+                let (suffix, value) = row?;
+                Ok((suffix.into_vec(), table::session::decode(&value)?))
             })
             .collect()
     })

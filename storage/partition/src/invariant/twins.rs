@@ -8,8 +8,8 @@ use crate::table::{self, TWIN};
 pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let rows: Vec<_> =
         reader.read(|rows, _| rows.scan_from(TWIN, &[]).collect::<Result<Vec<_>, _>>())?;
-    for (tail, value) in rows {
-        let identity = table::identity::parse_key(&tail)?;
+    for (suffix, value) in rows {
+        let identity = table::identity::parse_key(&suffix)?;
         let name = || identity.to_string();
         let owner = reader.identity(&identity)?;
         findings.require(owner.is_some(), "a twin has its identity", name);

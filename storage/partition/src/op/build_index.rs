@@ -56,8 +56,8 @@ impl BuildIndex {
         let twins = context.tx.first_from(TWIN, &from, step)?;
         for (key, bytes) in &twins {
             let twin = TwinRef::parse(bytes).map_err(|error| PartitionError::row("twin", error))?;
-            if let Some(tail) = index::entry_of(id, &self.path, &twin, key) {
-                context.tx.put_unread(INDEX, &tail, &[]);
+            if let Some(suffix) = index::entry_of(id, &self.path, &twin, key) {
+                context.tx.put_unread(INDEX, &suffix, &[]);
             }
         }
         let full = twins.len() == step;

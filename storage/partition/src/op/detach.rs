@@ -107,7 +107,8 @@ fn copy_times_to_device(
         return Ok(());
     };
     device.last_activity_at = device.last_activity_at.max(client.last_activity_at);
-    // Until the next connect, only the record has the time at which the device's own connection ended.
+    // The end time of the device's own connection is stored only in the record, until the next connect adds it to the
+    // history.
     let has_unrecorded_end = history
         .iter()
         .any(|item| item.client.is_none() && item.end.is_none());

@@ -98,7 +98,7 @@ impl EntryCommand {
 
 fn commit(transaction: Transaction, context: &mut Context<'_>) -> Result<ETag, Stop> {
     for (key, expected) in transaction.conditions {
-        let row = context.tx.get(PARTITION, &entry::tail(&key))?;
+        let row = context.tx.get(PARTITION, &entry::suffix(&key))?;
         let found = row.map(|row| entry::decode(key, &row)).transpose()?;
         if found.map(|found| found.etag) != expected {
             return Err(Rejection::PreconditionFailed.into());
@@ -117,7 +117,7 @@ fn commit(transaction: Transaction, context: &mut Context<'_>) -> Result<ETag, S
             Some(value) => {
                 context
                     .tx
-                    .put(PARTITION, &entry::tail(&key), entry::encode(etag, &value))
+                    .put(PARTITION, &entry::suffix(&key), entry::encode(etag, &value))
             }
             None => context.delete_entry(&key),
         }
@@ -156,7 +156,9 @@ fn index_children(context: &mut Context<'_>) -> Result<(), PartitionError> {
     let next = rows.split_off(rows.len().min(INDEX_STEP)).pop();
     context.put_entry(
         &key,
-        &next.map_or(ChildIndex::Complete, |(tail, _)| ChildIndex::Building(tail)),
+        &next.map_or(ChildIndex::Complete, |(suffix, _)| {
+            ChildIndex::Building(suffix)
+        }),
     );
     for (_, row) in rows {
         let record = table::identity::decode(&row)?;

@@ -31,9 +31,9 @@ pub struct SaveLaneDeadLetters {
 
 impl SaveLaneDeadLetters {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        let tail = |sequence| lane::dead_letter_tail(self.lane, sequence);
-        let from = tail(SequenceNumber::FIRST);
-        let to = tail(context.row.begin);
+        let suffix = |sequence| lane::dead_letter_suffix(self.lane, sequence);
+        let from = suffix(SequenceNumber::FIRST);
+        let to = suffix(context.row.begin);
         let expired = context
             .tx
             .rows(PARTITION, &from, &to)
@@ -44,12 +44,12 @@ impl SaveLaneDeadLetters {
         for letter in &self.added {
             context.tx.put(
                 PARTITION,
-                &tail(letter.sequence),
+                &suffix(letter.sequence),
                 lane::encode_dead_letter(letter),
             );
         }
         for sequence in &self.removed {
-            context.tx.delete(PARTITION, &tail(*sequence));
+            context.tx.delete(PARTITION, &suffix(*sequence));
         }
         Ok(())
     }
@@ -63,11 +63,11 @@ impl SaveLaneDeadLetters {
 impl SaveLane {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         let Self(lane) = self;
-        let tail = lane::tail(lane.id);
-        let stored = context.tx.get(PARTITION, &tail)?;
+        let suffix = lane::suffix(lane.id);
+        let stored = context.tx.get(PARTITION, &suffix)?;
         let stored = stored.as_deref().map(StoredLane::decode).transpose()?;
         if stored.is_none_or(|stored| stored.record.progress() <= lane.record.progress()) {
-            context.tx.put(PARTITION, &tail, lane.encode());
+            context.tx.put(PARTITION, &suffix, lane.encode());
         }
         Ok(())
     }
@@ -80,9 +80,9 @@ impl SaveLane {
 
 impl DeleteLane {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        context.tx.delete(PARTITION, &lane::tail(self.0));
+        context.tx.delete(PARTITION, &lane::suffix(self.0));
         let [from, to] =
-            [0, u64::MAX].map(|number| lane::dead_letter_tail(self.0, SequenceNumber(number)));
+            [0, u64::MAX].map(|number| lane::dead_letter_suffix(self.0, SequenceNumber(number)));
         context.tx.delete_range_unread(PARTITION, &from, &to);
         Ok(())
     }

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leafs_scope_may_be_free_text_once_the_cluster_is_upgraded() {
+    fn a_leaf_devices_scope_may_be_free_text_from_level_7() {
         let leaf = |scope: &str, level| Scopes::of_leaf(&id("leaf"), Some(scope.into()), level);
         assert_eq!(leaf("hall-4", Level::V0_4).unwrap().parents, ["hall-4"]);
         assert!(leaf("hall-4", Level::DOCUMENTS).is_err());

@@ -36,7 +36,7 @@ impl SetLogin {
             record.etag = context.row.next_etag();
             context.put_identity(&record);
             context.put_login(&self.device, Some(&self.login))?;
-            if before.as_ref().is_some_and(|old| self.narrows(old)) {
+            if before.as_ref().is_some_and(|old| self.removes_access(old)) {
                 context.flush_pending_wills(&self.device)?;
             }
             let profile = before.and_then(|before| before.profile);
@@ -55,7 +55,7 @@ impl SetLogin {
     }
 
     /// Returns whether the new login lacks the profile or a password of the old one.
-    fn narrows(&self, old: &Login) -> bool {
+    fn removes_access(&self, old: &Login) -> bool {
         let mut passwords = old
             .passwords()
             .map(|hash| Some(hash.fingerprint()))

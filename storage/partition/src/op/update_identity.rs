@@ -84,8 +84,8 @@ impl UpdateIdentity {
         context.row.disabled_devices -= u64::from(!before.is_enabled() && record.is_enabled());
 
         let mut ended = Vec::new();
-        let is_moved = record.parent_scopes != before.parent_scopes;
-        if disables || is_moved && is_connected_through_parent(&record.identity, context) {
+        let has_new_parent = record.parent_scopes != before.parent_scopes;
+        if disables || has_new_parent && is_connected_through_parent(&record.identity, context) {
             ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
         } else if record.authentication != before.authentication {
             ended.extend(context.end_session_if_revoked(&mut record)?);
@@ -105,7 +105,7 @@ impl UpdateIdentity {
         if disables {
             context.flush_pending_wills(&record.identity.device)?;
         }
-        if disables || is_moved {
+        if disables || has_new_parent {
             for module in context.modules(&record.identity.device)? {
                 if disables || is_connected_through_parent(&module.identity, context) {
                     ended.extend(end_and_store(module, DetachReason::Revoked, context)?);

@@ -102,11 +102,13 @@ impl Partition {
         }
         if let Some(membership) = &last_membership {
             let value = membership::encode(membership);
-            context.tx.put_unread(PARTITION, &membership::TAIL, &value);
+            context
+                .tx
+                .put_unread(PARTITION, &membership::KEY_SUFFIX, &value);
         }
         context
             .tx
-            .put_unread(PARTITION, &partition_row::TAIL, &context.row.encode());
+            .put_unread(PARTITION, &partition_row::KEY_SUFFIX, &context.row.encode());
         let hub = (self.settings.hub_label)();
         context
             .tally

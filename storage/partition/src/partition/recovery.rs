@@ -34,9 +34,9 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     let membership = table::membership::read(rows)?;
     let mut sessions = Sessions::default();
     for session in rows.scan_from(SESSION, &[]) {
-        let (tail, value) = session?;
-        sessions.insert(&tail, table::session::decode(&value)?);
-        sessions.set_desired_version(&tail, UNKNOWN_DESIRED_VERSION);
+        let (suffix, value) = session?;
+        sessions.insert(&suffix, table::session::decode(&value)?);
+        sessions.set_desired_version(&suffix, UNKNOWN_DESIRED_VERSION);
     }
     let mut at = row.sessions_written_at;
     let mut open_window = OpenWindow::new(at);
@@ -45,7 +45,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
         if batch.header.base_sequence != at {
             return Err(PartitionError::EventMissing(at));
         }
-        sessions.fold(&batch)?;
+        sessions.replay(&batch)?;
         open_window.add(&batch.header, &batch.records);
         at = batch.header.next_sequence();
     }

@@ -75,7 +75,7 @@ fn records(
     visit: Visitor<'_>,
 ) -> Result<(), QueryFailure> {
     let next = after
-        .map(|after| job::Kind::Record.tail(&[after, &[0]].concat()))
+        .map(|after| job::Kind::Record.suffix(&[after, &[0]].concat()))
         .unwrap_or_default();
     for range in ranges.iter().filter(|range| next < range.end) {
         let from = source.prefix.key((&range.start).max(&next));
@@ -88,7 +88,7 @@ fn records(
                 };
                 while let Some((key, record)) = rows.row() {
                     let candidate = Candidate {
-                        key: source.prefix.tail(key).get(2..).unwrap_or_default(),
+                        key: source.prefix.suffix(key).get(2..).unwrap_or_default(),
                         twin: Some(record),
                         identity: None,
                     };
@@ -119,7 +119,7 @@ fn twins(
         };
         while let Some((key, twin)) = twins.row() {
             let candidate = Candidate {
-                key: source.prefix.tail(key),
+                key: source.prefix.suffix(key),
                 twin: Some(twin),
                 identity: None,
             };
@@ -151,7 +151,7 @@ fn identities(
             }
             let twin = twins.row().filter(|(twin, _)| *twin == key);
             let candidate = Candidate {
-                key: source.prefix.tail(key),
+                key: source.prefix.suffix(key),
                 twin: twin.map(|(_, bytes)| bytes),
                 identity: Some(identity),
             };
@@ -239,5 +239,5 @@ fn first_keys(
 }
 
 fn identity_key<'c>(source: &RowSource<'_>, cursor: &'c Cursor<'_>) -> Option<&'c [u8]> {
-    index::identity_key(source.prefix.tail(cursor.key()?))
+    index::identity_key(source.prefix.suffix(cursor.key()?))
 }

@@ -11,8 +11,8 @@ use crate::table::{self, IDENTITY, PARTITION, QUEUE, entry};
 
 /// The registry and session fields of one identity.
 #[derive(Debug)]
-pub(super) struct Facts {
-    /// The record, completed from an attached session.
+pub(super) struct IdentityFields {
+    /// The identity's record, with the timestamps and model of any attached session.
     pub(super) record: IdentityRecord,
     /// The device's status, which its modules inherit.
     pub(super) status: Status,
@@ -25,7 +25,7 @@ impl RowSource<'_> {
         &self,
         key: &[u8],
         prefetched: Option<&[u8]>,
-    ) -> Result<Option<Facts>, PartitionError> {
+    ) -> Result<Option<IdentityFields>, PartitionError> {
         let stored = match prefetched {
             Some(bytes) => Some(Bytes::copy_from_slice(bytes)),
             None => self.view.get(IDENTITY, &self.prefix.key(key))?,
@@ -41,7 +41,7 @@ impl RowSource<'_> {
             session.complete(&mut record);
         }
         let connected = session.is_some() || sessions.complete_from_clients(key, &mut record);
-        Ok(Some(Facts {
+        Ok(Some(IdentityFields {
             connected,
             record,
             status,
@@ -50,8 +50,8 @@ impl RowSource<'_> {
 
     /// Returns the identity's queue depth, including locked messages.
     pub(super) fn queue_depth(&self, key: &[u8]) -> Result<u32, PartitionError> {
-        let tail = queue::header_tail(key);
-        match self.view.get(QUEUE, &self.prefix.key(&tail))? {
+        let suffix = queue::header_suffix(key);
+        match self.view.get(QUEUE, &self.prefix.key(&suffix))? {
             Some(bytes) => Ok(QueueHeader::decode(&bytes)?.depth),
             None => Ok(0),
         }
@@ -60,8 +60,8 @@ impl RowSource<'_> {
     /// Returns when the device or one of its modules last sent telemetry.
     pub(super) fn last_message_at(&self, device: &[u8]) -> Result<Timestamp, PartitionError> {
         let current = self.sessions.read().last_message_at(device);
-        let tail = entry::tail(&Key::new(Keyspace::LastMessage, device));
-        match self.view.get(PARTITION, &self.prefix.key(&tail))? {
+        let suffix = entry::suffix(&Key::new(Keyspace::LastMessage, device));
+        match self.view.get(PARTITION, &self.prefix.key(&suffix))? {
             Some(row) => Ok(current.max(entry::decode_internal(&row)?)),
             None => Ok(current),
         }

@@ -12,7 +12,7 @@ use crate::index::{self, Catalog, IndexPath};
 use crate::table;
 
 /// Maximum index rows counted to estimate selectivity.
-const SAMPLE: usize = 256;
+const MAX_SAMPLED_ROWS: usize = 256;
 
 /// A description of the chosen plan, for display.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -104,7 +104,7 @@ impl Plan {
                 .collect();
             prefixes.sort();
             prefixes.dedup();
-            let rows = index::count(source.view, source.prefix, &prefixes, SAMPLE)?;
+            let rows = index::count(source.view, source.prefix, &prefixes, MAX_SAMPLED_ROWS)?;
             if best.as_ref().is_none_or(|(fewest, _)| rows < *fewest) {
                 let plan = Self {
                     name: QueryPlan::Index(path.to_string()),

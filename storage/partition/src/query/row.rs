@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 
 use super::RowSource;
 use super::candidates::Candidate;
-use super::facts::Facts;
+use super::facts::IdentityFields;
 use crate::error::PartitionError;
 use crate::table::{self, PARTITION, job};
 
@@ -24,7 +24,7 @@ pub(super) struct Row<'a> {
     module: Option<&'a str>,
     source: &'a RowSource<'a>,
     identity: Option<&'a [u8]>,
-    facts: OnceCell<Option<Facts>>,
+    facts: OnceCell<Option<IdentityFields>>,
     /// The record of a job, or else the twin's `configurations`.
     json: OnceCell<Json>,
 }
@@ -68,7 +68,7 @@ impl<'a> Row<'a> {
     }
 
     /// Lazily reads the registry and session fields. On error, sets `first_error` and returns `None`.
-    pub(super) fn facts(&self) -> Option<&Facts> {
+    pub(super) fn facts(&self) -> Option<&IdentityFields> {
         let read = || match self.source.facts(self.key, self.identity) {
             Ok(facts) => facts,
             Err(error) => {
@@ -168,7 +168,7 @@ impl<'a> Row<'a> {
     }
 
     fn configurations_of(&self, identity: &[u8]) -> Vec<AppliedConfiguration> {
-        let key = self.source.prefix.key(&job::Kind::Applied.tail(identity));
+        let key = self.source.prefix.key(&job::Kind::Applied.suffix(identity));
         let row = self
             .source
             .view

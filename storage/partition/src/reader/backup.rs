@@ -37,7 +37,7 @@ impl Reader {
     /// # Errors
     /// Fails on a database error or a corrupt row.
     pub fn slots(&self) -> Result<Slots, PartitionError> {
-        self.read(|rows, _| Slots::from_row(rows.get(PARTITION, &slot::TAIL)?.as_deref()))
+        self.read(|rows, _| Slots::from_row(rows.get(PARTITION, &slot::KEY_SUFFIX)?.as_deref()))
     }
 
     /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns
@@ -58,12 +58,12 @@ impl Reader {
         }
         let mut page = BytesMut::with_capacity(bytes + bytes / 4);
         let mut next = from;
-        view.walk(EVENT, &event::tail(from), |tail, value| {
+        view.walk(EVENT, &event::suffix(from), |suffix, value| {
             let header = BatchHeader::decode(value).ok();
             let Some(header) = header.filter(|header| header.base_sequence == next) else {
                 return false;
             };
-            chunk::put_row(&mut page, EVENT.0, tail, value);
+            chunk::put_row(&mut page, EVENT.0, suffix, value);
             next = header.next_sequence();
             next < range.end && page.len() < bytes
         })?;

@@ -28,8 +28,8 @@ impl Reader {
         self.read(|rows, _| {
             rows.scan_from(CHECKPOINT, &[])
                 .map(|row| {
-                    let (tail, value) = row?;
-                    let group = String::from_utf8(tail.into_vec())
+                    let (suffix, value) = row?;
+                    let group = String::from_utf8(suffix.into_vec())
                         .map_err(|error| PartitionError::row("checkpoint", error))?;
                     Ok((group, table::checkpoint::decode(&value)?))
                 })

@@ -17,7 +17,7 @@ const PAGE_BYTES: usize = 1 << 20;
 
 impl Reader {
     pub fn entry(&self, key: &Key) -> Result<Option<Entry>, PartitionError> {
-        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::tail(key))?))?;
+        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::suffix(key))?))?;
         row.map(|row| entry::decode(key.clone(), &row)).transpose()
     }
 
@@ -29,19 +29,19 @@ impl Reader {
         limit: usize,
     ) -> Result<Vec<Entry>, PartitionError> {
         let next =
-            after.map(|after| entry::tail(&Key::new(prefix.keyspace, [after, &[0]].concat())));
-        let from = entry::tail(prefix).max(next.unwrap_or_default());
+            after.map(|after| entry::suffix(&Key::new(prefix.keyspace, [after, &[0]].concat())));
+        let from = entry::suffix(prefix).max(next.unwrap_or_default());
         let to = entry::end_of_prefix(prefix);
         self.read(|rows, _| {
             let mut found = Vec::new();
             let mut bytes = 0;
             for row in rows.scan(PARTITION, (&from).min(&to), &to).take(limit) {
-                let (tail, value) = row?;
+                let (suffix, value) = row?;
                 found.push(entry::decode(
-                    Key::new(prefix.keyspace, entry::key_bytes(&tail)),
+                    Key::new(prefix.keyspace, entry::key_bytes(&suffix)),
                     &value,
                 )?);
-                bytes += tail.len() + value.len();
+                bytes += suffix.len() + value.len();
                 if bytes >= PAGE_BYTES {
                     break;
                 }
@@ -52,7 +52,7 @@ impl Reader {
 
     /// Returns the number of entries that begin with `prefix`. It reads them all.
     pub fn count_entries(&self, prefix: &Key) -> Result<u64, PartitionError> {
-        let from = entry::tail(prefix);
+        let from = entry::suffix(prefix);
         let to = entry::end_of_prefix(prefix);
         self.read(|rows, _| {
             rows.scan(PARTITION, &from, &to)
@@ -137,7 +137,7 @@ impl Reader {
     }
 
     fn internal_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
-        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::tail(key))?))?;
+        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::suffix(key))?))?;
         row.map(|row| entry::decode_internal(&row)).transpose()
     }
 }

@@ -24,8 +24,8 @@ impl Reader {
                 return Ok(true);
             }
             if pending > 0 {
-                let tail = feedback::record_tail(row.feedback_begin);
-                if let Some(bytes) = rows.get(FEEDBACK, &tail)?
+                let suffix = feedback::record_suffix(row.feedback_begin);
+                if let Some(bytes) = rows.get(FEEDBACK, &suffix)?
                     && feedback::decode_record(&bytes)?.at.saturating_add(wait) <= at
                 {
                     return Ok(true);
@@ -52,8 +52,8 @@ impl Reader {
     ) -> Result<bool, PartitionError> {
         self.read(|rows, row| {
             if row.feedback_begin < row.feedback_next {
-                let tail = feedback::record_tail(row.feedback_begin);
-                if let Some(bytes) = rows.get(FEEDBACK, &tail)?
+                let suffix = feedback::record_suffix(row.feedback_begin);
+                if let Some(bytes) = rows.get(FEEDBACK, &suffix)?
                     && feedback::decode_record(&bytes)?.at.saturating_add(ttl) <= at
                 {
                     return Ok(true);

@@ -31,7 +31,7 @@ impl Reader {
 
     pub fn file_overhead(&self) -> Result<FileOverhead, PartitionError> {
         let sum: Option<FileOverhead> =
-            self.read(|rows, _| get(rows, &Kind::Overhead.tail(&[])))?;
+            self.read(|rows, _| get(rows, &Kind::Overhead.suffix(&[])))?;
         Ok(sum.unwrap_or_default())
     }
 
@@ -44,7 +44,7 @@ impl Reader {
     }
 
     pub fn upload(&self, id: UploadId) -> Result<Option<Upload>, PartitionError> {
-        self.read(|rows, _| get(rows, &Kind::Upload.tail(id.as_bytes())))
+        self.read(|rows, _| get(rows, &Kind::Upload.suffix(id.as_bytes())))
     }
 
     /// Returns the credential with which a device started an upload, if it is recorded.
@@ -52,13 +52,13 @@ impl Reader {
         &self,
         id: UploadId,
     ) -> Result<Option<DeviceCredential>, PartitionError> {
-        self.read(|rows, _| get(rows, &Kind::Credential.tail(id.as_bytes())))
+        self.read(|rows, _| get(rows, &Kind::Credential.suffix(id.as_bytes())))
     }
 
     /// Returns when an upload's URL expires. The upload itself lasts longer if it was extended.
     pub fn upload_url_expiry(&self, upload: &Upload) -> Result<Timestamp, PartitionError> {
-        let tail = Kind::UrlExpiry.tail(upload.id.as_bytes());
-        let original: Option<Timestamp> = self.read(|rows, _| get(rows, &tail))?;
+        let suffix = Kind::UrlExpiry.suffix(upload.id.as_bytes());
+        let original: Option<Timestamp> = self.read(|rows, _| get(rows, &suffix))?;
         Ok(original.unwrap_or(upload.expires_at))
     }
 
@@ -79,7 +79,7 @@ impl Reader {
         else {
             return Ok(StagedUploads::default());
         };
-        let from = file::device_tail(Kind::StagedOfDevice, &uploader);
+        let from = file::device_suffix(Kind::StagedOfDevice, &uploader);
         let to = file::end_of_ids(&from);
         self.read(|rows, _| {
             let mut found = StagedUploads::default();
@@ -94,14 +94,14 @@ impl Reader {
     }
 
     pub fn file(&self, name: &FileName) -> Result<Option<StoredFile>, PartitionError> {
-        self.read(|rows, _| get(rows, &file::name_tail(name)))
+        self.read(|rows, _| get(rows, &file::name_suffix(name)))
     }
 
     /// Returns the file committed by `upload`, if its content is stored on the nodes.
     pub fn local_file(&self, upload: UploadId) -> Result<Option<StoredFile>, PartitionError> {
         self.read(|rows, _| {
-            let name: Option<FileName> = get(rows, &Kind::Local.tail(upload.as_bytes()))?;
-            name.map_or(Ok(None), |name| get(rows, &file::name_tail(&name)))
+            let name: Option<FileName> = get(rows, &Kind::Local.suffix(upload.as_bytes()))?;
+            name.map_or(Ok(None), |name| get(rows, &file::name_suffix(&name)))
         })
     }
 
@@ -112,10 +112,10 @@ impl Reader {
         after: Option<&FileName>,
         limit: usize,
     ) -> Result<Vec<StoredFile>, PartitionError> {
-        let first = Kind::File.tail(prefix.as_bytes());
+        let first = Kind::File.suffix(prefix.as_bytes());
         // UTF-8 never contains 0xff, so this is an upper bound on all names with the prefix.
         let to = [&first[..], &[u8::MAX]].concat();
-        let next = after.map(|name| [&file::name_tail(name)[..], &[0]].concat());
+        let next = after.map(|name| [&file::name_suffix(name)[..], &[0]].concat());
         let from = next.unwrap_or_default().max(first).min(to.clone());
         self.read(|rows, _| {
             let found = rows.scan(PARTITION, &from, &to).take(limit);
@@ -171,11 +171,11 @@ impl Reader {
 }
 
 fn counters(rows: &Rows) -> Result<Counters, PartitionError> {
-    Ok(get(rows, &Kind::Counters.tail(&[]))?.unwrap_or_default())
+    Ok(get(rows, &Kind::Counters.suffix(&[]))?.unwrap_or_default())
 }
 
 fn block_records(rows: &Rows, id: UploadId) -> Result<Vec<BlockRecord>, PartitionError> {
-    let from = Kind::BlockRecords.tail(id.as_bytes());
+    let from = Kind::BlockRecords.suffix(id.as_bytes());
     let to = file::end_of_ids(&from);
     let mut records = Vec::new();
     for row in rows.scan(PARTITION, &from, &to) {
@@ -185,11 +185,11 @@ fn block_records(rows: &Rows, id: UploadId) -> Result<Vec<BlockRecord>, Partitio
 }
 
 fn staged(rows: &Rows, id: UploadId) -> Result<Option<StagedBlocks>, PartitionError> {
-    get(rows, &Kind::Staged.tail(id.as_bytes()))
+    get(rows, &Kind::Staged.suffix(id.as_bytes()))
 }
 
-fn get<T: Decode<()>>(rows: &Rows, tail: &[u8]) -> Result<Option<T>, PartitionError> {
-    let value = rows.get(PARTITION, tail)?;
+fn get<T: Decode<()>>(rows: &Rows, suffix: &[u8]) -> Result<Option<T>, PartitionError> {
+    let value = rows.get(PARTITION, suffix)?;
     value.as_deref().map(file::decode).transpose()
 }
 
@@ -203,9 +203,9 @@ fn indexed(
     let mut files = Vec::new();
     let from = index.numbered(after.0.saturating_add(1));
     for row in rows.scan(PARTITION, &from, &index.end()) {
-        let (tail, name) = row?;
-        let etag = ETag(file::number_of(&tail)?);
-        let found: Option<StoredFile> = get(rows, &file::name_tail(&file::decode(&name)?))?;
+        let (suffix, name) = row?;
+        let etag = ETag(file::number_of(&suffix)?);
+        let found: Option<StoredFile> = get(rows, &file::name_suffix(&file::decode(&name)?))?;
         files.extend(found.filter(|file| file.etag == etag));
         if files.len() >= limit {
             break;

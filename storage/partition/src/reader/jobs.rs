@@ -106,7 +106,7 @@ impl Reader {
         id: &JobId,
         identity: &Identity,
     ) -> Result<Option<TargetRecord>, PartitionError> {
-        self.job_row(&job::record_tail(id, &identity_key(identity)))
+        self.job_row(&job::record_suffix(id, &identity_key(identity)))
     }
 
     /// Returns the targets that a download link may belong to. There are several only after a restore with more
@@ -116,7 +116,7 @@ impl Reader {
         number: u64,
         generation: Generation,
     ) -> Result<Vec<(JobId, Identity)>, PartitionError> {
-        let from = job::link_tail(number, generation);
+        let from = job::link_suffix(number, generation);
         let to = [&from[..], &[u8::MAX]].concat();
         self.read(|rows, _| {
             rows.scan(PARTITION, &from, &to)
@@ -131,7 +131,7 @@ impl Reader {
         number: u64,
         generation: Generation,
     ) -> Result<Option<(JobId, Identity)>, PartitionError> {
-        self.job_row(&job::link_tail(number, generation))
+        self.job_row(&job::link_suffix(number, generation))
     }
 
     /// Returns a job's pending targets after a cursor, in the order in which they start. An empty cursor is the
@@ -146,7 +146,7 @@ impl Reader {
             Kind::Pending.targets_of(id.as_str()),
             after,
             limit,
-            |tail, _| job::indexed_target(id, tail).map(Some),
+            |suffix, _| job::indexed_target(id, suffix).map(Some),
         )
     }
 
@@ -164,8 +164,8 @@ impl Reader {
             |time: &Timestamp, rest: &[u8]| [&all.start[..], &time.0.to_be_bytes(), rest].concat();
         // Ids never contain 0xff, so this range includes every target that is due at its end.
         let range = at(due.start(), &[])..at(due.end(), &[u8::MAX]);
-        self.target_page(range, after, limit, |tail, _| {
-            job::indexed_target(id, tail).map(Some)
+        self.target_page(range, after, limit, |suffix, _| {
+            job::indexed_target(id, suffix).map(Some)
         })
     }
 
@@ -193,9 +193,9 @@ impl Reader {
             Kind::Record.targets_of(id.as_str()),
             after,
             limit,
-            |tail, value| {
+            |suffix, value| {
                 let is_match = predicate(&job::decode::<TargetRecord>(value)?);
-                let key = job::split_record_key(&tail[2..])?.1;
+                let key = job::split_record_key(&suffix[2..])?.1;
                 is_match
                     .then(|| table::identity::parse_key(key))
                     .transpose()
@@ -205,15 +205,15 @@ impl Reader {
 
     /// Returns the twin counts for each configuration, by instance number.
     pub fn configuration_counts(&self) -> Result<Vec<(u64, ConfigurationCounts)>, PartitionError> {
-        self.job_rows(&Kind::Counts.all(), usize::MAX, |tail, value| {
-            let instance = tail.last_chunk().copied().map_or(0, u64::from_be_bytes);
+        self.job_rows(&Kind::Counts.all(), usize::MAX, |suffix, value| {
+            let instance = suffix.last_chunk().copied().map_or(0, u64::from_be_bytes);
             Ok((instance, job::decode(value)?))
         })
     }
 
     /// Returns the revision of the hub's settings that twins were last reconciled with.
     pub fn reconciled_revision(&self) -> Result<u64, PartitionError> {
-        Ok(self.job_row(&Kind::Revision.tail(&[]))?.unwrap_or(0))
+        Ok(self.job_row(&Kind::Revision.suffix(&[]))?.unwrap_or(0))
     }
 
     fn target_page(
@@ -228,13 +228,13 @@ impl Reader {
             .concat()
             .max(range.start)
             .min(range.end.clone());
-        let rows = self.job_rows(&(from..range.end), limit, |tail, value| {
-            Ok((tail.to_vec(), target(tail, value)?))
+        let rows = self.job_rows(&(from..range.end), limit, |suffix, value| {
+            Ok((suffix.to_vec(), target(suffix, value)?))
         })?;
         let cursor = rows
             .last()
             .filter(|_| rows.len() >= limit)
-            .map(|(tail, _)| tail.clone());
+            .map(|(suffix, _)| suffix.clone());
         Ok((
             rows.into_iter().filter_map(|(_, target)| target).collect(),
             cursor,
@@ -263,14 +263,14 @@ impl Reader {
         self.read(|rows, _| {
             let found = rows.scan(PARTITION, &range.start, &range.end).take(limit);
             found
-                .map(|row| row.and_then(|(tail, value)| read(&tail, &value)))
+                .map(|row| row.and_then(|(suffix, value)| read(&suffix, &value)))
                 .collect()
         })
     }
 
-    fn job_row<T: Decode<()>>(&self, tail: &[u8]) -> Result<Option<T>, PartitionError> {
+    fn job_row<T: Decode<()>>(&self, suffix: &[u8]) -> Result<Option<T>, PartitionError> {
         self.read(|rows, _| {
-            rows.get(PARTITION, tail)?
+            rows.get(PARTITION, suffix)?
                 .as_deref()
                 .map(job::decode)
                 .transpose()

@@ -32,7 +32,7 @@ impl Reader {
         self.read(|rows, row| {
             let from = range.start.max(row.begin);
             let [from, to] =
-                [from, range.end.max(from)].map(|sequence| lane::dead_letter_tail(id, sequence));
+                [from, range.end.max(from)].map(|sequence| lane::dead_letter_suffix(id, sequence));
             let found = rows.scan(PARTITION, &from, &to).take(limit);
             found.map(|row| lane::decode_dead_letter(&row?.1)).collect()
         })

@@ -98,8 +98,8 @@ impl Reader {
             let mut messages = Vec::new();
             let mut bytes = 0;
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
-                let (tail, value) = row?;
-                let sequence = queue::sequence_of(&tail)?;
+                let (suffix, value) = row?;
+                let sequence = queue::sequence_of(&suffix)?;
                 // The message may have left the queue since the scan began.
                 if let Some(content) = content(rows, &key, sequence)? {
                     bytes += content.size();
@@ -139,8 +139,8 @@ impl Reader {
             let mut letters = Vec::new();
             let mut bytes = 0;
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
-                let (tail, value) = row?;
-                let sequence = queue::sequence_of(&tail)?;
+                let (suffix, value) = row?;
+                let sequence = queue::sequence_of(&suffix)?;
                 if let Some(content) = content(rows, &key, sequence)? {
                     bytes += content.size();
                     let letter = queue::decode_dead_letter(&value)?;
@@ -190,13 +190,13 @@ impl Reader {
         self.read(|rows, _| {
             let mut held = Vec::new();
             for row in rows.scan(QUEUE, &from, &to).take(limit) {
-                let (tail, value) = row?;
+                let (suffix, value) = row?;
                 let message = queue::decode_message(&value)?;
                 let is_held = message
                     .lock
                     .is_some_and(|lock| lock.receiver == session && lock.is_valid(at));
                 if is_held {
-                    held.push((queue::sequence_of(&tail)?, message));
+                    held.push((queue::sequence_of(&suffix)?, message));
                 }
             }
             Ok(held)
@@ -232,8 +232,8 @@ impl Reader {
     }
 
     fn queue_header(&self, identity: &Identity) -> Result<QueueHeader, PartitionError> {
-        let tail = queue::header_tail(&identity_key(identity));
-        self.read(|rows, _| match rows.get(QUEUE, &tail)? {
+        let suffix = queue::header_suffix(&identity_key(identity));
+        self.read(|rows, _| match rows.get(QUEUE, &suffix)? {
             None => Ok(QueueHeader::default()),
             Some(bytes) => QueueHeader::decode(&bytes),
         })
@@ -241,7 +241,7 @@ impl Reader {
 }
 
 fn content(rows: &Rows, key: &[u8], sequence: u64) -> Result<Option<Event>, PartitionError> {
-    rows.get(QUEUE, &queue::content_tail(key, sequence))?
+    rows.get(QUEUE, &queue::content_suffix(key, sequence))?
         .map(|bytes| queue::decode_content(&bytes))
         .transpose()
 }

@@ -55,24 +55,24 @@ impl RegistryView {
         let mut records = Vec::new();
         let mut size = 0;
         let mut next = None;
-        self.view.walk(IDENTITY, &from, |tail, record| {
+        self.view.walk(IDENTITY, &from, |suffix, record| {
             if size >= bytes {
-                next = Some(tail.to_vec());
+                next = Some(suffix.to_vec());
                 return false;
             }
             size += record.len();
-            records.push((tail.to_vec(), Bytes::copy_from_slice(record)));
+            records.push((suffix.to_vec(), Bytes::copy_from_slice(record)));
             true
         })?;
         self.from = next;
         let mut rows = Vec::with_capacity(records.len());
         let mut size = 0;
-        for (tail, record) in records {
+        for (suffix, record) in records {
             if size >= bytes {
-                self.from = Some(tail);
+                self.from = Some(suffix);
                 break;
             }
-            let twin = self.view.get(TWIN, &tail)?;
+            let twin = self.view.get(TWIN, &suffix)?;
             size += record.len() + twin.as_ref().map_or(0, |twin| twin.len());
             rows.push(RegistryRow { record, twin });
         }

@@ -171,12 +171,12 @@ impl Lookup {
         ends: Range<SequenceNumber>,
         reverse: bool,
     ) -> Result<Option<Window>, PartitionError> {
-        let from = window::tail(ends.start);
-        let to = window::tail(ends.end);
+        let from = window::suffix(ends.start);
+        let to = window::suffix(ends.end);
         let found = self
             .view
-            .scan(PARTITION, &from, &to, reverse, |tail, value| {
-                Window::decode(tail, value).map(ControlFlow::Break)
+            .scan(PARTITION, &from, &to, reverse, |suffix, value| {
+                Window::decode(suffix, value).map(ControlFlow::Break)
             })?;
         Ok(found.break_value())
     }
@@ -184,10 +184,10 @@ impl Lookup {
     fn load(&self, window: &Window) -> Result<Span, PartitionError> {
         let mut batches = Vec::new();
         for hash in &self.hashes {
-            if let Some(tail) = window.postings_tail(*hash) {
+            if let Some(suffix) = window.postings_suffix(*hash) {
                 let value = self
                     .view
-                    .get(PARTITION, &tail)?
+                    .get(PARTITION, &suffix)?
                     .ok_or_else(window::corrupt)?;
                 batches.extend(window::batches(
                     window::decode_postings(&value)?,
@@ -204,8 +204,8 @@ impl Lookup {
 
     /// Returns the first sequence number of the batch that contains `sequence`.
     fn batch_start(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
-        let from = self.view.first_tail(EVENT);
-        let to = event::tail(sequence.next());
+        let from = self.view.first_suffix(EVENT);
+        let to = event::suffix(sequence.next());
         let found = self.view.scan(EVENT, &from, &to, true, |_, value| {
             Ok(ControlFlow::Break(decode_header(value)?.base_sequence))
         })?;
@@ -275,8 +275,8 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         view: &ReadView,
         bases: Range<SequenceNumber>,
     ) -> Result<ControlFlow<()>, PartitionError> {
-        let from = event::tail(bases.start);
-        let to = event::tail(bases.end);
+        let from = event::suffix(bases.start);
+        let to = event::suffix(bases.end);
         let length = bases.end.get() - bases.start.get();
         // Seeking backwards is slower, and a single row has no order.
         let reverse = self.query.newest_first && length > 1;

@@ -49,8 +49,8 @@ pub(super) fn partition_row(
         }
     }
     for stored in target.scan_from(QUEUE, &[]) {
-        let (tail, _) = stored?;
-        match queue::split_tail(&tail) {
+        let (suffix, _) = stored?;
+        match queue::split_suffix(&suffix) {
             Some((_, RowKind::Message(_))) => row.queued += 1,
             Some((_, RowKind::DeadLetter(_))) => row.dead_letters += 1,
             _ => {}
@@ -65,7 +65,7 @@ pub(super) fn init_route_workers(sources: &[Rows], added: &[Rows]) -> Result<(),
         for mut stored in StoredLane::all(source)? {
             stored.record = LaneRecord::default();
             for target in added {
-                target.put(PARTITION, &lane::tail(stored.id), &stored.encode())?;
+                target.put(PARTITION, &lane::suffix(stored.id), &stored.encode())?;
             }
         }
     }
@@ -75,10 +75,10 @@ pub(super) fn init_route_workers(sources: &[Rows], added: &[Rows]) -> Result<(),
 /// Returns whether the row is a retained message, and `target` has a later one for its topic.
 pub(super) fn has_later_retained(
     target: &Rows,
-    tail: &[u8],
+    suffix: &[u8],
     value: &[u8],
 ) -> Result<bool, PartitionError> {
-    let Some(topic) = tail.strip_prefix(&[entry::TAG, Keyspace::Retained as u8]) else {
+    let Some(topic) = suffix.strip_prefix(&[entry::TAG, Keyspace::Retained as u8]) else {
         return Ok(false);
     };
     let message: Retained = entry::decode_internal(value)?;
@@ -99,7 +99,7 @@ pub(super) fn rebuild_entries(target: &Rows, sources: &[Rows]) -> Result<(), Par
     }
     target.put(
         PARTITION,
-        &entry::tail(&key),
+        &entry::suffix(&key),
         &entry::encode_internal(&ChildIndex::Complete),
     )
 }
@@ -113,8 +113,8 @@ fn count_profiles(target: &Rows) -> Result<(), PartitionError> {
         }
     }
     for (profile, count) in counts {
-        let tail = entry::tail(&Key::new(Keyspace::ProfileUse, profile));
-        target.put(PARTITION, &tail, &entry::encode_internal(&count))?;
+        let suffix = entry::suffix(&Key::new(Keyspace::ProfileUse, profile));
+        target.put(PARTITION, &suffix, &entry::encode_internal(&count))?;
     }
     Ok(())
 }
@@ -123,14 +123,14 @@ fn count_profiles(target: &Rows) -> Result<(), PartitionError> {
 fn count_retained(target: &Rows) -> Result<(), PartitionError> {
     clear(target, Keyspace::RetainedUsage)?;
     for row in scan(target, Keyspace::RetainedTopic) {
-        let (tail, _) = row?;
-        let (device, topic) = identity::split_key(entry::key_bytes(&tail))?;
+        let (suffix, _) = row?;
+        let (device, topic) = identity::split_key(entry::key_bytes(&suffix))?;
         let message = read::<Retained>(
             target,
             &Key::new(Keyspace::Retained, topic.unwrap_or_default()),
         )?;
         let Some(message) = message.filter(|message| message.device.as_str() == device) else {
-            target.delete(PARTITION, &tail)?;
+            target.delete(PARTITION, &suffix)?;
             continue;
         };
         let key = Key::new(Keyspace::RetainedUsage, device);
@@ -142,7 +142,7 @@ fn count_retained(target: &Rows) -> Result<(), PartitionError> {
         usage.bytes += message.record.raw().len() as u64;
         target.put(
             PARTITION,
-            &entry::tail(&key),
+            &entry::suffix(&key),
             &entry::encode_internal(&usage),
         )?;
     }
@@ -150,13 +150,13 @@ fn count_retained(target: &Rows) -> Result<(), PartitionError> {
 }
 
 fn read<T: Decode<()>>(rows: &Rows, key: &Key) -> Result<Option<T>, PartitionError> {
-    let row = rows.get(PARTITION, &entry::tail(key))?;
+    let row = rows.get(PARTITION, &entry::suffix(key))?;
     row.map(|row| entry::decode_internal(&row)).transpose()
 }
 
 fn scan(rows: &Rows, keyspace: Keyspace) -> impl Iterator<Item = Result<Row, PartitionError>> {
     let all = Key::new(keyspace, "");
-    rows.scan(PARTITION, &entry::tail(&all), &entry::end_of_prefix(&all))
+    rows.scan(PARTITION, &entry::suffix(&all), &entry::end_of_prefix(&all))
 }
 
 fn clear(rows: &Rows, keyspace: Keyspace) -> Result<(), PartitionError> {

@@ -13,25 +13,25 @@ use crate::table::rows::Rows;
 use crate::table::{INDEX, PARTITION};
 use crate::transaction::Transaction;
 
-/// Hands the files of a source to their targets, for [`commit`].
+/// Stages the files of a source in their targets, where [`commit`] then stores them.
 pub(super) fn stage(source: &Rows, targets: &[Rows]) -> Result<(), PartitionError> {
-    for row in source.scan(PARTITION, &Kind::File.tail(&[]), &Kind::File.end()) {
-        let (tail, value) = row?;
+    for row in source.scan(PARTITION, &Kind::File.suffix(&[]), &Kind::File.end()) {
+        let (suffix, value) = row?;
         let stored: StoredFile = file::decode(&value)?;
         let target = &targets[usize::from(stored.name.partition(targets.len() as u16).get())];
         let order = [
             &stored.modified_at.0.to_be_bytes()[..],
             &stored.etag.0.to_be_bytes()[..],
-            &tail[..],
+            &suffix[..],
         ]
         .concat();
         target.put(INDEX, &order, &value)?;
-        let tail = Kind::Charge.tail(stored.content.upload.as_bytes());
-        if let Some(charge) = source.get(PARTITION, &tail)? {
+        let suffix = Kind::Charge.suffix(stored.content.upload.as_bytes());
+        if let Some(charge) = source.get(PARTITION, &suffix)? {
             let mut charge: Charge = file::decode(&charge)?;
             // Reset the overhead, so that `commit` adds all of it to the target's total.
             charge.overhead = FileOverhead::default();
-            target.put(PARTITION, &tail, &file::encode(&charge))?;
+            target.put(PARTITION, &suffix, &file::encode(&charge))?;
         }
     }
     Ok(())
@@ -44,9 +44,9 @@ pub(super) fn commit(
     source: Option<&Rows>,
     row: &mut PartitionRow,
 ) -> Result<(), PartitionError> {
-    let tail = Kind::Counters.tail(&[]);
+    let suffix = Kind::Counters.suffix(&[]);
     if let Some(source) = source
-        && let Some(before) = source.get(PARTITION, &tail)?
+        && let Some(before) = source.get(PARTITION, &suffix)?
     {
         let before: Counters = file::decode(&before)?;
         let mut counters = Counters {
@@ -54,7 +54,7 @@ pub(super) fn commit(
             ..before
         };
         counters.totals.notifications = before.totals.notifications;
-        target.put(PARTITION, &tail, &file::encode(&counters))?;
+        target.put(PARTITION, &suffix, &file::encode(&counters))?;
     }
     for staged in target.scan_from(INDEX, &[]) {
         let mut stored: StoredFile = file::decode(&staged?.1)?;
@@ -73,6 +73,6 @@ pub(super) fn name_of(
     source: &Rows,
     content: &FileContent,
 ) -> Result<Option<FileName>, PartitionError> {
-    let name = source.get(PARTITION, &Kind::Local.tail(content.upload.as_bytes()))?;
+    let name = source.get(PARTITION, &Kind::Local.suffix(content.upload.as_bytes()))?;
     name.as_deref().map(file::decode).transpose()
 }

@@ -18,14 +18,14 @@ pub(super) fn distribute(sources: &[Rows], targets: &[Rows]) -> Result<(), Parti
     let catalog = &targets[0];
     for source in sources {
         for row in scan(source, Kind::Share.all()) {
-            let (tail, value) = row?;
-            if catalog.get(PARTITION, &tail)?.is_none() {
+            let (suffix, value) = row?;
+            if catalog.get(PARTITION, &suffix)?.is_none() {
                 distribute_job(&job::decode::<JobShare>(&value)?.id, sources, targets)?;
             }
         }
     }
     for row in scan(catalog, Kind::Job.all()) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let mut rollout: Job = job::decode(&value)?;
         if rollout.allowances.is_empty() {
             continue;
@@ -38,7 +38,7 @@ pub(super) fn distribute(sources: &[Rows], targets: &[Rows]) -> Result<(), Parti
                 .allowances
                 .push(share.map_or(0, |share| share.counts.started));
         }
-        catalog.put(PARTITION, &tail, &job::encode(&rollout))?;
+        catalog.put(PARTITION, &suffix, &job::encode(&rollout))?;
     }
     Ok(())
 }
@@ -104,29 +104,29 @@ fn move_records(
     };
     let records = Kind::Record.targets_of(share.id.as_str());
     for row in scan(source, records.clone()) {
-        let (tail, value) = row?;
-        let key = &tail[records.start.len()..];
+        let (suffix, value) = row?;
+        let key = &suffix[records.start.len()..];
         let index = target_index(&identity::parse_key(key)?);
         let record: TargetRecord = job::decode(&value)?;
         job::count(&mut counts[index], &record, |count| count + 1);
-        targets[index].put(PARTITION, &tail, &value)?;
-        if let Some(tail) = job::index_tail(&share.id, key, record.state) {
-            targets[index].put(PARTITION, &tail, &job::encode(&()))?;
+        targets[index].put(PARTITION, &suffix, &value)?;
+        if let Some(suffix) = job::index_suffix(&share.id, key, record.state) {
+            targets[index].put(PARTITION, &suffix, &job::encode(&()))?;
         }
     }
     for row in scan(
         source,
         Kind::Link.numbered(share.number)..Kind::Link.numbered(share.number + 1),
     ) {
-        let (tail, value) = row?;
+        let (suffix, value) = row?;
         let (_, identity): (JobId, Identity) = job::decode(&value)?;
         let target = &targets[target_index(&identity)];
-        let mut tail = tail.into_vec();
-        tail.truncate(job::LINK_TAIL_BYTES);
-        if target.get(PARTITION, &tail)?.is_some() {
-            tail.extend(identity_key(&identity));
+        let mut suffix = suffix.into_vec();
+        suffix.truncate(job::LINK_SUFFIX_BYTES);
+        if target.get(PARTITION, &suffix)?.is_some() {
+            suffix.extend(identity_key(&identity));
         }
-        target.put(PARTITION, &tail, &value)?;
+        target.put(PARTITION, &suffix, &value)?;
     }
     Ok(())
 }
@@ -151,13 +151,16 @@ pub(super) fn count_configurations(target: &Rows) -> Result<(), PartitionError> 
     Ok(())
 }
 
-fn read<T: Decode<()>>(rows: &Rows, tail: &[u8]) -> Result<Option<T>, PartitionError> {
-    rows.get(PARTITION, tail)?
+fn read<T: Decode<()>>(rows: &Rows, suffix: &[u8]) -> Result<Option<T>, PartitionError> {
+    rows.get(PARTITION, suffix)?
         .as_deref()
         .map(job::decode)
         .transpose()
 }
 
-fn scan(rows: &Rows, tails: Range<Vec<u8>>) -> impl Iterator<Item = Result<Row, PartitionError>> {
-    rows.scan(PARTITION, &tails.start, &tails.end)
+fn scan(
+    rows: &Rows,
+    suffixes: Range<Vec<u8>>,
+) -> impl Iterator<Item = Result<Row, PartitionError>> {
+    rows.scan(PARTITION, &suffixes.start, &suffixes.end)
 }

@@ -31,17 +31,17 @@ pub(super) enum Owner {
 /// Returns the owner of a row among `count` partitions. An unknown kind of row is an error.
 pub(super) fn owner(
     table: TableId,
-    tail: &[u8],
+    suffix: &[u8],
     value: &[u8],
     count: u16,
 ) -> Result<Owner, PartitionError> {
-    Ok(match (table, tail) {
-        (IDENTITY | SESSION | TWIN, _) => of_identity(&identity::parse_key(tail)?, count),
+    Ok(match (table, suffix) {
+        (IDENTITY | SESSION | TWIN, _) => of_identity(&identity::parse_key(suffix)?, count),
         (QUEUE, _) => {
-            let (key, _) = queue::split_tail(tail).ok_or_else(unknown)?;
+            let (key, _) = queue::split_suffix(suffix).ok_or_else(unknown)?;
             of_identity(&identity::parse_key(key)?, count)
         }
-        (QUEUE_EXPIRY, _) => of_identity(&queue_expiry::parse(tail)?.0, count),
+        (QUEUE_EXPIRY, _) => of_identity(&queue_expiry::parse(suffix)?.0, count),
         (CHECKPOINT | FEEDBACK, _) => Owner::Source,
         (PARTITION, [0]) => Owner::Rebuilt,
         (PARTITION, [slot::TAG, ..]) => Owner::Dropped,
@@ -67,13 +67,13 @@ pub(super) fn owner(
             15 => Owner::Dropped,
             _ => return Err(unknown()),
         },
-        (PARTITION, [entry::TAG, ..]) => of_entry(tail, value, count)?,
+        (PARTITION, [entry::TAG, ..]) => of_entry(suffix, value, count)?,
         _ => return Err(unknown()),
     })
 }
 
-fn of_entry(tail: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionError> {
-    let key = entry::parse_tail(tail)?;
+fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionError> {
+    let key = entry::parse_suffix(suffix)?;
     if let Some(name) = key.partition_name() {
         let id = DeviceId::parse(&name).map_or(PartitionId(0), |id| partition_of(&id, count));
         return Ok(Owner::Partition(id));

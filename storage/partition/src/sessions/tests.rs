@@ -28,7 +28,7 @@ fn admit(sessions: &mut Sessions, epoch: u64, sequence: u64) -> Verdict {
 }
 
 #[test]
-fn plain_clients_connect_their_device_once_and_other_modules_do_not() {
+fn a_device_with_plain_mqtt_clients_counts_as_connected_once_and_other_modules_do_not_count() {
     let mut sessions = Sessions::default();
     sessions.insert(b"dev\0agent", state(1));
     assert_eq!(sessions.devices(), 0);
@@ -50,7 +50,7 @@ fn plain_clients_connect_their_device_once_and_other_modules_do_not() {
 }
 
 #[test]
-fn the_index_follows_takeovers_renewals_and_ends() {
+fn the_session_index_is_updated_on_takeover_renewal_and_removal() {
     let mut sessions = Sessions::default();
     sessions.insert(b"dev", state(1));
     sessions.insert(
@@ -81,7 +81,7 @@ fn the_index_follows_takeovers_renewals_and_ends() {
 }
 
 #[test]
-fn a_session_admits_its_next_number_only() {
+fn a_session_stores_only_the_next_sequence_number() {
     let mut sessions = Sessions::default();
     sessions.insert(b"dev", state(5));
     let out_of_order = |expected| Verdict::Refuse(AppendRejection::OutOfOrder { expected });

@@ -1,10 +1,10 @@
 //! Rows of [key-value entries](roost_model::kv).
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
-//! tail  = 7, keyspace, key
-//! value = version, entity tag, bytes
+//! suffix = 7, keyspace, key
+//! value  = version, entity tag, bytes
 //! ```
 //!
 //! The state machine's own keyspaces have no entity tags. Their bytes are one of these, with a version of its own:
@@ -71,23 +71,23 @@ pub(crate) fn key_of_device(keyspace: Keyspace, device: &DeviceId) -> Key {
     Key::new(keyspace, device.as_str())
 }
 
-pub(crate) fn tail(key: &Key) -> Vec<u8> {
+pub(crate) fn suffix(key: &Key) -> Vec<u8> {
     [&[TAG, key.keyspace as u8], &key.bytes[..]].concat()
 }
 
-pub(crate) fn parse_tail(tail: &[u8]) -> Result<Key, PartitionError> {
-    let keyspace = decode_value(&[VERSION, tail.get(1).copied().unwrap_or(u8::MAX)])?;
-    Ok(Key::new(keyspace, key_bytes(tail)))
+pub(crate) fn parse_suffix(suffix: &[u8]) -> Result<Key, PartitionError> {
+    let keyspace = decode_value(&[VERSION, suffix.get(1).copied().unwrap_or(u8::MAX)])?;
+    Ok(Key::new(keyspace, key_bytes(suffix)))
 }
 
-/// Returns the entry's key bytes: the tail without its tag and keyspace.
-pub(crate) fn key_bytes(tail: &[u8]) -> &[u8] {
-    tail.get(2..).unwrap_or_default()
+/// Returns the entry's key bytes: the key suffix without its tag and keyspace.
+pub(crate) fn key_bytes(suffix: &[u8]) -> &[u8] {
+    suffix.get(2..).unwrap_or_default()
 }
 
-/// Returns the exclusive upper bound of the tails that start with `prefix`.
+/// Returns the exclusive upper bound of the key suffixes that start with `prefix`.
 pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
-    let mut end = tail(prefix);
+    let mut end = suffix(prefix);
     while let Some(last) = end.pop() {
         if last < u8::MAX {
             end.push(last + 1);
@@ -97,9 +97,9 @@ pub(crate) fn end_of_prefix(prefix: &Key) -> Vec<u8> {
     end
 }
 
-/// Returns the range of tails of the index entries whose wills fall due in `since..=now`.
+/// Returns the range of key suffixes of the index entries whose wills fall due in `since..=now`.
 pub(crate) fn due_wills(since: Timestamp, now: Timestamp) -> (Vec<u8>, Vec<u8>) {
-    let from = tail(&pending_will::due_prefix(since));
+    let from = suffix(&pending_will::due_prefix(since));
     (from, end_of_prefix(&pending_will::due_prefix(now)))
 }
 
@@ -128,15 +128,15 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 }
 
 /// Checks that a backup row decodes as the type that the state machine expects.
-pub(crate) fn check(tail: &[u8], row: &[u8]) -> Result<(), PartitionError> {
-    match parse_tail(tail)?.keyspace {
-        Keyspace::Partition if key_bytes(tail) == CHILD_INDEX => {
+pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
+    match parse_suffix(suffix)?.keyspace {
+        Keyspace::Partition if key_bytes(suffix) == CHILD_INDEX => {
             decode_internal::<ChildIndex>(row).map(drop)
         }
-        Keyspace::Partition if key_bytes(tail).starts_with(pending_will::PREFIX) => {
+        Keyspace::Partition if key_bytes(suffix).starts_with(pending_will::PREFIX) => {
             decode_internal::<PendingWill>(row).map(drop)
         }
-        Keyspace::Partition if key_bytes(tail).starts_with(pending_will::DUE_PREFIX) => {
+        Keyspace::Partition if key_bytes(suffix).starts_with(pending_will::DUE_PREFIX) => {
             decode_internal::<Identity>(row).map(drop)
         }
         Keyspace::Partition | Keyspace::RetainedUsage => {

@@ -9,7 +9,7 @@ use super::EVENT;
 use super::rows::Rows;
 use crate::error::PartitionError;
 
-pub(crate) fn tail(sequence: SequenceNumber) -> [u8; 8] {
+pub(crate) fn suffix(sequence: SequenceNumber) -> [u8; 8] {
     sequence.get().to_be_bytes()
 }
 
@@ -25,9 +25,9 @@ pub(crate) fn is_gap(batch: &StoredBatch) -> bool {
 }
 
 /// Decodes a row and checks that its key matches its header.
-pub(crate) fn decode(tail: &[u8], value: Bytes) -> Result<StoredBatch, PartitionError> {
+pub(crate) fn decode(suffix: &[u8], value: Bytes) -> Result<StoredBatch, PartitionError> {
     let batch = StoredBatch::decode(value).map_err(|error| PartitionError::row("event", error))?;
-    if self::tail(batch.header.base_sequence) != tail {
+    if self::suffix(batch.header.base_sequence) != suffix {
         return Err(PartitionError::row(
             "event",
             "a batch's key does not match its header",
@@ -42,9 +42,9 @@ pub(crate) fn scan(
     from: SequenceNumber,
     to: SequenceNumber,
 ) -> impl Iterator<Item = Result<StoredBatch, PartitionError>> + use<'_> {
-    rows.scan(EVENT, &tail(from), &tail(to)).map(|row| {
-        let (tail, value) = row?;
-        decode(&tail, value)
+    rows.scan(EVENT, &suffix(from), &suffix(to)).map(|row| {
+        let (suffix, value) = row?;
+        decode(&suffix, value)
     })
 }
 
@@ -54,12 +54,12 @@ pub(crate) fn batch_of(
     begin: SequenceNumber,
     sequence: SequenceNumber,
 ) -> Result<StoredBatch, PartitionError> {
-    let from = tail(begin);
-    let to = tail(sequence.next());
-    let (tail, value) = rows
+    let from = suffix(begin);
+    let to = suffix(sequence.next());
+    let (suffix, value) = rows
         .last_before(EVENT, &from, &to)?
         .ok_or(PartitionError::EventMissing(sequence))?;
-    let batch = decode(&tail, value)?;
+    let batch = decode(&suffix, value)?;
     if batch.header.next_sequence() <= sequence {
         return Err(PartitionError::EventMissing(sequence));
     }

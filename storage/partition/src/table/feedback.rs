@@ -1,6 +1,6 @@
 //! Feedback rows: `0, number u64 BE` for a pending record, and `1, number u64 BE` for a batch.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 
 use roost_model::{FeedbackBatch, FeedbackRecord, codec};
 
@@ -10,22 +10,23 @@ const VERSION: u8 = 1;
 const RECORD: u8 = 0;
 const BATCH: u8 = 1;
 
-pub(crate) fn record_tail(number: u64) -> [u8; 9] {
+pub(crate) fn record_suffix(number: u64) -> [u8; 9] {
     numbered_key(RECORD, number)
 }
 
-pub(crate) fn batch_tail(number: u64) -> [u8; 9] {
+pub(crate) fn batch_suffix(number: u64) -> [u8; 9] {
     numbered_key(BATCH, number)
 }
 
-/// Returns the range of tails that contains all batches.
+/// Returns the range of key suffixes that contains all batches.
 pub(crate) fn batches() -> ([u8; 1], [u8; 1]) {
     ([BATCH], [BATCH + 1])
 }
 
-/// Returns the number at the end of a tail.
-pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
-    tail.last_chunk()
+/// Returns the number at the end of a key suffix.
+pub(crate) fn number_of(suffix: &[u8]) -> Result<u64, PartitionError> {
+    suffix
+        .last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))
         .ok_or_else(|| PartitionError::row("feedback", "a key is missing its number"))
 }
@@ -51,7 +52,7 @@ pub(crate) fn decode_batch(bytes: &[u8]) -> Result<FeedbackBatch, PartitionError
 }
 
 fn numbered_key(tag: u8, number: u64) -> [u8; 9] {
-    let mut tail = [tag; 9];
-    tail[1..].copy_from_slice(&number.to_be_bytes());
-    tail
+    let mut suffix = [tag; 9];
+    suffix[1..].copy_from_slice(&number.to_be_bytes());
+    suffix
 }

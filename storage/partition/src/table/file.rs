@@ -1,6 +1,6 @@
 //! Rows of files, uploads and file notifications, under one tag of the partition's own table.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
 //! 5, 0                                          Counters
@@ -39,7 +39,7 @@ pub(crate) const TAG: u8 = 5;
 /// Locking and expiry scan only this many of a partition's oldest notifications.
 pub(crate) const NOTIFICATION_WINDOW: usize = 1024;
 
-/// The second byte of a tail.
+/// The second byte of a key suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Counters = 0,
@@ -97,59 +97,59 @@ pub(crate) struct Counters {
 }
 
 impl Kind {
-    pub(crate) fn tail(self, rest: &[u8]) -> Vec<u8> {
+    pub(crate) fn suffix(self, rest: &[u8]) -> Vec<u8> {
         [&[TAG, self as u8], rest].concat()
     }
 
     pub(crate) fn numbered(self, number: u64) -> Vec<u8> {
-        self.tail(&number.to_be_bytes())
+        self.suffix(&number.to_be_bytes())
     }
 
-    /// Returns the first tail past all rows of this kind.
+    /// Returns the first key suffix past all rows of this kind.
     pub(crate) fn end(self) -> [u8; 2] {
         [TAG, self as u8 + 1]
     }
 }
 
-pub(crate) fn name_tail(name: &FileName) -> Vec<u8> {
-    Kind::File.tail(name.as_str().as_bytes())
+pub(crate) fn name_suffix(name: &FileName) -> Vec<u8> {
+    Kind::File.suffix(name.as_str().as_bytes())
 }
 
-/// Returns the tail prefix that a device's rows share in an upload index.
-pub(crate) fn device_tail(index: Kind, uploader: &Uploader) -> Vec<u8> {
+/// Returns the start of the key suffix that a device's rows share in an upload index.
+pub(crate) fn device_suffix(index: Kind, uploader: &Uploader) -> Vec<u8> {
     let generation = uploader.generation.get().to_be_bytes();
-    index.tail(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
+    index.suffix(&[uploader.device.as_str().as_bytes(), &[0], &generation].concat())
 }
 
-pub(crate) fn bucket_tail(upload: UploadId, bucket: u8) -> Vec<u8> {
-    Kind::BlockRecords.tail(&[&upload.as_bytes()[..], &[bucket]].concat())
+pub(crate) fn bucket_suffix(upload: UploadId, bucket: u8) -> Vec<u8> {
+    Kind::BlockRecords.suffix(&[&upload.as_bytes()[..], &[bucket]].concat())
 }
 
-pub(crate) fn expiry_tail(at: Timestamp, upload: UploadId) -> Vec<u8> {
-    Kind::Expiry.tail(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
+pub(crate) fn expiry_suffix(at: Timestamp, upload: UploadId) -> Vec<u8> {
+    Kind::Expiry.suffix(&[&at.0.to_be_bytes()[..], upload.as_bytes()].concat())
 }
 
-/// Returns the tail of the expiry row for staged blocks. It differs from [`expiry_tail`] even if the upload expires at
-/// the same time.
-pub(crate) fn staged_expiry_tail(staged: &StagedBlocks) -> Vec<u8> {
+/// Returns the key suffix of the expiry row for staged blocks. It differs from [`expiry_suffix`] even if the upload
+/// expires at the same time.
+pub(crate) fn staged_expiry_suffix(staged: &StagedBlocks) -> Vec<u8> {
     let at = staged.expires_at.0.to_be_bytes();
-    Kind::Expiry.tail(&[&at[..], &[0], staged.upload.as_bytes()].concat())
+    Kind::Expiry.suffix(&[&at[..], &[0], staged.upload.as_bytes()].concat())
 }
 
-/// Returns an exclusive upper bound on the tails that consist of `tail` followed by an upload id.
-pub(crate) fn end_of_ids(tail: &[u8]) -> Vec<u8> {
-    [tail, &[u8::MAX; 17]].concat()
+/// Returns an exclusive upper bound on the key suffixes that consist of `suffix` followed by an upload id.
+pub(crate) fn end_of_ids(suffix: &[u8]) -> Vec<u8> {
+    [suffix, &[u8::MAX; 17]].concat()
 }
 
-/// Returns the upload's id at the end of a tail.
-pub(crate) fn id_of(tail: &[u8]) -> Result<UploadId, PartitionError> {
-    let id = tail.last_chunk().copied().map(UploadId::from_bytes);
+/// Returns the upload's id at the end of a key suffix.
+pub(crate) fn id_of(suffix: &[u8]) -> Result<UploadId, PartitionError> {
+    let id = suffix.last_chunk().copied().map(UploadId::from_bytes);
     id.ok_or_else(|| PartitionError::row("partition", "a key is missing its upload id"))
 }
 
-/// Returns the number at the end of a tail.
-pub(crate) fn number_of(tail: &[u8]) -> Result<u64, PartitionError> {
-    let number = tail.last_chunk().copied().map(u64::from_be_bytes);
+/// Returns the number at the end of a key suffix.
+pub(crate) fn number_of(suffix: &[u8]) -> Result<u64, PartitionError> {
+    let number = suffix.last_chunk().copied().map(u64::from_be_bytes);
     number.ok_or_else(|| PartitionError::row("partition", "a key is missing its number"))
 }
 
@@ -164,15 +164,15 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 }
 
 /// Decodes the row if it is a file row, and returns `None` otherwise.
-pub(crate) fn file_in(tail: &[u8], value: &[u8]) -> Result<Option<StoredFile>, PartitionError> {
-    let is_file = tail.starts_with(&Kind::File.tail(&[]));
+pub(crate) fn file_in(suffix: &[u8], value: &[u8]) -> Result<Option<StoredFile>, PartitionError> {
+    let is_file = suffix.starts_with(&Kind::File.suffix(&[]));
     is_file.then(|| decode(value)).transpose()
 }
 
 /// Decodes a row of a backup, and checks the invariants that operations rely on.
-pub(crate) fn check(tail: &[u8], value: &[u8], max_counter: u64) -> Result<(), PartitionError> {
+pub(crate) fn check(suffix: &[u8], value: &[u8], max_counter: u64) -> Result<(), PartitionError> {
     let is_valid_name = |name: &FileName| FileName::parse(name.as_str()).is_ok();
-    let is_valid = match tail.get(1) {
+    let is_valid = match suffix.get(1) {
         Some(0) => {
             let counters: Counters = decode(value)?;
             let totals = counters.totals;
@@ -191,27 +191,27 @@ pub(crate) fn check(tail: &[u8], value: &[u8], max_counter: u64) -> Result<(), P
         }
         Some(1) => {
             let upload: Upload = decode(value)?;
-            is_valid_name(&upload.name) && tail == Kind::Upload.tail(upload.id.as_bytes())
+            is_valid_name(&upload.name) && suffix == Kind::Upload.suffix(upload.id.as_bytes())
         }
-        Some(2 | 3 | 10) => id_of(tail).is_ok(),
+        Some(2 | 3 | 10) => id_of(suffix).is_ok(),
         Some(4) => {
             let file: StoredFile = decode(value)?;
-            is_valid_name(&file.name) && tail == name_tail(&file.name)
+            is_valid_name(&file.name) && suffix == name_suffix(&file.name)
         }
-        Some(5..=7) => is_valid_name(&decode(value)?) && number_of(tail).is_ok(),
+        Some(5..=7) => is_valid_name(&decode(value)?) && number_of(suffix).is_ok(),
         Some(8) => {
             is_valid_name(&decode::<FileNotification>(value)?.name)
-                && number_of(tail)? <= max_counter
+                && number_of(suffix)? <= max_counter
         }
         Some(9) => {
             let staged: StagedBlocks = decode(value)?;
-            is_valid_name(&staged.name) && tail == Kind::Staged.tail(staged.upload.as_bytes())
+            is_valid_name(&staged.name) && suffix == Kind::Staged.suffix(staged.upload.as_bytes())
         }
         Some(12) => decode::<Vec<BlockRecord>>(value).is_ok(),
-        Some(11) => decode::<Timestamp>(value).is_ok() && id_of(tail).is_ok(),
-        Some(13) => is_valid_name(&decode::<Charge>(value)?.name) && id_of(tail).is_ok(),
+        Some(11) => decode::<Timestamp>(value).is_ok() && id_of(suffix).is_ok(),
+        Some(13) => is_valid_name(&decode::<Charge>(value)?.name) && id_of(suffix).is_ok(),
         Some(14) => decode::<FileOverhead>(value).is_ok(),
-        Some(20) => decode::<DeviceCredential>(value).is_ok() && id_of(tail).is_ok(),
+        Some(20) => decode::<DeviceCredential>(value).is_ok() && id_of(suffix).is_ok(),
         _ => false,
     };
     is_valid

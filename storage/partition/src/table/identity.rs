@@ -1,6 +1,6 @@
 //! Rows of devices and modules.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 
 use roost_model::{DeviceId, Identity, IdentityRecord, codec, identity_key};
 
@@ -21,7 +21,7 @@ pub(crate) fn device_key(device: &DeviceId) -> &[u8] {
     device.as_str().as_bytes()
 }
 
-/// Returns the tails between which a device's modules lie.
+/// Returns the key suffixes between which a device's modules lie.
 pub(crate) fn module_range(device: &DeviceId) -> (Vec<u8>, Vec<u8>) {
     let bound = |last| {
         let mut bound = device_key(device).to_vec();
@@ -31,42 +31,43 @@ pub(crate) fn module_range(device: &DeviceId) -> (Vec<u8>, Vec<u8>) {
     (bound(SEPARATOR), bound(SEPARATOR + 1))
 }
 
-/// Returns the smallest tail greater than the identity's.
+/// Returns the smallest key suffix greater than the identity's.
 pub(crate) fn after(identity: &Identity) -> Vec<u8> {
     let mut key = identity_key(identity);
     key.push(0);
     key
 }
 
-/// Returns the smallest tail greater than those of the device and its modules.
+/// Returns the smallest key suffix greater than those of the device and its modules.
 pub(crate) fn after_device(device: &DeviceId) -> Vec<u8> {
     module_range(device).1
 }
 
-/// Returns whether a tail is that of a device, not of a module.
-pub(crate) fn is_device(tail: &[u8]) -> bool {
-    !tail.contains(&SEPARATOR)
+/// Returns whether a key suffix is that of a device, not of a module.
+pub(crate) fn is_device(suffix: &[u8]) -> bool {
+    !suffix.contains(&SEPARATOR)
 }
 
-/// Splits a tail into unvalidated device and module ids.
-pub(crate) fn split_key(tail: &[u8]) -> Result<(&str, Option<&str>), PartitionError> {
-    let text = std::str::from_utf8(tail).map_err(|error| PartitionError::row("identity", error))?;
+/// Splits a key suffix into unvalidated device and module ids.
+pub(crate) fn split_key(suffix: &[u8]) -> Result<(&str, Option<&str>), PartitionError> {
+    let text =
+        std::str::from_utf8(suffix).map_err(|error| PartitionError::row("identity", error))?;
     Ok(match text.split_once(char::from(SEPARATOR)) {
         None => (text, None),
         Some((device, module)) => (device, Some(module)),
     })
 }
 
-/// Returns the device id prefix of a tail.
-pub(crate) fn device_part(tail: &[u8]) -> &[u8] {
-    let end = tail.iter().position(|byte| *byte == SEPARATOR);
-    &tail[..end.unwrap_or(tail.len())]
+/// Returns the device id prefix of a key suffix.
+pub(crate) fn device_part(suffix: &[u8]) -> &[u8] {
+    let end = suffix.iter().position(|byte| *byte == SEPARATOR);
+    &suffix[..end.unwrap_or(suffix.len())]
 }
 
-/// Returns the identity that a tail names.
-pub(crate) fn parse_key(tail: &[u8]) -> Result<Identity, PartitionError> {
+/// Returns the identity that a key suffix names.
+pub(crate) fn parse_key(suffix: &[u8]) -> Result<Identity, PartitionError> {
     let damaged = |_| PartitionError::row("identity", "a key is not an identity");
-    match split_key(tail)? {
+    match split_key(suffix)? {
         (device, None) => Ok(Identity::device(device.parse().map_err(damaged)?)),
         (device, Some(module)) => Ok(Identity::module(
             device.parse().map_err(damaged)?,
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_read_back() {
+    fn identity_keys_round_trip() {
         for text in ["dev", "dev/mod"] {
             let identity: Identity = text.parse().unwrap();
             assert_eq!(parse_key(&identity_key(&identity)).unwrap(), identity);

@@ -1,6 +1,6 @@
 //! Rows of jobs and configurations, under one tag of the partition's own table.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
 //! the catalog, in partition 0
@@ -40,10 +40,10 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 6;
-/// The length of a [`link_tail`].
-pub(crate) const LINK_TAIL_BYTES: usize = 18;
+/// The length of a [`link_suffix`].
+pub(crate) const LINK_SUFFIX_BYTES: usize = 18;
 
-/// The second byte of a tail.
+/// The second byte of a key suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Job = 0,
@@ -66,36 +66,36 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) fn tail(self, rest: &[u8]) -> Vec<u8> {
+    pub(crate) fn suffix(self, rest: &[u8]) -> Vec<u8> {
         [&[TAG, self as u8], rest].concat()
     }
 
     pub(crate) fn of(self, id: &JobId) -> Vec<u8> {
-        self.tail(id.as_str().as_bytes())
+        self.suffix(id.as_str().as_bytes())
     }
 
     pub(crate) fn numbered(self, number: u64) -> Vec<u8> {
-        self.tail(&number.to_be_bytes())
+        self.suffix(&number.to_be_bytes())
     }
 
-    /// Returns the range of tails that contains all rows of this kind.
+    /// Returns the range of key suffixes that contains all rows of this kind.
     pub(crate) fn all(self) -> Range<Vec<u8>> {
-        self.tail(&[])..vec![TAG, self as u8 + 1]
+        self.suffix(&[])..vec![TAG, self as u8 + 1]
     }
 
-    /// Returns the range of tails that contains one job's per-target rows of this kind.
+    /// Returns the range of key suffixes that contains one job's per-target rows of this kind.
     pub(crate) fn targets_of(self, id: &str) -> Range<Vec<u8>> {
-        let bound = |last| self.tail(&[id.as_bytes(), &[last]].concat());
+        let bound = |last| self.suffix(&[id.as_bytes(), &[last]].concat());
         bound(0)..bound(1)
     }
 }
 
-pub(crate) fn record_tail(id: &JobId, key: &[u8]) -> Vec<u8> {
+pub(crate) fn record_suffix(id: &JobId, key: &[u8]) -> Vec<u8> {
     [&Kind::Record.targets_of(id.as_str()).start, key].concat()
 }
 
-/// Returns the tail of a target's pending or running index row, or `None` if it has ended.
-pub(crate) fn index_tail(id: &JobId, key: &[u8], state: TargetState) -> Option<Vec<u8>> {
+/// Returns the key suffix of a target's pending or running index row, or `None` if it has ended.
+pub(crate) fn index_suffix(id: &JobId, key: &[u8], state: TargetState) -> Option<Vec<u8>> {
     let (kind, order) = match state {
         TargetState::Pending => {
             let hash = crc32c::crc32c_append(crc32c::crc32c(id.as_str().as_bytes()), key);
@@ -117,15 +117,16 @@ pub(crate) fn index_tail(id: &JobId, key: &[u8], state: TargetState) -> Option<V
     )
 }
 
-/// Returns the target in a tail that [`index_tail`] has made.
-pub(crate) fn indexed_target(id: &JobId, tail: &[u8]) -> Result<Identity, PartitionError> {
+/// Returns the target in a key suffix that [`index_suffix`] has made.
+pub(crate) fn indexed_target(id: &JobId, suffix: &[u8]) -> Result<Identity, PartitionError> {
     identity::parse_key(
-        tail.get(2 + id.as_str().len() + 1 + 8..)
+        suffix
+            .get(2 + id.as_str().len() + 1 + 8..)
             .unwrap_or_default(),
     )
 }
 
-/// Splits a record's tail, without its tag and kind, into the job id and identity key.
+/// Splits a record's key suffix, without its tag and kind, into the job id and identity key.
 pub(crate) fn split_record_key(rest: &[u8]) -> Result<(JobId, &[u8]), PartitionError> {
     let mut parts = rest.splitn(2, |byte| *byte == 0);
     let id = parts
@@ -135,7 +136,7 @@ pub(crate) fn split_record_key(rest: &[u8]) -> Result<(JobId, &[u8]), PartitionE
         .ok_or_else(|| PartitionError::row("partition", "a key has no job id"))
 }
 
-pub(crate) fn ended_tail(job: &Job) -> Option<Vec<u8>> {
+pub(crate) fn ended_suffix(job: &Job) -> Option<Vec<u8>> {
     Some(
         [
             &Kind::Ended.numbered(job.ended_at?.0),
@@ -162,9 +163,9 @@ pub(crate) fn count(counts: &mut JobCounts, record: &TargetRecord, change: impl 
     }
 }
 
-/// Returns the tail of the row that maps a download link to its target. After a restore with more partitions,
+/// Returns the key suffix of the row that maps a download link to its target. After a restore with more partitions,
 /// identities can share a generation; callers then append the identity key for all but the first.
-pub(crate) fn link_tail(number: u64, generation: Generation) -> Vec<u8> {
+pub(crate) fn link_suffix(number: u64, generation: Generation) -> Vec<u8> {
     [
         &Kind::Link.numbered(number)[..],
         &generation.get().to_be_bytes(),
@@ -183,7 +184,7 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 }
 
 /// Decodes a row of a backup, and checks that no sum of its counters can overflow.
-pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+pub(crate) fn check(suffix: &[u8], value: &[u8]) -> Result<(), PartitionError> {
     const MAX_COUNT: u64 = 1 << 40;
     const MAX_REVISION: u64 = 1 << 62;
     let are_in_range = |counts: &[u64]| counts.iter().all(|count| *count <= MAX_COUNT);
@@ -199,14 +200,14 @@ pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
         ])
     };
     let is_valid_id = |id: &JobId| JobId::parse(id.as_str()).is_ok();
-    let is_valid = match tail.get(1) {
+    let is_valid = match suffix.get(1) {
         Some(0) => {
             let job: Job = decode(value)?;
             let is_bounded = job.revision.max(job.number) <= MAX_REVISION && job.wave < 1 << 16;
             is_bounded
                 && are_counts_valid(job.counts)
                 && are_in_range(&job.allowances)
-                && tail == Kind::Job.of(&job.id)
+                && suffix == Kind::Job.of(&job.id)
         }
         Some(1 | 7) => decode::<JobSpec>(value).map(|_| true)?,
         Some(2..=4 | 8) => is_valid_id(&decode(value)?),
@@ -215,10 +216,10 @@ pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
             let share: JobShare = decode(value)?;
             are_counts_valid(share.counts)
                 && share.number <= MAX_REVISION
-                && tail == Kind::Share.of(&share.id)
+                && suffix == Kind::Share.of(&share.id)
         }
         Some(9) => {
-            identity::parse_key(split_record_key(&tail[2..])?.1)?;
+            identity::parse_key(split_record_key(&suffix[2..])?.1)?;
             decode::<TargetRecord>(value).map(|_| true)?
         }
         Some(10 | 11) => true,

@@ -20,17 +20,17 @@ pub struct StoredLane {
     pub record: LaneRecord,
 }
 
-pub(crate) fn tail(id: LaneId) -> [u8; 9] {
-    let mut tail = [TAG; 9];
-    tail[1..].copy_from_slice(&id.0.to_be_bytes());
-    tail
+pub(crate) fn suffix(id: LaneId) -> [u8; 9] {
+    let mut suffix = [TAG; 9];
+    suffix[1..].copy_from_slice(&id.0.to_be_bytes());
+    suffix
 }
 
-pub(crate) fn dead_letter_tail(id: LaneId, sequence: SequenceNumber) -> [u8; 17] {
-    let mut tail = [DEAD_LETTER_TAG; 17];
-    tail[1..9].copy_from_slice(&id.0.to_be_bytes());
-    tail[9..].copy_from_slice(&sequence.get().to_be_bytes());
-    tail
+pub(crate) fn dead_letter_suffix(id: LaneId, sequence: SequenceNumber) -> [u8; 17] {
+    let mut suffix = [DEAD_LETTER_TAG; 17];
+    suffix[1..9].copy_from_slice(&id.0.to_be_bytes());
+    suffix[9..].copy_from_slice(&sequence.get().to_be_bytes());
+    suffix
 }
 
 pub(crate) fn encode_dead_letter(letter: &SetAside) -> Vec<u8> {

@@ -16,10 +16,10 @@ pub(crate) struct Mark {
     pub(crate) bytes: u64,
 }
 
-pub(crate) fn tail(sequence: SequenceNumber) -> [u8; 9] {
-    let mut tail = [TAG; 9];
-    tail[1..].copy_from_slice(&sequence.get().to_be_bytes());
-    tail
+pub(crate) fn suffix(sequence: SequenceNumber) -> [u8; 9] {
+    let mut suffix = [TAG; 9];
+    suffix[1..].copy_from_slice(&sequence.get().to_be_bytes());
+    suffix
 }
 
 impl Mark {
@@ -27,8 +27,8 @@ impl Mark {
         codec::encode(VERSION, &self.bytes)
     }
 
-    pub(crate) fn decode(tail: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
-        let sequence: [u8; 8] = tail
+    pub(crate) fn decode(suffix: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
+        let sequence: [u8; 8] = suffix
             .strip_prefix(&[TAG])
             .and_then(|rest| rest.try_into().ok())
             .ok_or_else(|| PartitionError::row("partition", "a mark's key has a wrong length"))?;
@@ -45,20 +45,20 @@ impl Mark {
         rows: &Rows,
         sequence: SequenceNumber,
     ) -> Result<Option<Self>, PartitionError> {
-        let from = tail(SequenceNumber::FIRST);
-        let to = tail(sequence.next());
+        let from = suffix(SequenceNumber::FIRST);
+        let to = suffix(sequence.next());
         let row = rows.last_before(PARTITION, &from, &to)?;
-        row.map(|(tail, value)| Self::decode(&tail, &value))
+        row.map(|(suffix, value)| Self::decode(&suffix, &value))
             .transpose()
     }
 
     /// Returns all marks, oldest first.
     pub(crate) fn all(rows: &Rows) -> impl Iterator<Item = Result<Self, PartitionError>> {
-        let from = tail(SequenceNumber::FIRST);
-        let to = tail(SequenceNumber(u64::MAX));
+        let from = suffix(SequenceNumber::FIRST);
+        let to = suffix(SequenceNumber(u64::MAX));
         rows.scan(PARTITION, &from, &to).map(|row| {
-            let (tail, value) = row?;
-            Self::decode(&tail, &value)
+            let (suffix, value) = row?;
+            Self::decode(&suffix, &value)
         })
     }
 }

@@ -9,7 +9,7 @@ use crate::error::PartitionError;
 use crate::position::Position;
 
 const VERSION: u8 = 1;
-pub(crate) const TAIL: [u8; 1] = [1];
+pub(crate) const KEY_SUFFIX: [u8; 1] = [1];
 
 /// The entry that set the membership, and its bytes.
 pub(crate) type Membership = (Option<Position>, Bytes);
@@ -26,7 +26,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Membership, PartitionError> {
 }
 
 pub(crate) fn read(rows: &Rows) -> Result<Option<Membership>, PartitionError> {
-    rows.get(PARTITION, &TAIL)?
+    rows.get(PARTITION, &KEY_SUFFIX)?
         .map(|bytes| decode(&bytes))
         .transpose()
 }

@@ -10,7 +10,7 @@ use crate::error::PartitionError;
 use crate::position::Position;
 
 const VERSION: u8 = 1;
-pub(crate) const TAIL: [u8; 1] = [0];
+pub(crate) const KEY_SUFFIX: [u8; 1] = [0];
 
 /// The partition's applied position and counters. It is part of every write batch, so that the applied position is
 /// always consistent with the data.
@@ -110,7 +110,7 @@ impl PartitionRow {
 
     /// Returns the stored row, or that of a new partition.
     pub(crate) fn read(rows: &Rows, partition: PartitionId) -> Result<Self, PartitionError> {
-        match rows.get(PARTITION, &TAIL)? {
+        match rows.get(PARTITION, &KEY_SUFFIX)? {
             None => Ok(Self::new(partition)),
             Some(bytes) => Self::decode(partition, &bytes),
         }

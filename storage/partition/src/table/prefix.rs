@@ -2,7 +2,7 @@
 
 use roost_engine::GroupId;
 
-/// The group id followed by the copy number, each a big-endian `u32`. The rest of a key is called its *tail*.
+/// The group id followed by the copy number, each a big-endian `u32`. The rest of a key is called its *key suffix*.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Prefix {
     bytes: [u8; Prefix::LEN],
@@ -30,15 +30,15 @@ impl Prefix {
             .to_be_bytes()
     }
 
-    pub(crate) fn key(&self, tail: &[u8]) -> Vec<u8> {
-        let mut key = Vec::with_capacity(Self::LEN + tail.len());
+    pub(crate) fn key(&self, suffix: &[u8]) -> Vec<u8> {
+        let mut key = Vec::with_capacity(Self::LEN + suffix.len());
         key.extend_from_slice(&self.bytes);
-        key.extend_from_slice(tail);
+        key.extend_from_slice(suffix);
         key
     }
 
     /// Returns a key of this copy without its prefix.
-    pub(crate) fn tail<'k>(&self, key: &'k [u8]) -> &'k [u8] {
+    pub(crate) fn suffix<'k>(&self, key: &'k [u8]) -> &'k [u8] {
         key.strip_prefix(&self.bytes).unwrap_or_default()
     }
 }
@@ -68,13 +68,13 @@ mod tests {
     }
 
     #[test]
-    fn a_tail_reads_back_from_its_key() {
+    fn a_key_suffix_reads_back_from_its_key() {
         let prefix = Prefix::new(GroupId(1), 2);
         assert_eq!(
             prefix.key(b"dev"),
             [0, 0, 0, 1, 0, 0, 0, 2, b'd', b'e', b'v']
         );
-        assert_eq!(prefix.tail(&prefix.key(b"dev")), b"dev");
-        assert_eq!(prefix.tail(b"foreign"), b"");
+        assert_eq!(prefix.suffix(&prefix.key(b"dev")), b"dev");
+        assert_eq!(prefix.suffix(b"foreign"), b"");
     }
 }

@@ -1,6 +1,6 @@
 //! Rows of cloud-to-device messages.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
 //! identity key, 1                     QueueHeader: how many messages and dead letters there are
@@ -52,47 +52,48 @@ impl QueueHeader {
     }
 }
 
-pub(crate) fn header_tail(identity_key: &[u8]) -> Vec<u8> {
+pub(crate) fn header_suffix(identity_key: &[u8]) -> Vec<u8> {
     tagged_key(identity_key, HEADER)
 }
 
-pub(crate) fn message_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
+pub(crate) fn message_suffix(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
     numbered_key(identity_key, MESSAGE, sequence)
 }
 
-pub(crate) fn content_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
+pub(crate) fn content_suffix(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
     numbered_key(identity_key, CONTENT, sequence)
 }
 
-pub(crate) fn dead_letter_tail(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
+pub(crate) fn dead_letter_suffix(identity_key: &[u8], sequence: Sequence) -> Vec<u8> {
     numbered_key(identity_key, DEAD_LETTER, sequence)
 }
 
-/// Returns the range of tails for an identity's messages, starting at sequence number `first`.
+/// Returns the range of key suffixes for an identity's messages, starting at sequence number `first`.
 pub(crate) fn messages_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged_key(identity_key, MESSAGE + 1);
-    (message_tail(identity_key, first), to)
+    (message_suffix(identity_key, first), to)
 }
 
-/// Returns the range of tails for an identity's dead letters, starting at sequence number `first`.
+/// Returns the range of key suffixes for an identity's dead letters, starting at sequence number `first`.
 pub(crate) fn dead_letters_from(identity_key: &[u8], first: Sequence) -> (Vec<u8>, Vec<u8>) {
     let to = tagged_key(identity_key, DEAD_LETTER + 1);
-    (dead_letter_tail(identity_key, first), to)
+    (dead_letter_suffix(identity_key, first), to)
 }
 
-/// Returns the number at the end of a tail.
-pub(crate) fn sequence_of(tail: &[u8]) -> Result<Sequence, PartitionError> {
-    tail.last_chunk()
+/// Returns the number at the end of a key suffix.
+pub(crate) fn sequence_of(suffix: &[u8]) -> Result<Sequence, PartitionError> {
+    suffix
+        .last_chunk()
         .map(|bytes| u64::from_be_bytes(*bytes))
         .ok_or_else(|| PartitionError::row("queue", "a key is missing its number"))
 }
 
-/// Splits a tail into the identity's key and the row's kind. Used by code that scans the whole table.
-pub(crate) fn split_tail(tail: &[u8]) -> Option<(&[u8], RowKind)> {
-    let at = tail
+/// Splits a key suffix into the identity's key and the row's kind. Used by code that scans the whole table.
+pub(crate) fn split_suffix(suffix: &[u8]) -> Option<(&[u8], RowKind)> {
+    let at = suffix
         .iter()
         .position(|byte| (HEADER..=DEAD_LETTER).contains(byte))?;
-    let (identity, rest) = tail.split_at(at);
+    let (identity, rest) = suffix.split_at(at);
     let (tag, number) = rest.split_first()?;
     let number = || Some(u64::from_be_bytes(number.try_into().ok()?));
     let kind = match *tag {
@@ -139,16 +140,16 @@ pub(crate) fn decode_dead_letter(bytes: &[u8]) -> Result<DeadLetter, PartitionEr
 }
 
 fn tagged_key(identity_key: &[u8], tag: u8) -> Vec<u8> {
-    let mut tail = Vec::with_capacity(identity_key.len() + 9);
-    tail.extend_from_slice(identity_key);
-    tail.push(tag);
-    tail
+    let mut suffix = Vec::with_capacity(identity_key.len() + 9);
+    suffix.extend_from_slice(identity_key);
+    suffix.push(tag);
+    suffix
 }
 
 fn numbered_key(identity_key: &[u8], tag: u8, sequence: Sequence) -> Vec<u8> {
-    let mut tail = tagged_key(identity_key, tag);
-    tail.extend_from_slice(&sequence.to_be_bytes());
-    tail
+    let mut suffix = tagged_key(identity_key, tag);
+    suffix.extend_from_slice(&sequence.to_be_bytes());
+    suffix
 }
 
 fn into_row<T>(result: Result<(u8, T), CodecError>) -> Result<T, PartitionError> {
@@ -165,35 +166,35 @@ mod tests {
     fn a_message_range_covers_only_one_identitys_messages() {
         let key = b"dev".as_slice();
         let (from, to) = messages_from(key, 3);
-        for (tail, inside) in [
-            (message_tail(key, 2), false),
-            (message_tail(key, 3), true),
-            (message_tail(key, 256), true),
-            (message_tail(b"dev\0m", 3), false),
-            (message_tail(b"dev1", 3), false),
-            (content_tail(key, 3), false),
-            (dead_letter_tail(key, 3), false),
-            (header_tail(key), false),
+        for (suffix, inside) in [
+            (message_suffix(key, 2), false),
+            (message_suffix(key, 3), true),
+            (message_suffix(key, 256), true),
+            (message_suffix(b"dev\0m", 3), false),
+            (message_suffix(b"dev1", 3), false),
+            (content_suffix(key, 3), false),
+            (dead_letter_suffix(key, 3), false),
+            (header_suffix(key), false),
         ] {
-            assert_eq!((&from..&to).contains(&&tail), inside, "{tail:?}");
+            assert_eq!((&from..&to).contains(&&suffix), inside, "{suffix:?}");
         }
-        assert_eq!(sequence_of(&message_tail(key, 256)).unwrap(), 256);
+        assert_eq!(sequence_of(&message_suffix(key, 256)).unwrap(), 256);
         assert!(sequence_of(b"short").is_err());
     }
 
     #[test]
-    fn a_tail_splits_into_identity_and_kind() {
+    fn a_key_suffix_splits_into_identity_and_kind() {
         let key = b"dev\0mod".as_slice();
         let table = [
-            (header_tail(key), RowKind::Header),
-            (message_tail(key, 1), RowKind::Message(1)),
-            (content_tail(key, 2), RowKind::Content(2)),
-            (dead_letter_tail(key, 3), RowKind::DeadLetter(3)),
+            (header_suffix(key), RowKind::Header),
+            (message_suffix(key, 1), RowKind::Message(1)),
+            (content_suffix(key, 2), RowKind::Content(2)),
+            (dead_letter_suffix(key, 3), RowKind::DeadLetter(3)),
         ];
-        for (tail, kind) in table {
-            assert_eq!(split_tail(&tail), Some((key, kind)));
+        for (suffix, kind) in table {
+            assert_eq!(split_suffix(&suffix), Some((key, kind)));
         }
-        assert_eq!(split_tail(b"dev"), None);
-        assert_eq!(split_tail(b"dev\x02"), None);
+        assert_eq!(split_suffix(b"dev"), None);
+        assert_eq!(split_suffix(b"dev\x02"), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Access to a replica's stored rows.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 
 use bytes::Bytes;
 use roost_engine::{Batch, EngineError, GroupId, StateStore, TableId};
@@ -9,10 +9,10 @@ use super::pointer;
 use super::prefix::Prefix;
 use crate::error::PartitionError;
 
-/// Tail and value of a row.
+/// Key suffix and value of a row.
 pub(crate) type Row = (Box<[u8]>, Bytes);
 
-/// Reads rows by their tails.
+/// Reads rows by their key suffixes.
 #[derive(Debug, Clone)]
 pub(crate) struct Rows {
     pub(crate) store: StateStore,
@@ -28,30 +28,30 @@ impl Rows {
         })
     }
 
-    pub(crate) fn get(&self, table: TableId, tail: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.store.get(table, &self.prefix.key(tail))
+    pub(crate) fn get(&self, table: TableId, suffix: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.store.get(table, &self.prefix.key(suffix))
     }
 
     /// Writes one row of a group that is not open.
     pub(crate) fn put(
         &self,
         table: TableId,
-        tail: &[u8],
+        suffix: &[u8],
         value: &[u8],
     ) -> Result<(), PartitionError> {
         let mut batch = Batch::default();
-        batch.put(table, &self.prefix.key(tail), value);
+        batch.put(table, &self.prefix.key(suffix), value);
         Ok(self.store.write(batch)?)
     }
 
     /// Deletes one row of a group that is not open.
-    pub(crate) fn delete(&self, table: TableId, tail: &[u8]) -> Result<(), PartitionError> {
+    pub(crate) fn delete(&self, table: TableId, suffix: &[u8]) -> Result<(), PartitionError> {
         let mut batch = Batch::default();
-        batch.delete(table, &self.prefix.key(tail));
+        batch.delete(table, &self.prefix.key(suffix));
         Ok(self.store.write(batch)?)
     }
 
-    /// Returns the rows from one tail (inclusive) to another (exclusive), ascending.
+    /// Returns the rows from one key suffix (inclusive) to another (exclusive), ascending.
     pub(crate) fn scan<'s>(
         &'s self,
         table: TableId,
@@ -63,7 +63,7 @@ impl Rows {
         self.scan_keys(table, &from, &to)
     }
 
-    /// Returns the rows from a tail on, to the end of the table.
+    /// Returns the rows from a key suffix on, to the end of the table.
     pub(crate) fn scan_from<'s>(
         &'s self,
         table: TableId,
@@ -82,7 +82,7 @@ impl Rows {
         let prefix = self.prefix;
         self.store.scan(table, from, to).map(move |row| {
             let (key, value) = row?;
-            Ok((prefix.tail(&key).into(), value))
+            Ok((prefix.suffix(&key).into(), value))
         })
     }
 
@@ -96,6 +96,6 @@ impl Rows {
         let from = self.prefix.key(from);
         let to = self.prefix.key(to);
         let row = self.store.last_before(table, &from, &to)?;
-        Ok(row.map(|(key, value)| (self.prefix.tail(&key).into(), value)))
+        Ok(row.map(|(key, value)| (self.prefix.suffix(&key).into(), value)))
     }
 }

@@ -10,7 +10,7 @@ use crate::error::PartitionError;
 
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 9;
-pub(crate) const TAIL: [u8; 1] = [TAG];
+pub(crate) const KEY_SUFFIX: [u8; 1] = [TAG];
 /// How long a slot is reserved for its holder after each renewal.
 const LEASE: Duration = Duration::from_secs(30);
 

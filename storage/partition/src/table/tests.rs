@@ -99,7 +99,7 @@ fn small_rows_have_a_stable_encoding() {
         .encode()),
         "01fb2c01"
     );
-    assert_eq!(hex(&mark::tail(at)), "020000000000000005");
+    assert_eq!(hex(&mark::suffix(at)), "020000000000000005");
     let members = (
         Some(Position { index: 1, term: 2 }),
         Bytes::from_static(&[0xaa]),

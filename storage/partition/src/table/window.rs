@@ -1,10 +1,10 @@
 //! The index from devices to the batches that hold their events. The stream is indexed in *windows*: the ranges between
 //! two [marks](super::mark). A *posting* records that a batch has events from a device with a given hash.
 //!
-//! A row's *tail* is its key without the replica's prefix.
+//! A row's *key suffix* is its key without the replica's prefix.
 //!
 //! ```text
-//! tail                                        value
+//! suffix                                      value
 //! 8, hash % 64, first sequence number u64 BE  version, { hash u32 LE, offset of the batch in the window u32 LE } …
 //! 8, 64, end u64 BE                           first sequence number, a bit for each bucket that has a row
 //! ```
@@ -26,7 +26,7 @@ const BUCKETS: u8 = 64;
 /// Bounds the work of [`Window::skip_to_match`].
 const MAX_SKIPPED_WINDOWS: usize = 64;
 
-type Tail = [u8; 10];
+type KeySuffix = [u8; 10];
 type Posting = [u8; 8];
 
 /// A window whose postings are stored.
@@ -52,16 +52,16 @@ fn bucket_of(hash: u32) -> u8 {
     (hash % u32::from(BUCKETS)) as u8
 }
 
-fn bucket_tail(bucket: u8, sequence: SequenceNumber) -> Tail {
-    let mut tail = [TAG; 10];
-    tail[1] = bucket;
-    tail[2..].copy_from_slice(&sequence.get().to_be_bytes());
-    tail
+fn bucket_suffix(bucket: u8, sequence: SequenceNumber) -> KeySuffix {
+    let mut suffix = [TAG; 10];
+    suffix[1] = bucket;
+    suffix[2..].copy_from_slice(&sequence.get().to_be_bytes());
+    suffix
 }
 
-/// Returns the tail of the window that ends at `end`.
-pub(crate) fn tail(end: SequenceNumber) -> Tail {
-    bucket_tail(BUCKETS, end)
+/// Returns the key suffix of the window that ends at `end`.
+pub(crate) fn suffix(end: SequenceNumber) -> KeySuffix {
+    bucket_suffix(BUCKETS, end)
 }
 
 pub(crate) fn decode_postings(value: &[u8]) -> Result<&[Posting], PartitionError> {
@@ -103,10 +103,10 @@ fn first_match(
 }
 
 /// Checks that a row decodes.
-pub(crate) fn check(tail: &[u8], value: &[u8]) -> Result<(), PartitionError> {
-    match tail {
+pub(crate) fn check(suffix: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+    match suffix {
         [TAG, 0..BUCKETS, first @ ..] if first.len() == 8 => decode_postings(value).map(drop),
-        _ => Window::decode(tail, value).map(drop),
+        _ => Window::decode(suffix, value).map(drop),
     }
 }
 
@@ -117,8 +117,8 @@ pub(crate) fn corrupt() -> PartitionError {
 // === impl Window ===
 
 impl Window {
-    pub(crate) fn decode(tail: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
-        let end: [u8; 8] = tail
+    pub(crate) fn decode(suffix: &[u8], value: &[u8]) -> Result<Self, PartitionError> {
+        let end: [u8; 8] = suffix
             .strip_prefix(&[TAG, BUCKETS])
             .and_then(|rest| rest.try_into().ok())
             .ok_or_else(corrupt)?;
@@ -136,11 +136,11 @@ impl Window {
         rows: &Rows,
         end: SequenceNumber,
     ) -> impl Iterator<Item = Result<Self, PartitionError>> {
-        let from = tail(SequenceNumber::FIRST);
-        let to = tail(end.next());
+        let from = suffix(SequenceNumber::FIRST);
+        let to = suffix(end.next());
         rows.scan(PARTITION, &from, &to).map(|row| {
-            let (tail, value) = row?;
-            Self::decode(&tail, &value)
+            let (suffix, value) = row?;
+            Self::decode(&suffix, &value)
         })
     }
 
@@ -151,18 +151,18 @@ impl Window {
         predicate: &impl Fn(u32) -> bool,
     ) -> Result<SequenceNumber, PartitionError> {
         let mut at = range.start;
-        let from = tail(at.next());
-        let to = tail(range.end.next());
+        let from = suffix(at.next());
+        let to = suffix(range.end.next());
         for row in rows.scan(PARTITION, &from, &to).take(MAX_SKIPPED_WINDOWS) {
-            let (tail, value) = row?;
-            let window = Self::decode(&tail, &value)?;
+            let (suffix, value) = row?;
+            let window = Self::decode(&suffix, &value)?;
             if !window.range.contains(&at) {
                 break;
             }
             let mut next = window.range.end;
-            for tail in (0..BUCKETS).filter_map(|bucket| window.stored_bucket(bucket)) {
+            for suffix in (0..BUCKETS).filter_map(|bucket| window.stored_bucket(bucket)) {
                 // The window may have been trimmed meanwhile.
-                let Some(value) = rows.get(PARTITION, &tail)? else {
+                let Some(value) = rows.get(PARTITION, &suffix)? else {
                     return Ok(at);
                 };
                 let found =
@@ -174,20 +174,20 @@ impl Window {
         Ok(at)
     }
 
-    /// Returns the tail of the row with the postings of `hash`, if there is one.
-    pub(crate) fn postings_tail(&self, hash: u32) -> Option<Tail> {
+    /// Returns the key suffix of the row with the postings of `hash`, if there is one.
+    pub(crate) fn postings_suffix(&self, hash: u32) -> Option<KeySuffix> {
         self.stored_bucket(bucket_of(hash))
     }
 
-    /// Returns the tails of all rows of the window.
-    pub(crate) fn tails(&self) -> impl Iterator<Item = Tail> {
+    /// Returns the key suffixes of all rows of the window.
+    pub(crate) fn suffixes(&self) -> impl Iterator<Item = KeySuffix> {
         (0..BUCKETS)
             .filter_map(|bucket| self.stored_bucket(bucket))
-            .chain([tail(self.range.end)])
+            .chain([suffix(self.range.end)])
     }
 
-    fn stored_bucket(&self, bucket: u8) -> Option<Tail> {
-        (self.buckets & (1 << bucket) != 0).then(|| bucket_tail(bucket, self.range.start))
+    fn stored_bucket(&self, bucket: u8) -> Option<KeySuffix> {
+        (self.buckets & (1 << bucket) != 0).then(|| bucket_suffix(bucket, self.range.start))
     }
 }
 
@@ -242,7 +242,7 @@ impl OpenWindow {
     }
 
     /// Returns the rows that store the window.
-    pub(crate) fn into_rows(self) -> Vec<(Tail, Vec<u8>)> {
+    pub(crate) fn into_rows(self) -> Vec<(KeySuffix, Vec<u8>)> {
         debug_assert!(!self.range.is_empty());
         let mut rows = Vec::new();
         let mut stored = 0u64;
@@ -250,11 +250,11 @@ impl OpenWindow {
             if !postings.is_empty() {
                 stored |= 1 << bucket;
                 let value = [[VERSION].as_slice(), postings.as_flattened()].concat();
-                rows.push((bucket_tail(bucket, self.range.start), value));
+                rows.push((bucket_suffix(bucket, self.range.start), value));
             }
         }
         rows.push((
-            tail(self.range.end),
+            suffix(self.range.end),
             codec::encode(VERSION, &(self.range.start, stored)),
         ));
         rows

@@ -106,7 +106,7 @@ impl Leader {
 }
 
 #[test]
-fn the_last_message_outlives_sessions_and_modules_but_not_the_device() {
+fn the_last_message_time_outlives_sessions_and_modules_but_not_the_device() {
     let mut leader = Leader::new(&["d", "d/m", "d2"]);
     for name in ["d", "d/m"] {
         leader.replica.attach(name);
@@ -133,7 +133,7 @@ fn the_last_message_outlives_sessions_and_modules_but_not_the_device() {
 }
 
 #[test]
-fn the_last_message_of_a_session_is_saved_before_a_fork() {
+fn a_sessions_last_message_time_is_saved_before_a_fork() {
     let mut leader = Leader::new(&["d"]);
     leader.replica.attach("d");
     leader.replica.send_event("d", "x");
@@ -146,7 +146,7 @@ fn the_last_message_of_a_session_is_saved_before_a_fork() {
 }
 
 #[test]
-fn a_message_without_a_session_counts_from_level_7() {
+fn a_sessionless_message_updates_the_last_message_time_from_level_7() {
     let mut leader = Leader::new(&["d"]);
     for level in [Level::DOCUMENTS, Level::V0_4] {
         leader.replica.level = level;
@@ -187,7 +187,7 @@ fn the_index_finds_the_message_that_clears_an_alarm() {
 }
 
 #[test]
-fn a_new_leader_waits_and_a_late_message_prevents_the_alarm() {
+fn a_new_leader_delays_alarms_and_a_message_before_the_apply_prevents_one() {
     let mut leader = Leader::new(&["a", "b"]);
     leader.advance(9);
     leader.begin_term();

@@ -67,7 +67,7 @@ fn an_event_stored_during_a_backup_is_not_in_it() {
 }
 
 #[test]
-fn a_trim_ahead_of_a_backup_leaves_no_hole() {
+fn a_trim_during_a_backup_leaves_no_gap_in_the_restored_events() {
     for (before, kept) in [(1, &["0", "1", "2", "3"][..]), (3, &["3"]), (4, &[])] {
         let target = restored(&mut four_events(), |source, at| {
             if at == SequenceNumber(1) {

@@ -32,7 +32,7 @@ fn the_replicated_bytes_are_the_stored_bytes() {
         prefix: Prefix::new(GROUP, 0),
     };
     let value = rows
-        .get(EVENT, &table::event::tail(sequence(0)))
+        .get(EVENT, &table::event::suffix(sequence(0)))
         .unwrap()
         .unwrap();
     assert_eq!(
@@ -239,7 +239,7 @@ fn an_append_with_a_wrong_count_stops_the_replica() {
 }
 
 #[test]
-fn a_module_and_its_device_are_two_senders() {
+fn a_module_and_its_device_send_events_independently() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.create("dev/mod");

@@ -52,7 +52,7 @@ fn an_index_is_consistent_after_each_build_step() {
 }
 
 #[test]
-fn twins_that_are_written_while_an_index_is_built_are_in_it_once() {
+fn twins_written_during_an_index_build_are_indexed_once() {
     let mut replica = with_tags(4);
     step(&mut replica, build("tags.n", 2));
     tag(&mut replica, "d0", r#"{"n":"new"}"#);
@@ -104,7 +104,7 @@ fn the_named_index_is_evicted_at_the_index_limit() {
 }
 
 #[test]
-fn a_snapshot_and_a_restart_carry_indexes() {
+fn indexes_survive_a_snapshot_and_a_restart() {
     let mut replica = with_tags(3);
     step(&mut replica, build("tags.n", 2));
     let mut copy = Replica::new();

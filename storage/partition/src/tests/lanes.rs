@@ -24,7 +24,7 @@ fn lane(id: u64, next: u64, sealed_up_to: Option<u64>) -> StoredLane {
 }
 
 #[test]
-fn a_stale_save_reverts_neither_offset_nor_seal() {
+fn a_stale_save_reverts_neither_the_offset_nor_the_sealed_event_range() {
     let mut replica = Replica::new();
     let steps = [
         (lane(1, 5, None), lane(1, 5, None)),

@@ -56,7 +56,7 @@ fn entries_that_were_applied_before_are_skipped() {
 }
 
 #[test]
-fn a_log_may_begin_at_entry_one_and_nowhere_later() {
+fn a_log_may_begin_at_index_one_but_not_later() {
     let mut replica = Replica::new();
     let gap = replica.partition.apply(vec![(at(2), command(2))]);
     assert!(
@@ -104,7 +104,7 @@ fn an_entry_that_cannot_be_read_stops_the_replica_and_writes_nothing() {
 }
 
 #[test]
-fn memberships_and_blanks_move_the_position() {
+fn membership_and_blank_entries_advance_the_applied_position() {
     let mut replica = Replica::new();
     let members = Bytes::from_static(b"one, two");
     assert_eq!(replica.apply(Payload::Membership(members.clone())), []);
@@ -177,14 +177,14 @@ fn rows_of_copies_that_are_not_current_are_removed_at_open() {
 }
 
 #[test]
-fn a_missing_event_is_noticed_at_open() {
+fn opening_a_replica_with_a_missing_event_fails() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.attach("dev");
     replica.send_event("dev", "1");
     replica.send_event("dev", "2");
     let key =
-        prefix::Prefix::new(GROUP, 0).key(&table::event::tail(roost_model::SequenceNumber(0)));
+        prefix::Prefix::new(GROUP, 0).key(&table::event::suffix(roost_model::SequenceNumber(0)));
     let mut batch = Batch::default();
     batch.delete(table::EVENT, &key);
     replica.store.write(batch).unwrap();

@@ -115,7 +115,7 @@ fn topics(replica: &Replica) -> Vec<String> {
 }
 
 #[test]
-fn a_record_past_the_retained_limit_is_never_acknowledged_and_uses_up_its_number() {
+fn a_record_past_the_retained_limit_is_never_acknowledged_and_consumes_its_sequence_number() {
     let mut replica = Replica::new();
     replica.create("dev");
     replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
@@ -169,7 +169,7 @@ fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
 
     // With fewer refusals on record, the same gaps are lost publishes.
     let key = entry::key_of_identity(Keyspace::RetainedRefusal, &id("dev"));
-    let key = Prefix::new(GROUP, 0).key(&entry::tail(&key));
+    let key = Prefix::new(GROUP, 0).key(&entry::suffix(&key));
     for (refused, expected) in [
         (Some((3, 5)), &[ORDER][..]),
         (Some((2, 3)), &[PROGRESS]),
@@ -360,7 +360,7 @@ fn the_history_has_the_last_connections_with_their_ends() {
 }
 
 #[test]
-fn a_transaction_writes_all_or_nothing_and_none_of_the_state_machines_entries() {
+fn a_transaction_is_atomic_and_cannot_write_internal_keyspaces() {
     let mut replica = Replica::new();
     let key = |name: &str| Key::new(Keyspace::Enrollment, name);
     let create = || {
@@ -392,7 +392,7 @@ fn a_transaction_writes_all_or_nothing_and_none_of_the_state_machines_entries() 
 }
 
 #[test]
-fn the_index_of_children_has_earlier_devices_and_follows_later_changes() {
+fn the_child_index_includes_existing_devices_and_tracks_parent_changes() {
     let mut replica = Replica::new();
     let mut gateway = create("gateway");
     gateway.draft.edge = Some(edge());

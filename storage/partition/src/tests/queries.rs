@@ -318,7 +318,7 @@ fn an_equality_uses_a_built_index_and_reports_a_missing_one() {
     index(&mut replica, "tags.site");
     index(&mut replica, "tags.floor");
     let run = run_slice(&replica.reader(), query, &slice());
-    // Two rows have the site (one is a module's), one the floor.
+    // Two rows match the site (one is a module's), and one matches the floor.
     assert_eq!(run.plan, QueryPlan::Index("tags.floor".into()));
     assert_eq!((run.looked_at, run.unindexed.len()), (1, 0));
     assert_eq!(json_rows(&run), [json!({"deviceId": "a"})]);

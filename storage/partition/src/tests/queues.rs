@@ -128,7 +128,7 @@ fn a_message_to_an_unknown_identity_is_refused() {
 }
 
 #[test]
-fn an_expired_lock_redelivers_without_counting() {
+fn an_expired_lock_redelivers_without_raising_the_delivery_count() {
     let mut replica = with_device();
     replica.enqueue("dev", "a");
     let late = replica.receive("dev");
@@ -161,7 +161,7 @@ fn a_message_that_is_abandoned_too_often_becomes_a_dead_letter() {
     }
     assert_eq!(replica.lock("dev", NO_SESSION, 1).messages, []);
     let statuses = [("a".to_owned(), FeedbackStatus::DeliveryCountExceeded)];
-    assert_eq!(replica.letters("dev"), statuses);
+    assert_eq!(replica.dead_letters("dev"), statuses);
     assert_eq!(replica.drain_feedback(), statuses);
     replica.assert_invariants();
 }
@@ -173,7 +173,7 @@ fn a_rejected_message_becomes_a_dead_letter_and_can_be_sent_again() {
     let token = replica.receive("dev");
     replica.settle("dev", token, Settlement::Reject).unwrap();
     let rejected = [("a".to_owned(), FeedbackStatus::Rejected)];
-    assert_eq!(replica.letters("dev"), rejected);
+    assert_eq!(replica.dead_letters("dev"), rejected);
     let resubmit = |sequence| ResubmitDeadLetter {
         identity: id("dev"),
         sequence,
@@ -185,7 +185,7 @@ fn a_rejected_message_becomes_a_dead_letter_and_can_be_sent_again() {
     assert_eq!(outcome, QueueOutcome::DeadLetters(1));
     replica.assert_invariants();
     assert_eq!(replica.queued_bodies("dev"), ["a"]);
-    assert_eq!(replica.letters("dev"), []);
+    assert_eq!(replica.dead_letters("dev"), []);
     let token = replica.receive("dev");
     replica.settle("dev", token, Settlement::Complete).unwrap();
     replica.assert_invariants();
@@ -199,7 +199,7 @@ fn the_oldest_dead_letter_makes_room_for_the_newest() {
         let token = replica.receive("dev");
         replica.settle("dev", token, Settlement::Reject).unwrap();
     }
-    let letters = replica.letters("dev");
+    let letters = replica.dead_letters("dev");
     let bodies: Vec<_> = letters.iter().map(|(body, _)| body.as_str()).collect();
     assert_eq!(bodies, ["b", "c"]);
     replica.assert_invariants();
@@ -243,7 +243,7 @@ fn an_expired_message_is_not_delivered_and_causes_feedback() {
     let expected = [("soon".to_owned(), FeedbackStatus::Expired)];
     assert_eq!(locked.messages.len(), 1);
     assert_eq!(replica.reader().expired_messages(), 1);
-    assert_eq!(replica.letters("dev"), expected);
+    assert_eq!(replica.dead_letters("dev"), expected);
     assert_eq!(replica.drain_feedback(), expected);
     assert_eq!(replica.sweep().messages, 0);
     replica.assert_invariants();
@@ -271,7 +271,7 @@ fn a_sweep_dead_letters_expired_messages_unless_locked() {
     assert_eq!((swept.messages, swept.more), (1, true));
     assert_eq!(replica.sweep_some(5).messages, 1);
     assert_eq!(
-        replica.letters("dev").len() + replica.letters("other").len(),
+        replica.dead_letters("dev").len() + replica.dead_letters("other").len(),
         2
     );
     replica.assert_invariants();
@@ -317,7 +317,7 @@ fn a_purge_skips_locked_messages() {
         .iter()
         .filter(|(_, status)| *status == FeedbackStatus::Purged);
     assert_eq!((purged.count(), statuses.len()), (3, 4));
-    assert_eq!(replica.letters("dev"), []);
+    assert_eq!(replica.dead_letters("dev"), []);
     replica.assert_invariants();
 }
 
@@ -342,7 +342,7 @@ fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
 }
 
 #[test]
-fn a_message_that_a_lost_session_held_goes_to_the_next_one_at_once() {
+fn a_message_locked_by_a_lost_session_is_available_to_the_next_session_at_once() {
     let mut replica = with_device();
     let first = replica.attach("dev").epoch;
     replica.enqueue("dev", "a");
@@ -391,7 +391,7 @@ fn a_recreated_device_has_an_empty_queue() {
         super::support::create("dev").into(),
     ]);
     assert_eq!(replica.queued_bodies("dev"), [] as [&str; 0]);
-    assert_eq!(replica.letters("dev"), []);
+    assert_eq!(replica.dead_letters("dev"), []);
     assert_eq!(replica.drain_feedback(), []);
     let stale = replica.settle("dev", token, Settlement::Complete);
     assert_eq!(stale, Err(Rejection::LockLost));

@@ -70,7 +70,7 @@ proptest! {
 }
 
 #[test]
-fn a_history_long_enough_for_many_marks_replays_from_every_point() {
+fn a_log_with_many_trims_replays_to_the_same_state_after_a_crash_at_any_point() {
     let commands = |steps| Entry::Commands {
         clock_step: 1,
         steps,

@@ -140,7 +140,7 @@ fn an_update_checks_the_identity_etag() {
 }
 
 #[test]
-fn a_change_of_status_is_dated_and_counted() {
+fn a_status_change_updates_its_timestamp_and_the_device_counts() {
     let mut replica = Replica::new();
     let created = replica.create("dev");
     let mut disable = update(&created);
@@ -232,7 +232,7 @@ fn a_status_reason_has_128_characters_at_most() {
 }
 
 #[test]
-fn listing_continues_after_the_last_one_seen() {
+fn a_listing_resumes_after_the_given_identity() {
     let mut replica = Replica::new();
     for name in ["b", "a", "a/x", "a/y", "c", "b/z"] {
         if name.contains('/')
@@ -268,7 +268,7 @@ fn listing_continues_after_the_last_one_seen() {
 }
 
 #[test]
-fn a_wildcard_of_mqtt_is_refused_in_new_ids_and_stays_in_old_ones() {
+fn an_mqtt_wildcard_is_refused_in_new_ids_and_allowed_in_existing_ones() {
     let mut replica = Replica::new();
     let refused = replica.reader().refuses_new_id(&id("a+b")).unwrap();
     assert_eq!(refused, id("a+b").check_new().err());

@@ -18,7 +18,7 @@ fn names(view: &mut RegistryView, bytes: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_view_shows_the_registry_as_it_was_page_by_page() {
+fn every_page_of_a_view_shows_the_registry_as_of_its_opening() {
     let mut replica = Replica::new();
     for name in ["a", "a/x", "b", "c"] {
         replica.create(name);

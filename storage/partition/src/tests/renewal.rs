@@ -18,7 +18,7 @@ fn renew(replica: &Replica, epoch: ConnectionEpoch) -> Renew {
 }
 
 #[test]
-fn a_renewed_session_continues_as_it_was() {
+fn a_renewal_does_not_interrupt_the_session() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
@@ -44,7 +44,7 @@ fn a_replaced_session_is_not_renewed() {
 }
 
 #[test]
-fn a_credential_that_was_checked_against_an_older_identity_renews_nothing() {
+fn a_renewal_is_refused_if_the_identity_changed_after_the_credential_check() {
     let mut replica = Replica::new();
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;

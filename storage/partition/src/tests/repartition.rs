@@ -29,13 +29,13 @@ fn load(conversion: &Repartition, source: &Replica, number: PartitionId) -> Part
     let mut count = 0;
     for table in BACKUP_TABLES {
         for row in stored.scan_from(table, &[]) {
-            let (tail, mut value) = row.unwrap();
-            if table == PARTITION && tail[..] == partition_row::TAIL {
+            let (suffix, mut value) = row.unwrap();
+            if table == PARTITION && suffix[..] == partition_row::KEY_SUFFIX {
                 let mut row = PartitionRow::decode(super::support::PARTITION, &value).unwrap();
                 row.partition = number;
                 value = row.encode().into();
             }
-            chunk::put_row(&mut content, table.0, &tail, &value);
+            chunk::put_row(&mut content, table.0, &suffix, &value);
             count += 1;
         }
     }
@@ -141,7 +141,7 @@ fn the_last_message_time_of_a_connected_device_moves_with_it() {
 }
 
 #[test]
-fn entries_follow_the_name_under_which_they_are_looked_up() {
+fn entries_are_partitioned_by_the_name_under_which_they_are_looked_up() {
     for (keyspace, key, name) in [
         (Keyspace::Alarm, "dev\0rule", "dev"),
         (Keyspace::CloseCauses, "dev\0module", "dev"),
@@ -165,7 +165,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn more_partitions_hold_the_rows_of_a_plain_restore(entries in entries(60), count in 2_u16..9) {
+    fn a_repartitioned_restore_has_the_same_rows_as_an_ordinary_restore(entries in entries(60), count in 2_u16..9) {
         const TABLES: [TableId; 6] = [IDENTITY, TWIN, QUEUE, QUEUE_EXPIRY, CHECKPOINT, FEEDBACK];
         let mut source = run_history(&entries);
         let plain = super::backups::restored(&mut source, |_, _| {});

@@ -66,7 +66,7 @@ fn the_last_connections_model_id_is_recorded() {
 }
 
 #[test]
-fn a_credential_that_was_checked_against_another_version_attaches_nothing() {
+fn an_attach_is_refused_if_the_identity_changed_after_the_credential_check() {
     let mut replica = Replica::new();
     let before = replica.create("dev");
     let after = replica.update(update(&before)).record;
@@ -81,7 +81,7 @@ fn a_credential_that_was_checked_against_another_version_attaches_nothing() {
 }
 
 #[test]
-fn a_disabled_device_attaches_neither_itself_nor_its_modules() {
+fn a_disabled_device_and_its_modules_cannot_attach() {
     let mut replica = Replica::new();
     let device = replica.create("dev");
     let module = replica.create("dev/mod");
@@ -273,7 +273,7 @@ fn sessions_can_be_listed_by_node() {
 }
 
 #[test]
-fn one_shot_senders_need_an_enabled_identity_of_their_generation() {
+fn a_sessionless_event_needs_an_enabled_identity_of_the_same_generation() {
     let mut replica = Replica::new();
     let device = replica.create("dev");
     let module = replica.create("dev/mod");

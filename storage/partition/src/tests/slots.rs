@@ -48,7 +48,7 @@ fn a_refused_change_of_a_slot_names_its_cause() {
 }
 
 #[test]
-fn a_slot_never_goes_back_and_keeps_its_index_for_the_next_holder() {
+fn a_slots_index_never_decreases_and_is_kept_for_the_next_holder() {
     let slots = created().changed("a", advance(7, 5), 20, NOW).unwrap();
     assert_eq!(slots.by_name["a"].replicated_at, Some(NOW));
     let later = Timestamp::from_secs(1030);
@@ -58,7 +58,7 @@ fn a_slot_never_goes_back_and_keeps_its_index_for_the_next_holder() {
 }
 
 #[test]
-fn a_lost_slot_retains_nothing_and_begins_again_at_the_end() {
+fn a_lost_slot_retains_no_entries_and_is_reacquired_at_the_end_of_the_log() {
     let lose = SlotChange::Lose {
         index: 10,
         cause: "full".to_owned(),

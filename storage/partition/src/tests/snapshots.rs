@@ -60,7 +60,7 @@ fn an_empty_export_can_be_adopted() {
 }
 
 #[test]
-fn a_replica_goes_through_many_snapshots() {
+fn a_replica_equals_its_source_after_each_of_several_snapshots() {
     let mut source = source();
     let mut follower = Replica::new();
     for round in 0..4 {
@@ -215,8 +215,8 @@ enum Damage {
     Drop(usize),
     Duplicate(usize),
     Swap(usize),
-    End(usize),
-    More(Vec<u8>),
+    EndEarly(usize),
+    ExtraChunk(Vec<u8>),
 }
 
 fn damage() -> impl Strategy<Value = Damage> {
@@ -230,8 +230,8 @@ fn damage() -> impl Strategy<Value = Damage> {
         any::<usize>().prop_map(Damage::Drop),
         any::<usize>().prop_map(Damage::Duplicate),
         any::<usize>().prop_map(Damage::Swap),
-        any::<usize>().prop_map(Damage::End),
-        any::<Vec<u8>>().prop_map(Damage::More),
+        any::<usize>().prop_map(Damage::EndEarly),
+        any::<Vec<u8>>().prop_map(Damage::ExtraChunk),
     ]
 }
 
@@ -251,8 +251,8 @@ fn corrupt(damage: &Damage, chunks: &mut Vec<Bytes>) {
         Damage::Drop(chunk) => drop(chunks.remove(chunk % count)),
         Damage::Duplicate(chunk) => chunks.insert(chunk % count, chunks[chunk % count].clone()),
         Damage::Swap(chunk) => chunks.swap(chunk % (count - 1), chunk % (count - 1) + 1),
-        Damage::End(keep) => chunks.truncate(keep % count),
-        Damage::More(bytes) => chunks.push(bytes.clone().into()),
+        Damage::EndEarly(keep) => chunks.truncate(keep % count),
+        Damage::ExtraChunk(bytes) => chunks.push(bytes.clone().into()),
     }
 }
 

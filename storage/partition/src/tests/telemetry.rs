@@ -132,8 +132,8 @@ fn assert_index_equals_scan(replica: &Replica, budget: &HistorySettings) {
 
 fn index_rows(replica: &Replica) -> Vec<(Vec<u8>, Vec<u8>)> {
     let rows = replica.partition.dump().into_iter();
-    rows.filter(|(number, tail, _)| *number == table::PARTITION.0 && tail[0] == window::TAG)
-        .map(|(_, tail, value)| (tail.to_vec(), value.to_vec()))
+    rows.filter(|(number, suffix, _)| *number == table::PARTITION.0 && suffix[0] == window::TAG)
+        .map(|(_, suffix, value)| (suffix.to_vec(), value.to_vec()))
         .collect()
 }
 

@@ -297,7 +297,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
 }
 
 #[test]
-fn a_computed_removal_is_skipped_after_a_concurrent_write() {
+fn a_reconcile_patch_is_skipped_if_the_desired_version_has_changed() {
     let mut replica = Replica::new();
     replica.level = Level::V0_4;
     let generation = replica.create("dev").generation;

@@ -122,7 +122,7 @@ fn a_reader_that_outlives_its_hub_fails() {
 }
 
 #[test]
-fn a_crash_and_a_copy_of_the_files_keep_a_hub_as_of_its_last_flush() {
+fn a_hub_reopens_at_its_last_flush_after_a_crash_or_from_copied_files() {
     let mut node = Replica::new();
     fill(&mut node, 1, 1);
     let flushed = node.partition.flusher().flush().unwrap();
@@ -149,7 +149,7 @@ fn a_snapshot_goes_into_its_hubs_shard() {
 }
 
 #[test]
-fn leftovers_are_listed_whether_they_are_a_shard_or_a_single_row() {
+fn a_hub_is_listed_as_stored_if_only_a_shard_or_a_single_row_remains() {
     let mut node = Replica::new();
     Partition::destroy(&node.store, group(u16::MAX - 1)).unwrap();
     node.switch_to(group(4));

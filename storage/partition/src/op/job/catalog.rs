@@ -71,16 +71,16 @@ impl CatalogCommand {
                 if let Some(ended) = stored
                     .filter(|job| job.number == number)
                     .as_ref()
-                    .and_then(job::ended_tail)
+                    .and_then(job::ended_suffix)
                 {
-                    for tail in [
+                    for suffix in [
                         Kind::Job.of(&id),
                         Kind::Spec.of(&id),
                         Kind::Suspended.of(&id),
                         Kind::Newest.numbered(!number),
                         ended,
                     ] {
-                        context.tx.delete(PARTITION, &tail);
+                        context.tx.delete(PARTITION, &suffix);
                     }
                 }
                 Ok(JobOutcome::Done)
@@ -89,7 +89,7 @@ impl CatalogCommand {
             Self::ForgetTransfer(id) => {
                 context
                     .tx
-                    .delete(PARTITION, &Kind::Transfer.tail(id.as_bytes()));
+                    .delete(PARTITION, &Kind::Transfer.suffix(id.as_bytes()));
                 Ok(JobOutcome::Done)
             }
         }
@@ -172,11 +172,11 @@ fn control(
 
 /// Gives a restored job the run time and soak time (the wait between waves) that it had left in its backup.
 fn end_suspension(context: &mut Context<'_>, job: &mut Job) -> Result<(), PartitionError> {
-    let tail = Kind::Suspended.of(&job.id);
-    let Some(since) = context.job_row::<Timestamp>(&tail)? else {
+    let suffix = Kind::Suspended.of(&job.id);
+    let Some(since) = context.job_row::<Timestamp>(&suffix)? else {
         return Ok(());
     };
-    context.tx.delete(PARTITION, &tail);
+    context.tx.delete(PARTITION, &suffix);
     if let Some(mut spec) = context.job_row::<JobSpec>(&Kind::Spec.of(&job.id))? {
         let delay = context.at.since(since.max(spec.start_at));
         spec.max_duration = spec.max_duration.map(|limit| limit.saturating_add(delay));
@@ -192,8 +192,8 @@ fn put_transfer(
     job: Box<TransferJob>,
     max_active: u32,
 ) -> Result<JobOutcome, PartitionError> {
-    let tail = Kind::Transfer.tail(job.id.as_bytes());
-    match context.job_row::<TransferJob>(&tail)? {
+    let suffix = Kind::Transfer.suffix(job.id.as_bytes());
+    match context.job_row::<TransferJob>(&suffix)? {
         Some(stored) if stored.has_ended() || stored.revision + 1 != job.revision => {
             return Ok(JobOutcome::Transfer(Box::new(stored)));
         }
@@ -220,11 +220,11 @@ fn put_transfer(
             if let Some(oldest) = oldest.filter(|_| ended.len() >= MAX_ENDED_TRANSFERS) {
                 context
                     .tx
-                    .delete(PARTITION, &Kind::Transfer.tail(oldest.id.as_bytes()));
+                    .delete(PARTITION, &Kind::Transfer.suffix(oldest.id.as_bytes()));
             }
         }
     }
-    context.put_job_row(&tail, &job);
+    context.put_job_row(&suffix, &job);
     Ok(JobOutcome::Transfer(job))
 }
 

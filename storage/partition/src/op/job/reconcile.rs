@@ -46,7 +46,7 @@ impl ReconcileTwins {
         expected: &[Vec<(Identity, u64)>],
         context: &mut Context<'_>,
     ) -> Result<JobOutcome, PartitionError> {
-        context.put_job_row(&Kind::Revision.tail(&[]), &self.revision);
+        context.put_job_row(&Kind::Revision.suffix(&[]), &self.revision);
         let mut desired = Vec::new();
         let mut taken = Vec::new();
         let mut expected = expected.iter();
@@ -67,10 +67,13 @@ impl ReconcileTwins {
                     continue;
                 }
             }
-            let is_same = context
+            let is_same_generation = context
                 .identity(&identity)?
                 .is_some_and(|found| found.generation == generation);
-            let Some((patch, applied)) = self.results.get(result as usize).filter(|_| is_same)
+            let Some((patch, applied)) = self
+                .results
+                .get(result as usize)
+                .filter(|_| is_same_generation)
             else {
                 continue;
             };

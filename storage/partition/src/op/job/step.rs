@@ -144,12 +144,12 @@ impl StepTargets {
         record.response = None;
         record.error = record.error.take().filter(TargetError::is_superseded);
         if share.has_links {
-            let mut tail = job::link_tail(share.number, record.generation);
-            let first: Option<(JobId, Identity)> = context.job_row(&tail)?;
+            let mut suffix = job::link_suffix(share.number, record.generation);
+            let first: Option<(JobId, Identity)> = context.job_row(&suffix)?;
             if context.level >= Level::V0_4 && first.is_some_and(|(_, first)| first != *identity) {
-                tail.extend(identity_key(identity));
+                suffix.extend(identity_key(identity));
             }
-            context.put_job_row(&tail, &(&share.id, identity));
+            context.put_job_row(&suffix, &(&share.id, identity));
         }
         let StepAction::Patch { desired, timeout } = action else {
             let reported_version = context.twin(identity)?.view().reported_version;

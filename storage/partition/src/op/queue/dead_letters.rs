@@ -47,8 +47,8 @@ impl DeleteDeadLetters {
                 .map(|row| row.map(|(sequence, _)| sequence))
                 .collect::<Result<_, _>>()?,
             Some(sequence) => {
-                let tail = queue::dead_letter_tail(&queue.key, sequence);
-                let found = context.tx.get(QUEUE, &tail)?;
+                let suffix = queue::dead_letter_suffix(&queue.key, sequence);
+                let found = context.tx.get(QUEUE, &suffix)?;
                 found.map(|_| sequence).into_iter().collect()
             }
         };
@@ -64,8 +64,8 @@ impl ResubmitDeadLetter {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<u32, Stop> {
         context.existing(&self.identity)?;
         let mut queue = Queue::open(context, &self.identity)?;
-        let tail = queue::dead_letter_tail(&queue.key, self.sequence);
-        let Some(bytes) = context.tx.get(QUEUE, &tail)? else {
+        let suffix = queue::dead_letter_suffix(&queue.key, self.sequence);
+        let Some(bytes) = context.tx.get(QUEUE, &suffix)? else {
             return Ok(0);
         };
         if queue.header.depth >= self.limits.messages {

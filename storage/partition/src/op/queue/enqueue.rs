@@ -142,8 +142,8 @@ impl EnqueueMessage {
             message.hand_out(hold.lock(sequence, context.at));
             context.tally.delivered(1);
         }
-        let tail = queue::content_tail(&queue.key, sequence);
-        context.tx.put_unread(QUEUE, &tail, &self.content);
+        let suffix = queue::content_suffix(&queue.key, sequence);
+        context.tx.put_unread(QUEUE, &suffix, &self.content);
         queue.insert(context, sequence, &message);
         if is_full {
             let reason = DeadLetterReason::Expired;

@@ -31,10 +31,10 @@ pub struct LockFeedback {
     pub limits: QueueLimits,
 }
 
-type Granted = Option<(LockToken, Box<FeedbackBatch>)>;
+type LockedBatch = Option<(LockToken, Box<FeedbackBatch>)>;
 
 impl LockFeedback {
-    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Granted, Stop> {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<LockedBatch, Stop> {
         let Some((number, mut batch)) = self
             .find_unlocked(context)?
             .map_or_else(|| self.build_batch(context), |batch| Ok(Some(batch)))?
@@ -50,7 +50,7 @@ impl LockFeedback {
         let value = feedback::encode_batch(&batch);
         context
             .tx
-            .put(FEEDBACK, &feedback::batch_tail(number), value);
+            .put(FEEDBACK, &feedback::batch_suffix(number), value);
         Ok(Some((token, Box::new(batch))))
     }
 
@@ -63,21 +63,21 @@ impl LockFeedback {
         let mut empty = Vec::new();
         let mut found = None;
         for row in context.tx.rows(FEEDBACK, &from, &to).take(MAX_SCANNED) {
-            let (tail, value) = row?;
+            let (suffix, value) = row?;
             let mut batch = feedback::decode_batch(&value)?;
             if !batch.is_available(context.at) {
                 continue;
             }
             batch.records = self.filter_current(context, std::mem::take(&mut batch.records))?;
             if batch.records.is_empty() {
-                empty.push(tail);
+                empty.push(suffix);
                 continue;
             }
-            found = Some((feedback::number_of(&tail)?, batch));
+            found = Some((feedback::number_of(&suffix)?, batch));
             break;
         }
-        for tail in empty {
-            context.tx.delete(FEEDBACK, &tail);
+        for suffix in empty {
+            context.tx.delete(FEEDBACK, &suffix);
         }
         Ok(found)
     }
@@ -99,7 +99,9 @@ impl LockFeedback {
         let mut records = Vec::new();
         for number in begin..begin + pending.min(FEEDBACK_BATCH_RECORDS as u64) {
             records.extend(context.feedback_record(number)?);
-            context.tx.delete(FEEDBACK, &feedback::record_tail(number));
+            context
+                .tx
+                .delete(FEEDBACK, &feedback::record_suffix(number));
             context.row.feedback_begin = number + 1;
         }
         let batch = FeedbackBatch {

@@ -20,18 +20,18 @@ pub struct SettleFeedback {
 
 impl SettleFeedback {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        let tail = feedback::batch_tail(self.token.sequence());
-        let found = context.tx.get(FEEDBACK, &tail)?;
+        let suffix = feedback::batch_suffix(self.token.sequence());
+        let found = context.tx.get(FEEDBACK, &suffix)?;
         let mut batch = feedback::decode_batch(&found.ok_or(Rejection::LockLost)?)?;
         let deliveries = self.limits.feedback_deliveries;
         let fate = batch
             .settle(self.token, self.how, context.at, deliveries)
             .map_err(|_| Rejection::LockLost)?;
         match fate {
-            BatchFate::Dropped => context.tx.delete(FEEDBACK, &tail),
+            BatchFate::Dropped => context.tx.delete(FEEDBACK, &suffix),
             BatchFate::Kept => context
                 .tx
-                .put(FEEDBACK, &tail, feedback::encode_batch(&batch)),
+                .put(FEEDBACK, &suffix, feedback::encode_batch(&batch)),
         }
         Ok(())
     }

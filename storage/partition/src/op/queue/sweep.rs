@@ -48,7 +48,7 @@ impl SweepQueues {
     }
 
     fn sweep_messages(&self, context: &mut Context<'_>) -> Result<u32, Stop> {
-        // The clock of another leader may have been ahead.
+        // `self.from` may be in the future if an earlier leader's clock was ahead.
         let from = queue_expiry::from(self.from.min(context.at));
         let to = queue_expiry::after(context.at);
         let mut due = Vec::new();
@@ -89,7 +89,9 @@ impl SweepQueues {
             if is_live {
                 break;
             }
-            context.tx.delete(FEEDBACK, &feedback::record_tail(number));
+            context
+                .tx
+                .delete(FEEDBACK, &feedback::record_suffix(number));
             context.row.feedback_begin += 1;
             count += 1;
         }
@@ -100,15 +102,15 @@ impl SweepQueues {
         let (from, to) = feedback::batches();
         let mut expired = Vec::new();
         for row in context.tx.rows(FEEDBACK, &from, &to).take(MAX_SKIPPED) {
-            let (tail, value) = row?;
+            let (suffix, value) = row?;
             let batch = feedback::decode_batch(&value)?;
             let is_held = batch.lock.is_some_and(|lock| lock.is_valid(context.at));
             if batch.expires_at <= context.at && !is_held {
-                expired.push(tail);
+                expired.push(suffix);
             }
         }
-        for tail in &expired {
-            context.tx.delete(FEEDBACK, tail);
+        for suffix in &expired {
+            context.tx.delete(FEEDBACK, suffix);
         }
         Ok(u32::try_from(expired.len()).unwrap_or(u32::MAX))
     }

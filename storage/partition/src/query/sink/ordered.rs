@@ -84,7 +84,7 @@ impl<'s> Ordered<'s> {
             let twin = if source.has_records {
                 source.view.get(
                     PARTITION,
-                    &source.prefix.key(&job::Kind::Record.tail(&place.key)),
+                    &source.prefix.key(&job::Kind::Record.suffix(&place.key)),
                 )?
             } else {
                 source.view.get(TWIN, &source.prefix.key(&place.key))?

@@ -173,7 +173,7 @@ pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Op
         }
         .into(),
         QueueStep::SettleFeedback { how } => {
-            // Batches are numbered like their first records; the first one is often still there.
+            // A feedback batch has the number of its first record, and the first batch often still exists.
             let token = LockToken::new(0, super::super::support::PARTITION.get(), SEED);
             SettleFeedback {
                 token,

@@ -203,7 +203,7 @@ impl Replica {
     }
 
     /// Returns the bodies and reasons of dead letters.
-    pub(in crate::tests) fn letters(&self, name: &str) -> Vec<(String, FeedbackStatus)> {
+    pub(in crate::tests) fn dead_letters(&self, name: &str) -> Vec<(String, FeedbackStatus)> {
         let letters = self
             .reader()
             .dead_letters(&id(name), None, usize::MAX, usize::MAX);
