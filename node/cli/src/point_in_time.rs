@@ -29,7 +29,8 @@ pub(crate) struct PointArgs {
     #[arg(long, value_name = "ID", requires = "at")]
     timeline: Option<String>,
 
-    /// Where --at and --partitions keep up to four unencrypted copies of the hub [default: $TMPDIR, else /var/tmp]
+    /// The folder in which --at and --partitions keep up to four unencrypted copies of the hub [default: $TMPDIR, else
+    /// /var/tmp]
     #[arg(long, value_name = "DIR", requires = "conversion")]
     temp_dir: Option<PathBuf>,
 
@@ -109,7 +110,7 @@ impl PointArgs {
         let path = folder.path().to_owned();
         tokio::spawn(async move {
             signals.stop().await;
-            // Renaming keeps the replay from creating files during the removal.
+            // Rename the folder first, so that the running replay cannot create files in it while it is being removed.
             let removed = path.with_extension("removed");
             let _ = fs::rename(&path, &removed).and_then(|()| fs::remove_dir_all(&removed));
             std::process::exit(INTERRUPTED_STATUS);

@@ -219,7 +219,7 @@ async fn run_until_drained(
     tokio::select! {
         result = join_devices(devices) => return result,
         () = tokio::time::sleep(DRAIN_TIMEOUT) => {}
-        // A second Ctrl-C.
+        // A second Ctrl-C stops the wait.
         _ = tokio::signal::ctrl_c() => {}
     }
     // The outcome of messages in flight stays unknown.

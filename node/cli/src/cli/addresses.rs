@@ -10,11 +10,11 @@ use roost::daemon::log::Log;
 
 const EXAMPLES: &str = "\
 Examples:
-  roost addresses --config node.toml     the package has the unit roost-addresses for this
+  roost addresses --config node.toml     the package's systemd unit roost-addresses runs this
 
 It runs beside the node, with CAP_NET_ADMIN and CAP_NET_RAW, so that the node needs neither. It
-obeys the user in `addresses.user` only, and sets only addresses within `addresses.networks`.
-`roost hub address` gives hubs their addresses; docs/operations/floating-ips.md has the rest.";
+accepts requests only from the user in `addresses.user`, and sets only addresses within
+`addresses.networks`. `roost hub address` assigns them to hubs. See docs/operations/floating-ips.md.";
 
 /// Run the address daemon, which sets and announces floating IPs for this machine's node
 #[derive(Debug, Args)]

@@ -27,13 +27,13 @@ Examples:
   roost agent --hostname hub.example.com --device lamp-1 --certificate lamp.pem --key key.pem --allow 22
 
 It connects as the module roost-agent, so the device's application stays connected. It needs
-outbound HTTPS only, and honours HTTPS_PROXY. The package has the unit roost-agent for it.";
+outbound HTTPS only, and honours HTTPS_PROXY. The package's systemd unit roost-agent runs it.";
 
 /// Run on a device, and let `roost tunnel` reach the allowed ports
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AgentArgs {
-    /// Allow a target: a port of this machine, or another host's. May be repeated; nothing else can be reached
+    /// Allow tunnels to this port, on this machine or another host. May be repeated; no other target can be reached
     #[arg(
         long,
         value_name = "[NAME=][HOST:]PORT",
@@ -61,7 +61,7 @@ pub(super) struct AgentArgs {
     #[arg(long, value_name = "FILE", env = "ROOST_KEY", requires = "certificate")]
     key: Option<PathBuf>,
 
-    /// The hub's name, with a certificate
+    /// The hub's name, when authenticating with a certificate
     #[arg(
         long,
         value_name = "NAME",
@@ -70,7 +70,7 @@ pub(super) struct AgentArgs {
     )]
     hostname: Option<HubName>,
 
-    /// The device's id, with a certificate
+    /// The device's id, when authenticating with a certificate
     #[arg(
         long,
         value_name = "ID",

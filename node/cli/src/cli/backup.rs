@@ -40,14 +40,14 @@ A backup holds identities, twins, policies, settings, CAs, consumer groups, chec
 messages, dead letters, feedback, events, files and routes. All keys of the hub are in it. The
 nodes' certificates and configuration files are not. `roost restore` brings it back.
 
-A backup is of one hub, and takes the key of its owner: back up each hub of a cluster.";
+A backup covers one hub and needs its owner's key, so back up each hub of a cluster separately.";
 
 /// Subcommands of other commands, which users may try here by mistake.
 const OTHER_COMMANDS: [&str; 8] = [
     "ls", "show", "status", "create", "delete", "restore", "check", "info",
 ];
 
-/// Save everything that a running hub holds
+/// Back up all data of a running hub
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct BackupArgs {
@@ -93,11 +93,11 @@ enum BackupCommand {
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// List or delete the slots for which the hub keeps its log
+    /// List or delete the slots that retain the log for continuous backups
     Slot(slot::SlotArgs),
     /// Generate a secret key for encrypted backups, and print its public key
     Key {
-        /// Where the secret key goes; keep it away from the hub and its backups
+        /// Output file for the secret key; store it separately from the hub and its backups
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
@@ -178,7 +178,7 @@ fn refuse_command_as_file(target: &Path) -> anyhow::Result<()> {
     let Some(word) = target.to_str().filter(is_word).filter(|_| !target.exists()) else {
         return Ok(());
     };
-    // Words such as `last` and `slow` are plausible file names, so `list` and `slot` are not matched.
+    // Misspellings of `list` and `slot` are not detected, because `last` and `slow` are plausible file names.
     let hint = match nearest(word, ["verify", "key"], Reach::Mistyped) {
         Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None if OTHER_COMMANDS.contains(&word) => {

@@ -68,7 +68,7 @@ struct AddArgs {
     target: TargetArgs,
 }
 
-/// Install a revocation list; connections of the devices in it are closed
+/// Install a revocation list; devices with a revoked certificate are disconnected
 #[derive(Debug, Args)]
 struct CrlArgs {
     /// The CA

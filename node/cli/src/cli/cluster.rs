@@ -28,7 +28,7 @@ Examples:
   roost cluster key --out cluster.key                  before a second hub is created
 
 To replace a dead node: start a new one under a new id with the same peers in its configuration,
-join it, then remove the dead one. All hubs serve throughout.
+join it, then remove the dead one. All hubs stay available.
 
 These commands need the cluster key or, as long as there is none, the key of the hub's owner.";
 
@@ -55,11 +55,11 @@ enum ClusterCommand {
 /// Add a running node to the cluster
 #[derive(Debug, Args)]
 struct JoinArgs {
-    /// Number of the node, never used by another one before
+    /// The node's id, which no other node may have used before
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
 
-    /// Where the other nodes reach it
+    /// The address at which the other nodes reach the new node
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     address: String,
 
@@ -67,10 +67,10 @@ struct JoinArgs {
     target: TargetArgs,
 }
 
-/// Remove a node from the cluster, dead or alive
+/// Remove a node from the cluster, whether it is running or not
 #[derive(Debug, Args)]
 struct RemoveArgs {
-    /// Number of the node
+    /// The node's id
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
 

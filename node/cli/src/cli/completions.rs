@@ -10,7 +10,7 @@ Examples:
   roost completions zsh > ~/.zfunc/_roost
   roost completions fish > ~/.config/fish/completions/roost.fish";
 
-/// Print the completions of a shell
+/// Print a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CompletionsArgs {

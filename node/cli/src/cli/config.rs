@@ -28,7 +28,7 @@ enum ConfigCommand {
         #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
         config: PathBuf,
     },
-    /// Print a commented configuration of the first of three bare-metal nodes
+    /// Print a commented example configuration for the first node of a three-node bare-metal cluster
     Example,
 }
 

@@ -46,7 +46,7 @@ enum ConfigurationCommand {
         /// IoT Edge deployment manifest, or a whole configuration, whose fields the other options override
         #[arg(long, value_name = "JSON")]
         content: String,
-        /// Only count the devices
+        /// Count the matching devices, and create nothing
         #[arg(long)]
         dry_run: bool,
     },
@@ -65,7 +65,7 @@ enum ConfigurationCommand {
     List(CommonArgs),
     /// Show a configuration with its metrics; piped output is JSON
     Show(ConfigurationRef),
-    /// Delete a configuration; the next one by priority takes over its paths, or else twins keep their values
+    /// Delete a configuration; its twin paths pass to the next configuration by priority, or else keep their values
     Delete {
         #[command(flatten)]
         named: ConfigurationRef,
@@ -104,7 +104,7 @@ struct Fields {
     /// A label; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_name_value)]
     label: Vec<(String, String)>,
-    /// A query whose rows are counted; may be repeated
+    /// A metric: a named query whose rows are counted; may be repeated
     #[arg(long, value_name = "NAME=QUERY", value_parser = parse_name_value)]
     metric: Vec<(String, String)>,
     #[command(flatten)]

@@ -44,7 +44,7 @@ and dev.json with everything that a program needs to use the cluster.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct DevArgs {
-    /// Number of nodes [default: as many as the folder has, else 3; 1 with --listen 0.0.0.0]
+    /// Number of nodes [default: as in the folder's existing cluster, else 3; 1 with --listen 0.0.0.0]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=64))]
     nodes: Option<u8>,
 
@@ -52,7 +52,7 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "DIR", env = "ROOST_DATA", default_value = DEFAULT_DATA)]
     data: PathBuf,
 
-    /// Delete the cluster in the folder first; other files stay
+    /// Delete the folder's existing cluster first; other files are kept
     #[arg(long)]
     fresh: bool,
 
@@ -64,11 +64,11 @@ pub(super) struct DevArgs {
     #[arg(long, value_name = "NAME")]
     hub: Option<String>,
 
-    /// Partitions of the event stream [default: 4, or as many as the folder has]
+    /// Partitions of the event stream [default: as in the folder's existing cluster, else 4]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_PARTITIONS)))]
     partitions: Option<u16>,
 
-    /// Address of the first node; the others follow it [default: 127.0.0.1]
+    /// Address of the first node; the others get consecutive addresses [default: 127.0.0.1]
     #[arg(long, value_name = "ADDRESS")]
     first_address: Option<Ipv4Addr>,
 

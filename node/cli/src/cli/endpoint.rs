@@ -30,7 +30,7 @@ Examples:
   roost endpoint resume --all
   roost endpoint replay db --from 2026-05-01T10:00:00Z
 
-An endpoint gets messages once a route names it: see `roost route`. A secret is given as it is,
+An endpoint gets messages once a route names it: see `roost route`. Give a secret literally,
 as @FILE, or as - for standard input; the hub never shows it again.";
 
 /// Manage the systems that routes send to, and see their health
@@ -60,7 +60,7 @@ enum EndpointCommand {
     Update {
         #[command(flatten)]
         endpoint: EndpointRef,
-        /// Fields of its document to remove, such as token
+        /// Settings to remove from the endpoint, such as token
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         remove: Vec<String>,
         #[command(flatten)]

@@ -45,7 +45,7 @@ struct Enrichment {
     key: String,
     /// `$iothubname`, a path such as `$twin.tags.site`, or any text
     value: String,
-    /// The endpoints whose messages get it, comma-separated
+    /// The endpoints whose messages get the property, comma-separated
     #[arg(long, required = true, value_name = "NAMES", value_delimiter = ',')]
     endpoints: Vec<String>,
     #[command(flatten)]

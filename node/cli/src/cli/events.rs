@@ -19,7 +19,7 @@ const PATH: &[&str] = &["admin", "events"];
 const EXAMPLES: &str = "\
 Examples:
   roost events                                  the last 50 operations of all nodes
-  roost events --device lamp-7 --follow         one device's, then what happens next
+  roost events --device lamp-7 --follow         one device's operations, then new ones live
   roost events --level error --since 10m        what the hub has refused lately
   roost events --category Administrative --since 30d --json
   roost events --text 10.0.3.7

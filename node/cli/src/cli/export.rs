@@ -16,8 +16,8 @@ Examples:
   roost export devices.txt --exclude-keys
   roost export - | gzip > devices.txt.gz
 
-The file has one JSON document per line, as exports of Azure IoT hubs have them, and holds the keys of
-all devices unless they are excluded: it is readable by its owner only.";
+The file has one JSON document per line, in Azure IoT Hub's export format. It contains the keys of
+all devices unless they are excluded, so it is readable by its owner only.";
 
 /// Write all devices and modules to a file
 #[derive(Debug, Args)]

@@ -39,9 +39,9 @@ Several hubs in one cluster (docs/operations/hubs.md):
   roost hub ceiling b.example.com retention.age=7d --connection-string cluster.key
   roost hub delete b.example.com --connection-string cluster.key
 
-A change is durable and applied on all nodes when the command exits. What the configuration files
-of nodes say applies only when the first hub is created. docs/reference/settings.md explains every
-setting.";
+A change is durable and applied on all nodes when the command exits. Hub settings in the nodes'
+configuration files apply only when the first hub is created. docs/reference/settings.md explains
+every setting.";
 
 /// Create, move, rescue and delete hubs; show and change their settings, certificate and floating IPs
 #[derive(Debug, Args)]
@@ -66,7 +66,7 @@ enum HubCommand {
     Rescue(rescue::RescueArgs),
 }
 
-/// Show every setting, and its default where it has another value
+/// Show every setting, and the default of each one that was changed
 #[derive(Debug, Args)]
 struct ShowArgs {
     /// Print them as JSON

@@ -24,10 +24,10 @@ Examples:
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
   roost import --mosquitto-passwords /etc/mosquitto/passwd --mosquitto-acl /etc/mosquitto/acl
 
-The file is what `roost export` or an export of an Azure IoT hub gives: one JSON document per line,
-each a device or a module, with an importMode if it is to be anything but createOrUpdate. Documents
-over several lines, a list of them, what `az iot hub state export` writes, and a table whose first
-line names the columns (id, status, …) are read as well.";
+The file has the format of `roost export` and of Azure IoT Hub's exports: one JSON document per
+line, each a device or a module, with an optional importMode (createOrUpdate by default). Also
+accepted: multi-line documents, a JSON array of documents, the output of `az iot hub state export`,
+and a table whose first line names the columns (id, status, …).";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(super) struct ImportArgs {
     #[arg(value_name = "FILE", required_unless_present = "mosquitto_passwords")]
     file: Option<PathBuf>,
 
-    /// Instead, make each user of a mosquitto password file a device that keeps its password
+    /// Import a mosquitto password file instead: each user becomes a device with the same password
     #[arg(long, value_name = "FILE", requires = "permissions", conflicts_with_all = ["file", "errors", "first_line"])]
     mosquitto_passwords: Option<PathBuf>,
 

@@ -76,7 +76,7 @@ struct SetArgs {
     /// The claim with a user's groups, or a path such as realm_access.roles [default: groups]
     #[arg(long, value_name = "CLAIM")]
     groups_claim: Option<String>,
-    /// The CA of the provider's server, in PEM [default: those of the nodes' machines]
+    /// The CA of the provider's server, in PEM [default: each node's system CAs]
     #[arg(long, value_name = "FILE")]
     issuer_ca: Option<PathBuf>,
     #[command(flatten)]

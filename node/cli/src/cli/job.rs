@@ -45,7 +45,7 @@ enum JobCommand {
     },
     /// Show a job with its counts
     Show(JobRef),
-    /// Follow a job until it ends or pauses; status 1 unless every device has succeeded
+    /// Follow a job until it ends or pauses; exits with status 1 unless every device has succeeded
     Watch(JobRef),
     /// Pause a job; devices that have already started continue
     Pause(JobRef),

@@ -13,7 +13,8 @@ Examples:
   roost lag billing            one group, partition by partition
   roost lag --json | jq .consumerGroups
 
-A group's position is its checkpoint in the hub. Without one it is what the hub has sent to the group's reader.";
+A group's position is its checkpoint in the hub. Without a checkpoint, it is the last event that the
+hub has sent to the group's reader.";
 
 /// Show how far the consumer groups are behind the end of the event stream
 #[derive(Debug, Args)]

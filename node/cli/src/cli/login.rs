@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_several_issuers_must_be_named() {
+    fn an_issuer_must_be_named_if_the_hub_has_several() {
         let chosen = |names: &[&str], requested: Option<&str>| {
             let issuers = names.iter().map(|name| {
                 let mut issuer = SignInIssuer::default();

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use self::partition::{PartitionReader, Start};
-use self::range::End;
+use self::range::RangeEnd;
 use self::render::Renderer;
 use crate::cli::input::device_id;
 use crate::cli::time::time;
@@ -33,7 +33,7 @@ const MAX_SERVER_TEXT_BYTES: usize = 256;
 const EXAMPLES: &str = "\
 Examples:
   roost monitor-events                           what devices send from now on
-  roost monitor-events --from earliest           everything that is still kept, then what comes
+  roost monitor-events --from earliest           all stored events, then new ones
   roost monitor-events --device thermostat-1 --device thermostat-2
   roost monitor-events --source Telemetry --text overheated
   roost monitor-events --since 2h --until 1h     a range; exits at its end
@@ -184,9 +184,9 @@ impl MonitorEventsArgs {
             (None, StartAt::Time(time)) => ("from", range::from_parameter(time)),
         };
         let end = match self.until {
-            Some(time) => End::Before(time),
-            None if self.follow || self.from.is_some() => End::Never,
-            None => End::Stored,
+            Some(time) => RangeEnd::Before(time),
+            None if self.follow || self.from.is_some() => RangeEnd::Never,
+            None => RangeEnd::Stored,
         };
         let query = self.query(start);
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
@@ -220,7 +220,7 @@ impl MonitorEventsArgs {
             .collect()
     }
 
-    /// Resolves only when reading fails permanently.
+    /// Reads events, and returns only if reading fails permanently.
     async fn read(
         &self,
         client: &ServiceClient,

@@ -25,11 +25,11 @@ Examples:
   roost pki init --pki ./pki --hub hub.example.com
   roost pki issue node --pki ./pki --id 1
   roost pki issue server --pki ./pki --dns hub.example.com --ip 10.0.0.1 --ip 10.0.0.2
-  roost pki issue server --pki ./pki --dns hub.example.com --rsa    for clients that read RSA only
+  roost pki issue server --pki ./pki --dns hub.example.com --rsa    for clients that support only RSA
 
 For devices with certificates:
   roost pki device-cert thermostat-1 --self-signed        known by its thumbprint
-  roost pki thumbprint device.pem                         the same for one that you have
+  roost pki thumbprint device.pem                         the thumbprint of an existing certificate
   roost pki device-ca --pki ./device-pki --name Factory
   roost pki device-cert thermostat-1 --pki ./device-pki
   roost pki proof CODE --ca ca.pem --ca-key ca-key.pem    for a CA that other tools made
@@ -125,12 +125,12 @@ struct IssueOptions {
 /// The certificate with which a node authenticates to other nodes
 #[derive(Debug, Args)]
 struct NodeArgs {
-    /// Number of the node
+    /// The node's id
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
 
     #[command(flatten)]
-    place: IssueOptions,
+    options: IssueOptions,
 }
 
 impl PkiArgs {
@@ -146,9 +146,9 @@ impl PkiArgs {
                 Ok(())
             }
             PkiCommand::Issue(IssueCommand::Node(args)) => {
-                let authority = Authority::load(&args.place.pki)?;
-                let issued = authority.issue_node(args.id, args.place.lifetime())?;
-                let files = issued.write(args.place.out(), &format!("node-{}", args.id))?;
+                let authority = Authority::load(&args.options.pki)?;
+                let issued = authority.issue_node(args.id, args.options.lifetime())?;
+                let files = issued.write(args.options.out(), &format!("node-{}", args.id))?;
                 print_files(&files);
                 Ok(())
             }

@@ -27,8 +27,8 @@ Examples:
 Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
 Roles: reader, consumer, twin-contributor, registry-contributor, contributor, tunnel-user, owner.
 Rights and roles add up. An update replaces both.
-A change is applied on all nodes when the command exits. It closes connections of devices that were
-opened with a key that is gone.";
+A change is applied on all nodes when the command exits. It closes device connections that were
+opened with a replaced or deleted key.";
 
 /// Manage shared access policies and their keys
 #[derive(Debug, Args)]

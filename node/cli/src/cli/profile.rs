@@ -18,7 +18,7 @@ use crate::service::{ServiceClient, TargetArgs};
 const EXAMPLES: &str = "\
 Examples:
   roost profile list
-  roost profile show tasmota > lamps.json          a start for a profile of your own
+  roost profile show tasmota > lamps.json          a template for a profile of your own
   roost profile set lamps --file lamps.json
   roost profile test lamps --device lamp-1 tele/lamp-1/STATE
   roost profile delete lamps
@@ -56,7 +56,7 @@ enum ProfileCommand {
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
     },
-    /// Delete a profile that no device has
+    /// Delete a profile that no device uses
     Delete(ProfileRef),
     /// Check whether a profile lets a device publish and subscribe to a topic
     Test {

@@ -14,7 +14,7 @@ use crate::service::{ServiceClient, TargetArgs};
 const EXAMPLES: &str = "\
 Examples:
   roost provisioning show                           the host and id scope that devices need
-  roost provisioning set --id-scope 0ne0099C5CB     the scope that devices have from Azure
+  roost provisioning set --id-scope 0ne0099C5CB     keep the id scope that devices used in Azure
   roost provisioning link north.example.com --target-connection-string @north.txt
   roost provisioning unlink north.example.com
 
@@ -32,10 +32,10 @@ pub(super) struct ProvisioningArgs {
 enum ProvisioningCommand {
     /// Show the id scope, the linked hubs and the counts
     Show(CommonArgs),
-    /// Change the id scope, or how registrations write identities
+    /// Change the id scope, or how registrations create and update devices
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Set {
-        /// A digit, then letters and digits. Devices with the former scope can no longer register
+        /// The new id scope: a digit, then letters and digits. Devices with the former scope can no longer register
         #[arg(long, value_name = "SCOPE", group = "change")]
         id_scope: Option<String>,
         /// Let a registration replace the credential of a device that was created in another way

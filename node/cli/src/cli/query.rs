@@ -24,7 +24,7 @@ Examples:
   roost query \"SELECT * FROM devices.modules\" --json
   roost query \"SELECT deviceId FROM devices WHERE deviceId LIKE 'line-4-%'\" --max 5000 --explain
 
-The language is that of IoT Hub, with ORDER BY, LIKE and TOP besides.";
+The language is IoT Hub's query language, plus ORDER BY, LIKE and TOP.";
 
 /// Query twins of devices and modules
 #[derive(Debug, Args)]

@@ -31,7 +31,7 @@ Examples:
 Only for a cluster whose majority is permanently lost. A rescue can lose data, so bring a lost node
 back instead if you can. Stop all surviving nodes first. This one becomes a cluster of its
 own, with the longest replica of each partition; all other machines join it under new ids.
-If only one hub has lost its quorum, `roost hub rescue` keeps the others serving.";
+If only one hub has lost its quorum, `roost hub rescue` keeps the others available.";
 
 /// Form a working cluster from the surviving nodes' data, after the majority is permanently lost
 #[derive(Debug, Args)]
@@ -45,7 +45,7 @@ pub(super) struct RescueArgs {
     #[arg(long, value_name = "DIR")]
     with: Vec<PathBuf>,
 
-    /// All nodes whose data is permanently lost. Without it nothing is changed
+    /// All nodes whose data is permanently lost. Without this option, nothing is changed
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
@@ -53,7 +53,7 @@ pub(super) struct RescueArgs {
     #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
     accept_loss: Vec<AcceptedLoss>,
 
-    /// The first hub's name, in place of typing it when asked
+    /// The first hub's name, to skip the confirmation prompt
     #[arg(long, value_name = "HUB", requires = "lost")]
     confirm: Option<String>,
 }

@@ -84,7 +84,7 @@ pub(super) struct RestoreArgs {
     #[arg(long, group = "what", conflicts_with = "hub")]
     cluster: bool,
 
-    /// Give the hub this name, and none of its aliases
+    /// Restore the hub under this name, without its aliases
     #[arg(long, value_name = "HOST", conflicts_with_all = ["selection", "further", "addresses"])]
     name: Option<HubName>,
 
@@ -104,14 +104,15 @@ pub(super) struct RestoreArgs {
     #[arg(long, conflicts_with = "selection")]
     addresses: bool,
 
-    /// Pause all endpoints, as for a trial; `roost endpoint resume` lets one send
+    /// Pause all endpoints, for example for a trial restore; `roost endpoint resume` resumes one
     #[arg(long, conflicts_with = "selection")]
     pause_routes: bool,
 
     #[command(flatten)]
     undo: undo::UndoArgs,
 
-    /// Save the archive's state at that time as an unencrypted backup, and restore nothing; `-` is standard output
+    /// Save the archive's state at the time of --at as an unencrypted backup, and restore nothing; `-` is standard
+    /// output
     #[arg(long, value_name = "FILE", group = "what", requires = "at")]
     #[arg(conflicts_with_all = ["selection", "config", "cluster", "further", "name"])]
     #[arg(conflicts_with_all = ["nodes", "homes", "addresses", "pause_routes"])]

@@ -24,7 +24,7 @@ Examples:
   roost route export > routing.json             Azure's document, with **** for secrets
   roost route import routing.json
 
-The event stream keeps every message, whatever routes say. `roost endpoint` makes the endpoints.";
+The event stream keeps every message, regardless of routes. `roost endpoint` creates the endpoints.";
 
 /// Route messages and the hub's own events to endpoints, by conditions
 #[derive(Debug, Args)]
@@ -46,14 +46,14 @@ enum RouteCommand {
     },
     /// Print a route; piped output is JSON
     Show(RouteRef),
-    /// Create a route; its endpoint gets the messages that come from now on
+    /// Create a route; its endpoint gets only messages that arrive from now on
     #[command(mut_arg("endpoint_name", |arg| arg.required(true)))]
     Create(Change),
     /// Change a route
     Update(Change),
     /// Delete a route
     Delete(RouteRef),
-    /// Set the route for the telemetry that no other one matches
+    /// Set the fallback route, for telemetry that matches no other route
     Fallback {
         #[command(flatten)]
         members: RouteFields,
@@ -90,7 +90,7 @@ struct Change {
 
 #[derive(Debug, Args)]
 struct RouteFields {
-    /// Where its messages go
+    /// The endpoint to which the route sends messages
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
     /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
@@ -100,8 +100,8 @@ struct RouteFields {
     /// The condition that messages must match; all messages by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
-    /// Whether the route is enabled; true by default. An endpoint without an enabled route drops its backlog: `roost
-    /// endpoint pause` keeps that
+    /// Whether the route is enabled; true by default. An endpoint without an enabled route drops its backlog; to keep
+    /// the backlog, use `roost endpoint pause` instead
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
 }
@@ -341,7 +341,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn routes_beside_the_routing_are_refused() {
+    fn routes_outside_the_routing_object_are_refused() {
         let hub = json!({"properties": {"routing": {}, "routes": []}});
         for document in [&hub["properties"], &hub, &json!({"resources": [hub]})] {
             let error = refuse_parts_outside(document).unwrap_err().to_string();

@@ -24,11 +24,11 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct SasArgs {
-    /// Cover only this device
+    /// Limit the token to this device
     #[arg(long, value_name = "ID", value_parser = device_id)]
     device: Option<DeviceId>,
 
-    /// Cover only this module of the device
+    /// Limit the token to this module of the device
     #[arg(long, value_name = "ID", requires = "device", value_parser = module_id)]
     module: Option<ModuleId>,
 

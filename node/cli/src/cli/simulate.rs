@@ -19,7 +19,7 @@ Examples:
 
 The devices are created when they don't exist, spread over the nodes of a development cluster, and
 connect over MQTT and TLS with their own keys. A message counts when the hub has acknowledged it;
-one whose connection broke before is sent again over the next one.";
+if the connection breaks first, the message is sent again after reconnecting.";
 
 /// Simulate devices that send telemetry, and measure throughput and latency
 #[derive(Debug, Args)]
@@ -33,13 +33,13 @@ pub(super) struct SimulateArgs {
     #[arg(long, default_value = "1", value_parser = rate)]
     rate: Rate,
 
-    /// Bytes of each message
+    /// The size of each message, in bytes
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=200_000))]
     size: u32,
 
     /// How long to run, or forever
     #[arg(long, default_value = "30s", value_parser = length)]
-    duration: Length,
+    duration: RunDuration,
 
     /// Maximum unacknowledged messages per device
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=10_000))]
@@ -72,7 +72,7 @@ enum Rate {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Length {
+enum RunDuration {
     For(Duration),
     Forever,
 }
@@ -87,12 +87,12 @@ fn rate(text: &str) -> Result<Rate, String> {
     }
 }
 
-fn length(text: &str) -> Result<Length, String> {
+fn length(text: &str) -> Result<RunDuration, String> {
     if text == "forever" {
-        Ok(Length::Forever)
+        Ok(RunDuration::Forever)
     } else {
         let duration = super::duration(text).map_err(|invalid| invalid.to_string())?;
-        Ok(Length::For(duration))
+        Ok(RunDuration::For(duration))
     }
 }
 
@@ -107,8 +107,8 @@ impl SimulateArgs {
             },
             size: self.size as usize,
             duration: match self.duration {
-                Length::For(duration) => Some(duration),
-                Length::Forever => None,
+                RunDuration::For(duration) => Some(duration),
+                RunDuration::Forever => None,
             },
             window: usize::from(self.window),
             port: self.port,
@@ -132,11 +132,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_and_lengths_are_numbers_or_words() {
+    fn rates_and_durations_are_parsed_from_numbers_or_keywords() {
         assert_eq!(rate("2.5"), Ok(Rate::PerSecond(2.5)));
         assert_eq!(rate("max"), Ok(Rate::Max));
-        assert_eq!(length("2m"), Ok(Length::For(Duration::from_secs(120))));
-        assert_eq!(length("forever"), Ok(Length::Forever));
+        assert_eq!(length("2m"), Ok(RunDuration::For(Duration::from_secs(120))));
+        assert_eq!(length("forever"), Ok(RunDuration::Forever));
         for bad in ["0", "-1", "inf", "NaN", "fast", ""] {
             assert!(rate(bad).is_err(), "{bad}");
         }

@@ -66,7 +66,7 @@ pub(super) struct TelemetryArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "field", conflicts_with = "last")]
     step: Option<Duration>,
 
-    /// What to compute for each step, separated by commas; avg by default
+    /// The aggregates to compute for each step, separated by commas; avg by default
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "field", conflicts_with = "last",
         value_parser = PossibleValuesParser::new(AGGREGATES.iter().copied()))]
     aggregate: Vec<String>,

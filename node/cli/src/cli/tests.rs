@@ -103,7 +103,7 @@ fn usage_errors_redact_keys() {
 }
 
 #[test]
-fn a_capital_m_is_refused_with_suggestions() {
+fn a_duration_with_a_capital_m_is_refused_with_suggestions() {
     let error = duration("1h 30M").unwrap_err().to_string();
     assert!(error.contains("`1h 30min`"), "{error}");
     assert_eq!(duration("30m").unwrap().as_secs(), 1800);

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_time_names_its_cause() {
+    fn the_error_for_an_invalid_time_names_its_cause() {
         for (text, cause) in [
             ("10", "lacks a unit"),
             ("5M", "minutes or months"),

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tail_is_the_last_lines_of_a_log_however_long() {
+    fn tail_returns_the_last_lines_of_a_log_of_any_size() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("node-1.log");
         assert_eq!(tail(&log), "");

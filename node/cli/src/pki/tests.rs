@@ -136,7 +136,7 @@ fn a_ca_is_never_overwritten_and_a_missing_one_is_reported() {
 }
 
 #[test]
-fn a_creation_that_was_interrupted_after_the_key_is_done_again() {
+fn a_ca_is_created_again_if_only_its_key_was_written() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("ca-key.pem"), "half").unwrap();
     Authority::load_or_create(folder.path(), "test").unwrap();
@@ -193,7 +193,7 @@ fn server_names_are_dns_names_or_addresses() {
 }
 
 #[test]
-fn an_rsa_certificate_is_trusted_as_any_other() {
+fn an_rsa_server_certificate_is_trusted() {
     let folder = tempfile::tempdir().unwrap();
     let authority = Authority::create(folder.path(), "test", KeyKind::Rsa(2048)).unwrap();
     let rsa = Authority::load(folder.path())

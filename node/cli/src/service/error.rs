@@ -19,7 +19,7 @@ use super::failure::{self, Failure, Proxy};
 /// A local clock that lags by less than this is not reported.
 const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
 
-/// The text with which nodes of every release refuse a path that they do not have.
+/// The error text that nodes of every release return for an unknown path.
 const NO_SUCH_PATH: &str = "there is nothing at this path";
 
 /// An error from locating or calling a hub.

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_advice_fits_the_cause() {
+    fn each_tls_failure_has_its_own_advice() {
         let at = |seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
         let slow = CertificateError::NotValidYetContext {
             time: at(86_400),

@@ -46,7 +46,7 @@ struct Pending {
 
 /// Why a connection is no longer used.
 #[derive(Debug, PartialEq, Eq)]
-enum End {
+enum ConnectionEnd {
     Finished,
     Lost,
 }
@@ -98,11 +98,11 @@ impl SimulatedDevice {
             let end = self.send_over(&client, schedule.as_mut()).await;
             self.shared.stats.device_disconnected();
             match end? {
-                End::Finished => {
+                ConnectionEnd::Finished => {
                     client.disconnect().await;
                     return Ok(());
                 }
-                End::Lost => self.shared.stats.connection_lost(),
+                ConnectionEnd::Lost => self.shared.stats.connection_lost(),
             }
         }
     }
@@ -177,7 +177,7 @@ impl SimulatedDevice {
         &mut self,
         client: &Client,
         mut schedule: Option<&mut Interval>,
-    ) -> Result<End, SimulationError> {
+    ) -> Result<ConnectionEnd, SimulationError> {
         if self.room.is_some()
             && let Err(error) = ColdRoom::subscribe(client, &self.identity).await
         {
@@ -219,7 +219,7 @@ impl SimulatedDevice {
                 return on_send_error(&self.identity, error);
             }
         }
-        Ok(End::Finished)
+        Ok(ConnectionEnd::Finished)
     }
 
     async fn reply(&mut self, client: &Client, message: &Message) -> Result<(), ClientError> {
@@ -274,9 +274,12 @@ async fn next_due(schedule: Option<&mut Interval>) -> Instant {
 }
 
 /// Classifies a send error: a lost connection is expected, but an encoding error is fatal.
-fn on_send_error(identity: &Identity, error: ClientError) -> Result<End, SimulationError> {
+fn on_send_error(
+    identity: &Identity,
+    error: ClientError,
+) -> Result<ConnectionEnd, SimulationError> {
     match error {
-        ClientError::Ended(_) => Ok(End::Lost),
+        ClientError::Ended(_) => Ok(ConnectionEnd::Lost),
         source @ ClientError::Encode(_) => Err(SimulationError::Send {
             device: identity.device.clone(),
             source,

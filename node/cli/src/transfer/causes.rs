@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_of_one_cause_are_one_line() {
+    fn errors_with_the_same_cause_are_summarized_in_one_line() {
         let mut causes = Causes::default();
         let error = |device: &str, status: &str| {
             let error =

@@ -228,7 +228,7 @@ impl Batch {
                 .as_deref()
                 .or(error.registration_id.as_deref())
                 .unwrap_or_default();
-            // Of two lines with one id, the later is refused. The hub truncates an id that is too long.
+            // If two lines have the same id, the hub refuses the later one. The hub truncates an id that is too long.
             let lines = || self.items.iter().rev();
             let found = lines().find(|(_, item)| id_of(item) == Some(id));
             let found = found.or_else(|| {

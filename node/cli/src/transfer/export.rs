@@ -53,7 +53,7 @@ pub(crate) async fn export(
     let target = match files::target(file).map_err(write_error)? {
         Target::File(target) => target,
         Target::Stream => {
-            let open = || -> io::Result<Out> {
+            let open = || -> io::Result<Output> {
                 // Escape the output, because it may go to a terminal.
                 Ok(Box::new(JsonLines::new(files::open_stream(file)?)))
             };
@@ -61,7 +61,7 @@ pub(crate) async fn export(
         }
     };
     let part = PartFile::of(target);
-    let open = || -> io::Result<Out> { Ok(Box::new(part.create()?)) };
+    let open = || -> io::Result<Output> { Ok(Box::new(part.create()?)) };
     let exported = export_with_retries(client, file, open, exclude_keys).await?;
     part.commit().map_err(write_error)?;
     Ok(exported)
@@ -75,7 +75,7 @@ pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Resul
     let display_path = std::env::temp_dir().join("roost-export");
     let file =
         tempfile::tempfile().map_err(|error| FileError::new("write", &display_path, error))?;
-    let open = || -> io::Result<Out> {
+    let open = || -> io::Result<Output> {
         let mut out = file.try_clone()?;
         out.set_len(0)?;
         out.rewind()?;
@@ -88,12 +88,12 @@ pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Resul
     Ok(file)
 }
 
-type Out = Box<dyn Write + Send>;
+type Output = Box<dyn Write + Send>;
 
 async fn export_with_retries(
     client: &ServiceClient,
     file: &Path,
-    open: impl Fn() -> io::Result<Out>,
+    open: impl Fn() -> io::Result<Output>,
     exclude_keys: bool,
 ) -> anyhow::Result<Exported> {
     let mut last_error = String::new();
@@ -115,7 +115,7 @@ async fn export_with_retries(
 async fn attempt(
     client: &ServiceClient,
     file: &Path,
-    open: &impl Fn() -> io::Result<Out>,
+    open: &impl Fn() -> io::Result<Output>,
     exclude_keys: bool,
 ) -> anyhow::Result<Result<Exported, Interrupted>> {
     let interrupted = |reason: String, has_output| Ok(Err(Interrupted { reason, has_output }));

@@ -61,7 +61,7 @@ pub(crate) struct Imported {
 }
 
 /// How one connection ended.
-enum End {
+enum AttemptEnd {
     Complete,
     /// A transient failure; reconnecting may help.
     Interrupted(String),
@@ -189,7 +189,7 @@ impl Import {
                 return Ok(end);
             }
             let before = self.imported.total;
-            if let End::Interrupted(reason) = self.attempt(bar).await? {
+            if let AttemptEnd::Interrupted(reason) = self.attempt(bar).await? {
                 attempts = if self.imported.total > before {
                     0
                 } else {
@@ -205,12 +205,14 @@ impl Import {
         }
     }
 
-    async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<End> {
+    async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
         let request = self.client.start_import(first, Body::wrap_stream(body));
         let response = match request.await {
             Ok(response) => response,
-            Err(error) if error.is_transient() => return Ok(End::Interrupted(error.to_string())),
+            Err(error) if error.is_transient() => {
+                return Ok(AttemptEnd::Interrupted(error.to_string()));
+            }
             Err(error) => return Err(error.into()),
         };
         let deleted_before = self.imported.deleted;
@@ -228,18 +230,30 @@ impl Import {
                     self.show(bar);
                 }
                 Ok(Some(Err(error))) => {
-                    return Ok(End::Interrupted(
+                    return Ok(AttemptEnd::Interrupted(
                         self.client.stream_error(&error).to_string(),
                     ));
                 }
-                Ok(None) => return Ok(End::Interrupted("the response ended early".to_owned())),
-                Err(_) => return Ok(End::Interrupted("the hub stopped responding".to_owned())),
+                Ok(None) => {
+                    return Ok(AttemptEnd::Interrupted(
+                        "the response ended early".to_owned(),
+                    ));
+                }
+                Err(_) => {
+                    return Ok(AttemptEnd::Interrupted(
+                        "the hub stopped responding".to_owned(),
+                    ));
+                }
             }
         }
     }
 
     /// Applies a report from the hub. `deleted_before` counts the deletions of earlier connections.
-    fn apply_report(&mut self, report: Report, deleted_before: u64) -> anyhow::Result<Option<End>> {
+    fn apply_report(
+        &mut self,
+        report: Report,
+        deleted_before: u64,
+    ) -> anyhow::Result<Option<AttemptEnd>> {
         match report {
             Report::Progress { line, deleted } => {
                 self.confirm(line)?;
@@ -259,9 +273,9 @@ impl Import {
                 self.imported.new_keys += new_keys;
                 self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {
-                    End::Complete
+                    AttemptEnd::Complete
                 } else {
-                    End::Interrupted(reason.unwrap_or_default())
+                    AttemptEnd::Interrupted(reason.unwrap_or_default())
                 }));
             }
         }

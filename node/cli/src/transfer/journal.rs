@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn without_errors_there_is_no_file() {
+    fn no_error_file_is_created_without_errors() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("errors");
         fs::write(&path, "of an earlier import").unwrap();

@@ -20,7 +20,7 @@ pub(super) struct FollowArgs {
     #[arg(long, conflicts_with_all = ["no_events", "no_files"], help_heading = HEADING)]
     follow: bool,
 
-    /// The slot for which the hub keeps its log; each archive needs its own
+    /// The name of the slot, which makes the hub keep its log until it is archived; each archive needs its own
     #[arg(long, value_name = "NAME", default_value = "archive", requires = "follow", help_heading = HEADING)]
     slot: String,
 

@@ -12,7 +12,7 @@ use crate::style;
 /// The polling interval while there is no feedback.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Print the outcomes of messages that were sent with --ack; printed records are completed
+/// Print the outcomes of messages that were sent with --ack; printed records are removed from the queue
 #[derive(Debug, Args)]
 pub(super) struct FeedbackArgs {
     /// How long to wait for more; feedback is ready 15 seconds after the outcome

@@ -32,7 +32,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 
-    /// The topic on which a device that speaks plain MQTT gets it
+    /// The topic on which a plain MQTT device receives the message
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
 

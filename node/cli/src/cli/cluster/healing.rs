@@ -23,11 +23,12 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct HealingArgs {
-    /// Turn it on or off
+    /// Turn self-healing on or off
     #[arg(value_enum)]
     state: Option<Switch>,
 
-    /// How long a node must be down before it is evacuated, and back before it gets replicas again; 5s to 30days
+    /// How long a node must be down before its replicas are moved, and up again before it gets replicas back; 5s to
+    /// 30days
     #[arg(long, value_name = "TIME", value_parser = duration)]
     after: Option<Duration>,
 

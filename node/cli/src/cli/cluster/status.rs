@@ -33,11 +33,11 @@ pub(super) struct StatusArgs {
     #[arg(long)]
     partitions: bool,
 
-    /// Ask only whether this node may be stopped now: every partition has a majority without it
+    /// Check only whether this node may be stopped now, that is, whether every partition has a majority without it
     #[arg(long, value_name = "NODE")]
     may_stop: Option<u64>,
 
-    /// Wait until the check passes, for 5 minutes or as long as given
+    /// Wait until the check passes, for at most the given time, or 5 minutes if none is given
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "5m", value_parser = duration)]
     wait: Option<Duration>,
 

@@ -18,7 +18,7 @@ pub(super) struct ConnectionStringArgs {
     #[arg(long, value_enum, default_value_t = KeyKind::Primary)]
     key: KeyKind,
 
-    /// Write this host into it, for example another node's address
+    /// The host to put in the connection string, for example another node's address
     #[arg(long, value_name = "HOST", value_parser = HubName::parse)]
     host: Option<HubName>,
 

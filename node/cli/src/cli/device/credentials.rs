@@ -12,16 +12,16 @@ use crate::service::DeviceDraft;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CredentialArgs {
-    /// Their primary key, 16 to 64 bytes as base64, or a file with it; `-` is standard input. Other users of this
-    /// machine can read command lines
+    /// The primary key, 16 to 64 bytes as base64, or a file with it; `-` is standard input. Prefer a file: other users
+    /// of this machine can read command lines
     #[arg(long, value_name = "KEY", requires = "secondary_key")]
     primary_key: Option<String>,
 
-    /// Their secondary key, or a file with it
+    /// The secondary key, or a file with it
     #[arg(long, value_name = "KEY", requires = "primary_key")]
     secondary_key: Option<String>,
 
-    /// Authenticate them by a certificate with this SHA-1 or SHA-256 thumbprint, in hexadecimal
+    /// Authenticate with a certificate that has this SHA-1 or SHA-256 thumbprint, in hexadecimal
     #[arg(long, value_name = "HEX", conflicts_with = "primary_key", value_parser = tidy_thumbprint)]
     thumbprint: Option<String>,
 
@@ -29,7 +29,7 @@ pub(in crate::cli) struct CredentialArgs {
     #[arg(long, value_name = "HEX", value_parser = tidy_thumbprint)]
     secondary_thumbprint: Option<String>,
 
-    /// Authenticate them by a certificate from one of the hub's CAs (`roost ca`)
+    /// Authenticate with a certificate from one of the hub's CAs (`roost ca`)
     #[arg(long, conflicts_with_all = ["primary_key", "thumbprint"])]
     x509_ca: bool,
 }
@@ -45,7 +45,7 @@ pub(in crate::cli) struct CredentialChangeArgs {
     #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "secondary_thumbprint", "x509_ca"])]
     no_secondary_thumbprint: bool,
 
-    /// Authenticate them by two new random keys
+    /// Authenticate with two new random keys
     #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "thumbprint", "secondary_thumbprint", "no_secondary_thumbprint", "x509_ca"])]
     generate_keys: bool,
 }

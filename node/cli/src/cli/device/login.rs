@@ -24,7 +24,7 @@ const DEFAULT_LENGTH: u8 = 24;
 /// The options of `roost device create`.
 #[derive(Debug, Args)]
 pub(super) struct LoginArgs {
-    /// Let them use plain MQTT, with the topics of this profile (`roost profile list`)
+    /// Let the devices use plain MQTT, with the topics of this profile (`roost profile list`)
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
 

@@ -9,7 +9,7 @@ use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
-/// List the subscriptions of a device's plain MQTT sessions, connected or kept
+/// List the subscriptions of a device's plain MQTT sessions, including offline persistent sessions
 #[derive(Debug, Args)]
 pub(super) struct SubscriptionsArgs {
     /// The device

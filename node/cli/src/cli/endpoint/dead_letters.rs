@@ -19,7 +19,7 @@ pub(super) struct SkipArgs {
     target: TargetArgs,
 }
 
-/// List all dead letters of an endpoint whose events retention still keeps
+/// List an endpoint's dead letters, except those whose events retention has deleted
 #[derive(Debug, Args)]
 pub(super) struct ListArgs {
     /// The endpoint
@@ -36,7 +36,7 @@ pub(super) struct ListArgs {
 pub(super) struct ResendArgs {
     /// The endpoint
     name: String,
-    /// Only this one, as in 2-1041 [default: all]
+    /// Only this event, as in 2-1041 [default: all]
     #[arg(long, value_name = "ID")]
     event: Option<String>,
     #[command(flatten)]

@@ -11,7 +11,7 @@ use crate::cli::input::read_secret;
 
 #[derive(Debug, Args)]
 pub(super) struct SettingArgs {
-    /// Its address; docs/guides/endpoints.md has the form for each kind
+    /// The endpoint's URL; docs/guides/endpoints.md has the form for each kind
     #[arg(long, help_heading = "Where")]
     url: Option<String>,
     /// The connection string of Azure Storage, Event Hubs or Service Bus; a secret
@@ -66,7 +66,7 @@ pub(super) struct SettingArgs {
     /// An extra webhook header; may be repeated, and replaces all previous headers
     #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
     pub(super) header: Vec<String>,
-    /// The CA of its server [default: those of the nodes' machines]
+    /// The CA of the endpoint's server [default: each node's system CAs]
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     ca_certificate: Option<PathBuf>,
     /// The certificate that the hub presents
@@ -88,7 +88,7 @@ pub(super) struct SettingArgs {
     /// The size at which a file is closed, 1 to 500 [default: 300]
     #[arg(long, value_name = "MIB", help_heading = "Sending")]
     chunk_size: Option<u32>,
-    /// Events in one request to a webhook [default: 1]
+    /// The maximum number of events in one webhook request [default: 1]
     #[arg(long, value_name = "COUNT", help_heading = "Sending")]
     max_batch_size: Option<u32>,
     /// Larger messages are dead-lettered

@@ -21,19 +21,19 @@ use crate::cli::input;
 use crate::cli::provisioning::CommonArgs;
 use crate::service::enrollments_path;
 
-/// Enroll a device or a group; with new keys, unless keys or certificates are given
+/// Enroll a device or a group; keys are generated unless keys or certificates are given
 #[derive(Debug, Args)]
 #[command(mut_arg("ca", |ca| ca.long("ca-file")))]
 pub(super) struct CreateArgs {
     /// The registration id, or the group's id
     id: String,
-    /// A group: all devices with a derived key, or with a certificate below a CA
+    /// Enroll a group: all devices with a key derived from the group's, or with a certificate that chains to its CA
     #[arg(long)]
     group: bool,
     /// The device's certificate, or a group's root or intermediate; a second one is the secondary
     #[arg(long, value_name = "FILE", conflicts_with_all = ["primary_key", "secondary_key"])]
     certificate: Vec<PathBuf>,
-    /// For a group: the name of a CA of the hub (`roost ca list`). A path is taken as --ca-file
+    /// For a group: the name of a CA of the hub (`roost ca list`). A file path is treated as --ca-file
     #[arg(long = "ca", value_name = "NAME")]
     authority: Vec<String>,
     /// A key in base64, or a file with it
@@ -91,7 +91,7 @@ struct Properties {
 
 impl CreateArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
-        // Every other command takes the trusted certificate as --ca, and scripts pass it to every command.
+        // In every other command --ca is the file of the CA to trust, so scripts also pass a path here.
         let is_path = |value: &String| value.contains('/') || Path::new(value).is_file();
         if let Some(index) = self.authority.iter().position(is_path) {
             let file = self.authority.remove(index);

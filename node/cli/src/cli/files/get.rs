@@ -28,8 +28,8 @@ pub(super) struct GetArgs {
     /// The file's name, as `roost files list` prints it
     name: FileName,
 
-    /// Where to write it; an existing file is replaced, and `-` is standard output. By default the name's last part,
-    /// unless such a file exists
+    /// Output file, overwritten if it exists; `-` is standard output. Defaults to the last component of NAME, and then
+    /// fails if that file exists
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 

@@ -10,7 +10,7 @@ use crate::style;
 /// List files by name, with the time of their upload and their size
 #[derive(Debug, Args)]
 pub(super) struct ListArgs {
-    /// Only names that begin with this, such as `camera-1/`
+    /// Only names that begin with this prefix, such as `camera-1/`
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
 

@@ -21,11 +21,11 @@ const READ_AHEAD_CHUNKS: usize = 4;
 /// Store a file in the hub; it is durable when the command returns
 #[derive(Debug, Args)]
 pub(super) struct PutArgs {
-    /// The file to be read; `-` is standard input
+    /// The local file to upload; `-` is standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Its name in the hub, which may have slashes; by default that of the file
+    /// The file's name in the hub, which may contain slashes. Defaults to the local file's name
     #[arg(long = "as", value_name = "NAME")]
     name: Option<FileName>,
 

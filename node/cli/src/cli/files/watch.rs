@@ -11,7 +11,7 @@ use crate::service::{FileNotification, Received, ServiceClient, ServiceError, Ta
 /// The polling interval while there is no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Print file notifications as they come; each is completed, so no back end receives it
+/// Print file notifications as they arrive; each is removed from the queue, so no back end receives it
 #[derive(Debug, Args)]
 pub(super) struct WatchArgs {
     /// Exit after this many notifications

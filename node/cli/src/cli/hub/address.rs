@@ -21,9 +21,9 @@ Examples:
   roost hub address remove hub.example.com fd00::61
 
 One node holds each address. When it stops or dies, or the hub moves, another one takes it. Each
-node needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands take
-the cluster key, if there is one. Give them --via NODE if the hub's name leads to an address that
-they move.";
+node needs `roost addresses` beside it: see docs/operations/floating-ips.md. These commands need
+the cluster key, if there is one. Give --via NODE if the hub's name resolves to an address that
+the command moves.";
 
 /// Manage floating IPs: addresses that stay with a hub, whichever node serves them
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(super) struct AddressArgs {
 enum AddressCommand {
     /// List the floating IPs of all hubs, and the nodes that hold them
     List(ListArgs),
-    /// Add a floating IP to a hub; no other machine may have it
+    /// Add a floating IP to a hub; the address must not be in use by another machine
     Add(SingleAddressArgs),
     /// Remove a floating IP from a hub; its connections are closed
     Remove(SingleAddressArgs),

@@ -17,7 +17,7 @@ pub(super) struct AliasArgs {
 enum AliasCommand {
     /// Free a name for another hub; clients that use it are refused from then on
     ///
-    /// If it is the hub's name, the hub's first alias takes its place.
+    /// If this is the hub's own name, the hub's first alias becomes its new name.
     Remove {
         /// The name or address
         alias: HubName,

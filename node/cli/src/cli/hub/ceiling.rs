@@ -19,7 +19,8 @@ Examples:
   roost hub ceiling b.example.com limits.max_identities=none
 
 A setting that is above its new ceiling is lowered to it. A lower retention drops events. A
-ceiling of `throttle` is enforced even where the hub has set no limit, or only counts.";
+ceiling on a `throttle` setting is enforced even if the hub has set no limit, or only counts
+the requests above its limit.";
 
 /// Show or set the highest retention, limits and rates that a hub's owner may choose; needs the cluster key
 #[derive(Debug, Args)]

@@ -15,8 +15,9 @@ const PATH: [&str; 3] = ["admin", "hub", "certificate"];
 
 /// Manage the hub's own server certificate
 ///
-/// Clients that dial one of the hub's names (SNI) see it in place of the node's. Clients that dial an address always
-/// see the node's. While no certificate covers the hub's name, reach the hub with --via and a name that one covers.
+/// Clients that connect by one of the hub's names (SNI) get this certificate instead of the node's. Clients that
+/// connect by IP address always get the node's. If no certificate covers the hub's name yet, give --via with a name
+/// that is covered.
 #[derive(Debug, Args)]
 pub(super) struct CertificateArgs {
     #[command(subcommand)]

@@ -21,12 +21,13 @@ Examples:
   roost hub move b.example.com --to 4,5,6 --rate 200MB --no-wait
   roost hub move b.example.com             follow a move that is in progress
   roost hub move b.example.com --to 4,5,6 --rate 1GB       again while it moves: changes the rate
-  roost hub move b.example.com --abort     until it has switched to the new nodes
+  roost hub move b.example.com --abort     possible until the hub switches to the new nodes
   roost hub move b.example.com --to all    spread it over all nodes again
 
-The hub serves meanwhile. Its partitions are copied, the new nodes take over, its addresses
-follow, and the old nodes free their disks. Ctrl-C leaves the move running. With the nodes on
-which it lives already, the hub is only confined to them. See docs/operations/moving-a-hub.md.";
+The hub stays available. Its partitions are copied, the new nodes take over, its floating IPs
+follow, and the old nodes free their disks. Ctrl-C leaves the move running. If --to names the
+hub's current nodes, nothing moves, and the hub is confined to them.
+See docs/operations/moving-a-hub.md.";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long polling errors are retried, since the polled node may die or its address may move.

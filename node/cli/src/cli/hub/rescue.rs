@@ -17,20 +17,21 @@ Examples:
   roost hub rescue b.example.com --lost 11,12      continue without nodes 11 and 12; asks first
 
 Only for a hub whose partitions have lost their quorum permanently. A rescue can lose data, so bring a
-lost node back instead if you can. The other hubs serve meanwhile. If most nodes of the
+lost node back instead if you can. The other hubs stay available. If most nodes of the
 cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
 
 /// The timeout is long because a rescue applies the log and rewrites the twins of each partition in turn.
 const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Rescue a hub that has lost its quorum permanently, while the others serve; needs the cluster key, if there is one
+/// Rescue a hub that has lost its quorum permanently, while other hubs keep running; needs the cluster key, if there is
+/// one
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RescueArgs {
     /// The hub's name
     name: HubName,
 
-    /// The nodes whose data is permanently lost; they are removed. Without it nothing is changed
+    /// The nodes whose data is permanently lost; they are removed. Without this option, nothing is changed
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 

@@ -22,10 +22,10 @@ use crate::cli::{duration, input};
     group(ArgGroup::new("action").required(true).multiple(true).args(["desired", "tags", "method"])),
 )]
 pub(super) struct CreateArgs {
-    /// The devices that meet this condition of a query; `*` for all
+    /// Target the devices that meet this query condition; `*` for all
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// The devices in this file, one id per line
+    /// Target the devices in this file, one id per line
     #[arg(long, value_name = "FILE")]
     devices: Option<PathBuf>,
 
@@ -45,10 +45,10 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "TIME", value_parser = duration, requires = "method")]
     response_timeout: Option<Duration>,
 
-    /// When it begins, such as 2027-03-01T02:00:00Z [default: now]
+    /// The job's start time, such as 2027-03-01T02:00:00Z [default: now]
     #[arg(long, value_name = "TIME", value_parser = Timestamp::parse_iso)]
     start: Option<Timestamp>,
-    /// Its time limit [default: 1h, and 30 days for a rollout]
+    /// The job's time limit [default: 1h, and 30 days for a rollout]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     limit: Option<Duration>,
 
@@ -64,17 +64,17 @@ pub(super) struct CreateArgs {
     /// Pause when more than this share of the finished devices have failed, such as 5%
     #[arg(long, value_name = "PERCENT", value_parser = percent, help_heading = "Rollout")]
     abort_at: Option<f64>,
-    /// A device is running until its twin meets this condition
+    /// A device counts as running until its twin meets this condition, and then as succeeded
     #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
     succeed_when: Option<String>,
-    /// A device has failed when what it reports after its start meets this condition
+    /// A device fails if the properties that it reports after the job reaches it meet this condition
     #[arg(long, value_name = "CONDITION", help_heading = "Rollout")]
     fail_when: Option<String>,
     /// The whole `rollout` field: JSON, or a file with it. The options above override it
     #[arg(long, value_name = "JSON", help_heading = "Rollout")]
     rollout: Option<String>,
 
-    /// Only count the devices
+    /// Count the matching devices, and create nothing
     #[arg(long)]
     dry_run: bool,
     /// Follow the job as `roost job watch` does
@@ -85,7 +85,7 @@ pub(super) struct CreateArgs {
     job: JobRef,
 }
 
-type Raw = Option<Box<RawValue>>;
+type RawJson = Option<Box<RawValue>>;
 
 /// The request body. The user's JSON is forwarded verbatim.
 #[derive(Serialize)]
@@ -104,20 +104,20 @@ struct Body {
 
 #[derive(Serialize)]
 struct Twin {
-    tags: Raw,
+    tags: RawJson,
     properties: Properties,
 }
 
 #[derive(Serialize)]
 struct Properties {
-    desired: Raw,
+    desired: RawJson,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Method {
     method_name: Option<String>,
-    payload: Raw,
+    payload: RawJson,
     response_timeout_in_seconds: Option<u64>,
 }
 

@@ -33,7 +33,7 @@ pub(super) struct PartitionReader {
 }
 
 /// Why one stream ended.
-enum End {
+enum StreamEnd {
     /// A transient failure; reconnecting may help.
     Interrupted,
     /// The channel's receiver was dropped.
@@ -60,16 +60,16 @@ impl PartitionReader {
     pub(super) async fn run(mut self) -> anyhow::Error {
         loop {
             match self.follow().await {
-                End::Interrupted => tokio::time::sleep(RETRY_INTERVAL).await,
-                End::ReceiverClosed => std::future::pending().await,
-                End::Failed(error) => {
+                StreamEnd::Interrupted => tokio::time::sleep(RETRY_INTERVAL).await,
+                StreamEnd::ReceiverClosed => std::future::pending().await,
+                StreamEnd::Failed(error) => {
                     return error.context(format!("partition {}", self.partition));
                 }
             }
         }
     }
 
-    async fn follow(&mut self) -> End {
+    async fn follow(&mut self) -> StreamEnd {
         let number = self.partition.to_string();
         let path = ["messages", "events", "partitions", &number];
         let after;
@@ -82,8 +82,8 @@ impl PartitionReader {
         };
         let response = match self.client.stream(&path, query).await {
             Ok(response) => response,
-            Err(error) if error.is_transient() => return End::Interrupted,
-            Err(error) => return End::Failed(error.into()),
+            Err(error) if error.is_transient() => return StreamEnd::Interrupted,
+            Err(error) => return StreamEnd::Failed(error.into()),
         };
         let mut parser = SseParser::default();
         let mut bytes = response.bytes_stream();
@@ -99,33 +99,35 @@ impl PartitionReader {
                 Ok(Some(Err(error))) => {
                     let error = self.client.stream_error(&error);
                     tracing::debug!(partition = self.partition, %error, "stream broke");
-                    return End::Interrupted;
+                    return StreamEnd::Interrupted;
                 }
-                Ok(None) | Err(_) => return End::Interrupted,
+                Ok(None) | Err(_) => return StreamEnd::Interrupted,
             }
         }
     }
 
-    async fn deliver(&mut self, name: &str, data: &str) -> Result<(), End> {
+    async fn deliver(&mut self, name: &str, data: &str) -> Result<(), StreamEnd> {
         if name == "error" {
             let reason = ServiceError::from_event(data);
             return Err(if reason.is_transient() || has_expired(&reason) {
-                End::Interrupted
+                StreamEnd::Interrupted
             } else {
-                End::Failed(reason.into())
+                StreamEnd::Failed(reason.into())
             });
         }
         let event: Value = serde_json::from_str(data)
             .context("the hub sent an event that is not JSON")
-            .map_err(End::Failed)?;
+            .map_err(StreamEnd::Failed)?;
         let sequence = event
             .get("sequenceNumber")
             .and_then(Value::as_u64)
-            .ok_or_else(|| End::Failed(anyhow!("the hub sent an event without sequence number")))?;
+            .ok_or_else(|| {
+                StreamEnd::Failed(anyhow!("the hub sent an event without sequence number"))
+            })?;
         self.events
             .send(event)
             .await
-            .map_err(|_| End::ReceiverClosed)?;
+            .map_err(|_| StreamEnd::ReceiverClosed)?;
         self.start = Start::After(sequence);
         Ok(())
     }

@@ -21,7 +21,7 @@ type Positions = BTreeMap<u64, u64>;
 
 /// Where a range ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum RangeEnd {
     Never,
     /// After the last event that is stored when reading begins.
     Stored,
@@ -45,7 +45,7 @@ pub(super) fn from_parameter(time: Timestamp) -> String {
 pub(super) async fn read(
     client: &ServiceClient,
     query: &[(&str, String)],
-    end: End,
+    end: RangeEnd,
     events: &mpsc::Sender<Value>,
 ) -> anyhow::Result<()> {
     let mut query: Vec<_> = query
@@ -103,18 +103,18 @@ async fn get(client: &ServiceClient, query: &[(&str, &str)]) -> Result<Page, Ser
 
 /// Returns where the range ends in each partition, once that is known. Reading cannot stop at the first event past the
 /// end time, because partitions are merged only roughly by time.
-async fn resolve(client: &ServiceClient, end: End) -> Result<Option<Positions>, ServiceError> {
+async fn resolve(client: &ServiceClient, end: RangeEnd) -> Result<Option<Positions>, ServiceError> {
     let from = match end {
-        End::Stored => "latest".to_owned(),
-        End::Before(time) if time <= clock::after(Duration::ZERO) => from_parameter(time),
-        End::Before(_) | End::Never => return Ok(None),
+        RangeEnd::Stored => "latest".to_owned(),
+        RangeEnd::Before(time) if time <= clock::after(Duration::ZERO) => from_parameter(time),
+        RangeEnd::Before(_) | RangeEnd::Never => return Ok(None),
     };
     let page = get(client, &[("from", from.as_str()), ("max", "1")]).await?;
     Ok(Some(positions(&page.position.cursor)))
 }
 
-fn is_before(event: &Value, end: End) -> bool {
-    let End::Before(end) = end else {
+fn is_before(event: &Value, end: RangeEnd) -> bool {
+    let RangeEnd::Before(end) = end else {
         return true;
     };
     let time = event["enqueuedTimeUtc"].as_str().unwrap_or_default();

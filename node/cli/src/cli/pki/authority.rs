@@ -25,7 +25,7 @@ pub(super) struct AuthorityArgs {
 /// The kind of a new key.
 #[derive(Debug, Args)]
 pub(super) struct KeyArgs {
-    /// Generate an RSA key, for clients that support no other: 2048 (without BITS), 3072 or 4096 bits
+    /// Generate an RSA key, for clients that support only RSA: 2048 (if BITS is omitted), 3072 or 4096 bits
     #[arg(long, value_name = "BITS", num_args = 0..=1, default_missing_value = "2048", value_parser = bits)]
     rsa: Option<usize>,
 }

@@ -35,7 +35,7 @@ pub(super) struct DeviceCertArgs {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 
-    /// How long it is valid
+    /// How long the certificate is valid
     #[arg(long, value_name = "DURATION", default_value = "365days", value_parser = super::super::duration)]
     lifetime: Duration,
 }

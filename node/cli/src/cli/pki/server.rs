@@ -17,11 +17,11 @@ use crate::style;
 /// The certificate that devices and back ends see; one may serve all nodes
 #[derive(Debug, Args)]
 pub(super) struct ServerArgs {
-    /// A DNS name that clients dial; may be repeated
+    /// A DNS name that clients connect to; may be repeated
     #[arg(long, value_name = "NAME", required_unless_present = "ip")]
     dns: Vec<ServerName>,
 
-    /// An IP address that clients dial; may be repeated
+    /// An IP address that clients connect to; may be repeated
     #[arg(long, value_name = "ADDRESS")]
     ip: Vec<std::net::IpAddr>,
 
@@ -33,13 +33,13 @@ pub(super) struct ServerArgs {
     key: KeyArgs,
 
     #[command(flatten)]
-    place: IssueOptions,
+    options: IssueOptions,
 }
 
 impl ServerArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let kind = self.key.kind();
-        let authority = Authority::load(&self.place.pki)?.with_keys(kind);
+        let authority = Authority::load(&self.options.pki)?.with_keys(kind);
         let addresses = self.ip.iter().copied().map(ServerName::Address);
         let names: Vec<ServerName> = self.dns.iter().cloned().chain(addresses).collect();
         let name = match kind {
@@ -48,14 +48,14 @@ impl ServerArgs {
             KeyKind::Rsa(_) => "server-rsa",
         };
         let issued = if self.keep_key {
-            let key = self.place.out().join(format!("{name}-key.pem"));
-            let issued = authority.issue_server_for(&key, &names, self.place.lifetime());
+            let key = self.options.out().join(format!("{name}-key.pem"));
+            let issued = authority.issue_server_for(&key, &names, self.options.lifetime());
             issued.context("--keep-key requires the key of an earlier certificate")?
         } else {
-            authority.issue_server(&names, self.place.lifetime())?
+            authority.issue_server(&names, self.options.lifetime())?
         };
-        let previous = read_certificate(&self.place.out().join(format!("{name}.pem")));
-        let files = issued.write(self.place.out(), name)?;
+        let previous = read_certificate(&self.options.out().join(format!("{name}.pem")));
+        let files = issued.write(self.options.out(), name)?;
         print_files(&files);
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         say!("names        {}", names.join(", "));

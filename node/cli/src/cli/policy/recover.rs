@@ -8,7 +8,7 @@ use roost::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT, reset_access};
 use roost::output::say;
 use roost_model::HubName;
 
-/// Print the connection string of a hub's owner, or the cluster key; for root on a running node
+/// Print the connection string of a hub's owner, or the cluster key; run it as root on a running node's machine
 #[derive(Debug, Args)]
 pub(super) struct RecoverArgs {
     /// Configuration of the node on this machine (TOML)

@@ -9,8 +9,8 @@ use crate::service::{KeyKind, ServiceClient, TargetArgs};
 
 /// Replace one key of a policy by a new one
 ///
-/// Clients with the old key are refused. These commands themselves use the primary key of iothubowner that `roost dev`
-/// has saved: in a development cluster rotate the secondary one.
+/// Clients with the old key are refused. In a development cluster, rotate only the secondary key of iothubowner:
+/// `roost` commands use the primary key that `roost dev` has saved.
 #[derive(Debug, Args)]
 pub(super) struct RotateKeyArgs {
     /// The policy

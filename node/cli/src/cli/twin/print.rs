@@ -26,17 +26,17 @@ pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
             Some(version) => say!("{} (version {version})", paint.strong(&label)),
             None => say!("{}", paint.strong(&label)),
         }
-        say!("{}", pretty_json(&plain(section))?);
+        say!("{}", pretty_json(&without_metadata(section))?);
     }
     Ok(())
 }
 
 /// Returns a section without `$metadata` and `$version`.
-fn plain(section: &Value) -> Value {
-    let mut plain = section.clone();
-    if let Some(object) = plain.as_object_mut() {
+fn without_metadata(section: &Value) -> Value {
+    let mut stripped = section.clone();
+    if let Some(object) = stripped.as_object_mut() {
         object.remove("$metadata");
         object.remove("$version");
     }
-    plain
+    stripped
 }
