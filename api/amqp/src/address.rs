@@ -2,7 +2,7 @@
 //!
 //! SDKs write the same node as `/devices/d/twin`, `amqps://hub/devices/d/twin` or `amqps://hub:5671/devices/d/twin`, in
 //! varying letter case. C# and the service SDK of Node.js percent-encode ids, all others leave them unencoded: see
-//! [`Ids`]. Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp.ts`; azure-iot-sdk-c,
+//! [`IdEncoding`]. Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp.ts`; azure-iot-sdk-c,
 //! `iothub_service_client/src/iothub_messaging_ll.c`.
 
 mod device_nodes;
@@ -46,27 +46,31 @@ pub(crate) struct EventsNode {
 /// How a client writes the ids of devices and modules into addresses. `a%3Ab` is a valid id, and also the encoded form
 /// of `a:b`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ids {
+pub(crate) enum IdEncoding {
     /// Percent-encoded.
     Encoded,
     /// Unencoded.
     Plain,
 }
 
-// === impl Ids ===
+// === impl IdEncoding ===
 
-impl Ids {
+impl IdEncoding {
     /// Infers the encoding from the client version in the link properties, if there is one. Source:
     /// azure-iot-sdk-csharp, `AmqpIotSession.cs` (`BuildLinkAddress`), `ServiceClient.cs` (`SendAsync`);
     /// azure-iot-sdk-node, `amqp.ts` of `azure-iothub` (`send`).
-    pub(crate) fn of(properties: Option<&Map>) -> Option<Ids> {
+    pub(crate) fn of(properties: Option<&Map>) -> Option<IdEncoding> {
         const ENCODING_SDKS: [&str; 3] = [".NET/", "Microsoft.Azure.Devices/", "azure-iothub/"];
         let version = properties?.get("com.microsoft:client-version")?;
         let version = version.as_text()?;
         let encodes = ENCODING_SDKS
             .iter()
             .any(|product| version.starts_with(product));
-        Some(if encodes { Ids::Encoded } else { Ids::Plain })
+        Some(if encodes {
+            IdEncoding::Encoded
+        } else {
+            IdEncoding::Plain
+        })
     }
 }
 
@@ -75,11 +79,11 @@ impl Ids {
 impl Address {
     /// Parses an address with percent-encoded ids. Returns `None` if it is not a node of a hub.
     pub(crate) fn parse(text: &str) -> Option<Address> {
-        Address::parse_with(text, Ids::Encoded)
+        Address::parse_with(text, IdEncoding::Encoded)
     }
 
     /// Parses an address whose ids use the given encoding.
-    pub(crate) fn parse_with(text: &str, ids: Ids) -> Option<Address> {
+    pub(crate) fn parse_with(text: &str, id_encoding: IdEncoding) -> Option<Address> {
         let path = path_of(text);
         let segments: Vec<&str> = path.split('/').collect();
         let segment_is = |index: usize, word: &str| {
@@ -90,7 +94,7 @@ impl Address {
         match segments.len() {
             1 if segment_is(0, "$cbs") => Some(Address::Cbs),
             1 if segment_is(0, "$management") => Some(Address::Management),
-            _ if segment_is(0, "devices") => device(&segments[1..], ids),
+            _ if segment_is(0, "devices") => parse_device_address(&segments[1..], id_encoding),
             2 if segment_is(0, "messages") && segment_is(1, "devicebound") => {
                 Some(Address::Commands)
             }
@@ -110,8 +114,8 @@ impl Address {
             5 if segment_is(1, "consumergroups") && segment_is(3, "partitions") => {
                 let partition = segments[4].parse().ok().map(PartitionId)?;
                 Some(Address::Events(EventsNode {
-                    entity: decoded(segments[0])?,
-                    group: decoded(segments[2])?,
+                    entity: percent_decode(segments[0])?,
+                    group: percent_decode(segments[2])?,
                     partition,
                 }))
             }
@@ -135,10 +139,10 @@ fn path_of(text: &str) -> &str {
     path.trim_matches('/')
 }
 
-fn device(segments: &[&str], ids: Ids) -> Option<Address> {
-    let id = |segment: &str| match ids {
-        Ids::Encoded => decoded(segment),
-        Ids::Plain => Some(segment.to_owned()),
+fn parse_device_address(segments: &[&str], id_encoding: IdEncoding) -> Option<Address> {
+    let id = |segment: &str| match id_encoding {
+        IdEncoding::Encoded => percent_decode(segment),
+        IdEncoding::Plain => Some(segment.to_owned()),
     };
     let (device, rest) = segments.split_first()?;
     let device = DeviceId::parse(&id(device)?).ok()?;
@@ -159,22 +163,24 @@ pub(crate) fn entity(text: &str) -> &str {
 
 /// Returns the device node in an address, whichever device it names.
 pub(crate) fn device_node(text: &str) -> Option<DeviceNode> {
-    let node = |ids| match Address::parse_with(text, ids)? {
+    let node = |id_encoding| match Address::parse_with(text, id_encoding)? {
         Address::Device(_, node) => Some(node),
         _ => None,
     };
-    [Ids::Encoded, Ids::Plain].into_iter().find_map(node)
+    [IdEncoding::Encoded, IdEncoding::Plain]
+        .into_iter()
+        .find_map(node)
 }
 
 /// Returns the recipient named in a cloud-to-device message's `to` address, `/devices/{id}/messages/devicebound`.
-pub(crate) fn message_target(to: &str, ids: Ids) -> Option<Identity> {
-    match Address::parse_with(to, ids)? {
+pub(crate) fn message_target(to: &str, id_encoding: IdEncoding) -> Option<Identity> {
+    match Address::parse_with(to, id_encoding)? {
         Address::Device(identity, DeviceNode::DeviceBound) => Some(identity),
         _ => None,
     }
 }
 
-fn decoded(segment: &str) -> Option<String> {
+fn percent_decode(segment: &str) -> Option<String> {
     let text = percent_decode_str(segment).decode_utf8().ok()?;
     (!text.is_empty()).then(|| text.into_owned())
 }
@@ -255,25 +261,31 @@ mod tests {
     #[test]
     fn the_target_of_a_message_is_a_device_or_a_module() {
         let to = "/devices/a%40b/messages/devicebound";
-        let target = |ids| message_target(to, ids).unwrap().to_string();
-        assert_eq!(target(Ids::Encoded), "a@b");
-        assert_eq!(target(Ids::Plain), "a%40b");
-        let other = message_target("/devices/a/messages/events", Ids::Plain);
+        let target = |id_encoding| message_target(to, id_encoding).unwrap().to_string();
+        assert_eq!(target(IdEncoding::Encoded), "a@b");
+        assert_eq!(target(IdEncoding::Plain), "a%40b");
+        let other = message_target("/devices/a/messages/events", IdEncoding::Plain);
         assert_eq!(other, None);
     }
 
     #[test]
     fn the_client_version_determines_the_id_encoding() {
         let of = |version: &'static str| {
-            Ids::of(Some(
+            IdEncoding::of(Some(
                 &Map::new().symbol("com.microsoft:client-version", version),
             ))
         };
-        assert_eq!(of(".NET/1.42.3 (.NET 8.0)"), Some(Ids::Encoded));
-        assert_eq!(of("Microsoft.Azure.Devices/1.41.0"), Some(Ids::Encoded));
-        assert_eq!(of("azure-iothub/1.16.6"), Some(Ids::Encoded));
-        assert_eq!(of("azure-iot-device/1.18.4 (node v20)"), Some(Ids::Plain));
-        assert_eq!(Ids::of(None), None);
+        assert_eq!(of(".NET/1.42.3 (.NET 8.0)"), Some(IdEncoding::Encoded));
+        assert_eq!(
+            of("Microsoft.Azure.Devices/1.41.0"),
+            Some(IdEncoding::Encoded)
+        );
+        assert_eq!(of("azure-iothub/1.16.6"), Some(IdEncoding::Encoded));
+        assert_eq!(
+            of("azure-iot-device/1.18.4 (node v20)"),
+            Some(IdEncoding::Plain)
+        );
+        assert_eq!(IdEncoding::of(None), None);
     }
 
     proptest! {

@@ -1,8 +1,8 @@
 //! Tracks the client's in-flight deliveries, for link credit and back-pressure.
 //!
 //! ```text
-//!  delivery ─► Held ─┬─ a message: until it is stored or refused ─┬─► credit for another one
-//!                    └─ a request: until its reply is sent ───────┘
+//!  delivery ─► guard ─┬─ a message: until it is stored or refused ─┬─► credit for another one
+//!                     └─ a request: until its reply is sent ───────┘
 //! ```
 
 use std::sync::Arc;
@@ -25,7 +25,7 @@ struct State {
 
 /// A delivery that the hub holds. Dropping it releases the delivery, whether its work was finished or cancelled.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct DeliveryGuard {
     backlog: Backlog,
     link: LinkId,
     bytes: usize,
@@ -36,9 +36,9 @@ pub(crate) struct Held {
 
 impl Backlog {
     /// Accounts for a delivery of `bytes` that came in on a link.
-    pub(crate) fn hold(&self, link: LinkId, bytes: usize, period: Period) -> Held {
+    pub(crate) fn hold(&self, link: LinkId, bytes: usize, period: Period) -> DeliveryGuard {
         self.0.lock().bytes += bytes;
-        Held {
+        DeliveryGuard {
             backlog: self.clone(),
             link,
             bytes,
@@ -57,7 +57,7 @@ impl Backlog {
     }
 }
 
-impl Drop for Held {
+impl Drop for DeliveryGuard {
     fn drop(&mut self) {
         let mut state = self.backlog.0.lock();
         state.bytes -= self.bytes;
@@ -75,13 +75,13 @@ mod tests {
         let one = LinkId::for_test(1);
         let other = LinkId::for_test(2);
         let period = Period::default();
-        let held = [
+        let guards = [
             backlog.hold(one, 10, period),
             backlog.hold(one, 20, period),
             backlog.hold(other, 30, period),
         ];
         assert_eq!((backlog.bytes(), backlog.take_released()), (60, vec![]));
-        let [first, second, third] = held;
+        let [first, second, third] = guards;
         drop(first);
         drop(third);
         assert_eq!(

@@ -27,15 +27,15 @@ pub(crate) struct Budget {
     hubs: AtomicUsize,
     /// The number of connections with in-flight deliveries, per hub. The key is `None` for connections that are not yet
     /// bound to a hub.
-    holders: Mutex<BTreeMap<Option<UnitId>, Arc<AtomicUsize>>>,
+    connections: Mutex<BTreeMap<Option<UnitId>, Arc<AtomicUsize>>>,
 }
 
 /// One connection's share of the budget.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<Budget>,
-    /// The entry for this connection's hub in [`Budget::holders`].
-    holders: Arc<AtomicUsize>,
+    /// The entry for this connection's hub in [`Budget::connections`].
+    connections: Arc<AtomicUsize>,
     period: Period,
     period_ends: Instant,
     current: usize,
@@ -48,10 +48,10 @@ pub(crate) struct Share {
 pub(crate) struct Period(u64);
 
 impl Budget {
-    fn holders_of(&self, hub: Option<UnitId>) -> Arc<AtomicUsize> {
-        let mut all = self.holders.lock();
+    fn connection_counter(&self, hub: Option<UnitId>) -> Arc<AtomicUsize> {
+        let mut all = self.connections.lock();
         if !all.contains_key(&hub) {
-            all.retain(|_, holders| Arc::strong_count(holders) > 1);
+            all.retain(|_, connections| Arc::strong_count(connections) > 1);
         }
         Arc::clone(all.entry(hub).or_default())
     }
@@ -60,7 +60,7 @@ impl Budget {
 impl Share {
     pub(crate) fn new(budget: Arc<Budget>, now: Instant) -> Self {
         Self {
-            holders: budget.holders_of(None),
+            connections: budget.connection_counter(None),
             budget,
             period: Period(0),
             period_ends: now + PERIOD,
@@ -73,7 +73,7 @@ impl Share {
     /// Counts the connection toward `hub` from the next [`Share::update`] on.
     pub(crate) fn bind(&mut self, hub: UnitId) {
         self.report(0);
-        self.holders = self.budget.holders_of(Some(hub));
+        self.connections = self.budget.connection_counter(Some(hub));
     }
 
     /// Counts a delivery, and returns the period to pass to [`Share::release`].
@@ -107,15 +107,15 @@ impl Share {
             return false;
         }
         let hub_share = MAX_DELIVERIES.div_ceil(self.budget.hubs.load(Relaxed).max(1));
-        self.reported > hub_share.div_ceil(self.holders.load(Relaxed).max(1))
+        self.reported > hub_share.div_ceil(self.connections.load(Relaxed).max(1))
     }
 
     fn report(&mut self, held: usize) {
         let before = std::mem::replace(&mut self.reported, held);
         adjust(&self.budget.deliveries, before, held);
-        if before == 0 && held > 0 && self.holders.fetch_add(1, Relaxed) == 0 {
+        if before == 0 && held > 0 && self.connections.fetch_add(1, Relaxed) == 0 {
             self.budget.hubs.fetch_add(1, Relaxed);
-        } else if before > 0 && held == 0 && self.holders.fetch_sub(1, Relaxed) == 1 {
+        } else if before > 0 && held == 0 && self.connections.fetch_sub(1, Relaxed) == 1 {
             self.budget.hubs.fetch_sub(1, Relaxed);
         }
     }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_with_many_connections_leaves_another_hub_its_half() {
+    fn the_budget_is_split_equally_between_hubs_regardless_of_connections() {
         let budget = Arc::default();
         let now = Instant::now();
         let shares = [0, 1, 1, 1].map(|hub| {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn deliveries_that_are_stuck_stop_counting() {
+    fn stuck_deliveries_stop_counting_against_the_budget() {
         let budget = Arc::default();
         let now = Instant::now();
         let mut share = share_with_deliveries(&budget, MAX_DELIVERIES + 2, now);

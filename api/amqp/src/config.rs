@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_text_and_unknown_keys_are_refused() {
+    fn durations_are_parsed_from_strings_and_unknown_keys_are_refused() {
         let config: AmqpConfig = toml::from_str("idle_timeout = \"5s\"").unwrap();
         assert_eq!(config.idle_timeout, Duration::from_secs(5));
         assert!(toml::from_str::<AmqpConfig>("idle_timeouts = \"5s\"").is_err());

@@ -105,7 +105,7 @@ pub(crate) struct Connection {
     /// The time since which the connection has been unauthenticated, if it is.
     unauthenticated_since: Option<Instant>,
     /// Whether the client authenticated with a SASL password. If so, the connection closes when the password expires.
-    by_password: bool,
+    used_password: bool,
     links: HashMap<LinkId, Link>,
     /// An index of the links that carry responses.
     replies: ReplyLinks,
@@ -124,7 +124,7 @@ pub(crate) struct Connection {
     ready: Vec<LinkId>,
     /// Bytes of engine output not yet written to the socket.
     unwritten: usize,
-    open: Option<metrics::Open>,
+    open: Option<metrics::GaugeGuard>,
     last_revalidation: Instant,
     /// The revision of the hub's settings against which the service links were last checked.
     revalidated_revision: Option<u64>,
@@ -167,7 +167,7 @@ impl Connection {
             grants: Grants::new(peer.certificates),
             renewals: Renewals::new(),
             unauthenticated_since: Some(now),
-            by_password: false,
+            used_password: false,
             links: HashMap::new(),
             replies: ReplyLinks::default(),
             pending_links: HashMap::new(),
@@ -207,7 +207,7 @@ impl Connection {
             self.revalidate_if_revised(&mut slice).await;
             self.revalidate_if_due(&mut slice).await;
             self.handle_events(&mut input, &mut slice).await;
-            self.refill();
+            self.refill_credit();
             let more = self.engine.transmit(Instant::now());
             if output.is_empty() {
                 output = more;
@@ -313,23 +313,23 @@ impl Connection {
                 tracing::debug!(%peer, container, "connection open");
                 self.open = Some(metrics::opened(self.protocol.name()));
                 self.reader_client = ReaderClient::of(opened.properties.as_ref());
-                self.host_opened(opened.hostname.unwrap_or_default());
+                self.set_host_from_open(opened.hostname.unwrap_or_default());
             }
-            Event::SessionBegun(_) => self.session_begun(),
+            Event::SessionBegun(_) => self.on_session_begun(),
             Event::Ended { .. } => {}
             Event::Attaching(attaching) => self.on_attaching(*attaching),
-            Event::Delivery(delivery) => self.delivered(&delivery),
+            Event::Delivery(delivery) => self.on_delivery(&delivery),
             Event::Disposition {
                 link,
                 delivery,
                 token,
                 state,
                 settled,
-            } => self.disposition(link, token, state, (!settled).then_some(delivery)),
+            } => self.on_disposition(link, token, state, (!settled).then_some(delivery)),
             Event::Forgotten { .. } | Event::Drained { .. } => {}
-            Event::Credit { link, .. } => self.credit(link),
+            Event::Credit { link, .. } => self.on_credit(link),
             Event::Drain { link } => {
-                self.credit(link);
+                self.on_credit(link);
                 let _ = self.engine.drained(link);
             }
             Event::Detached { link, error, .. } => {
@@ -338,9 +338,9 @@ impl Connection {
                     let peer = &self.peer;
                     tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "link detached by the client");
                 }
-                self.detached(link);
+                self.on_detached(link);
             }
-            Event::Closed { by, error } => self.closed(by, error),
+            Event::Closed { by, error } => self.on_closed(by, error),
         }
     }
 }

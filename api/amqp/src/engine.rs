@@ -58,7 +58,7 @@ pub struct Engine {
     /// The number of links in all sessions.
     links: usize,
     /// The total size of the partially received deliveries on all links, in bytes.
-    assembled: usize,
+    partial_bytes: usize,
     /// Channels whose incoming window is low.
     low_windows: BTreeSet<u16>,
     next_serial: u32,
@@ -78,7 +78,7 @@ impl Engine {
             sessions: BTreeMap::new(),
             peer_channel_max: 0,
             links: 0,
-            assembled: 0,
+            partial_bytes: 0,
             low_windows: BTreeSet::new(),
             next_serial: 0,
             next_tag: 0,
@@ -103,7 +103,7 @@ impl Engine {
     /// yield between frames that produce no event.
     pub fn poll_frame(&mut self, now: Instant, input: &mut BytesMut) -> Progress {
         if self.events.is_empty() && !self.step(now, input) {
-            // Frees the capacity that a burst has left.
+            // Free the spare capacity that is left over from a burst.
             self.events.shrink_to_fit();
             return Progress::Blocked;
         }
@@ -158,7 +158,7 @@ impl Engine {
         match self.timers.due(now) {
             Some(Due::Heartbeat) => self.output.heartbeat(),
             Some(Due::Idle) => self.on_idle_timeout(),
-            Some(Due::Limit) => self.on_handshake_timeout(),
+            Some(Due::HandshakeTimeout) => self.on_handshake_timeout(),
             None => {}
         }
     }

@@ -14,7 +14,7 @@ const MAX_QUOTED_CHARS: usize = 260;
 pub(crate) fn no_stream(name: &str, disclosed_hub: Option<&HubName>) -> Refusal {
     let hint = disclosed_hub.map(HubName::event_stream);
     let hint = hint.map(|stream| format!("this hub's event stream is EntityPath={stream}"));
-    missing(ErrorCode::AmqpAddressNotFound, name, hint)
+    not_found(ErrorCode::AmqpAddressNotFound, name, hint)
 }
 
 /// Returns the error for an unknown consumer group.
@@ -23,19 +23,19 @@ pub(crate) fn no_group(name: &str, groups: &[String]) -> Refusal {
         [only] => format!("this hub's only consumer group is {only}"),
         groups => format!("this hub's consumer groups are {}", groups.join(", ")),
     };
-    missing(ErrorCode::AmqpAddressNotFound, name, Some(hint))
+    not_found(ErrorCode::AmqpAddressNotFound, name, Some(hint))
 }
 
 /// Returns the error for an unknown partition.
 pub(crate) fn no_partition(name: &str, count: u16) -> Refusal {
     let last = count.saturating_sub(1);
     let hint = format!("the event stream's partitions are 0 to {last}");
-    missing(ErrorCode::PartitionNotFound, name, Some(hint))
+    not_found(ErrorCode::PartitionNotFound, name, Some(hint))
 }
 
 /// Returns the error for an unknown address.
 pub(crate) fn no_address(text: &str) -> Refusal {
-    missing(ErrorCode::AmqpAddressNotFound, text, None)
+    not_found(ErrorCode::AmqpAddressNotFound, text, None)
 }
 
 /// Returns the error for an attempt to send directly to the event stream.
@@ -52,7 +52,7 @@ pub(crate) fn check_partition(partition: PartitionId, count: u16) -> Result<(), 
     Err(no_partition(&partition.to_string(), count))
 }
 
-fn missing(code: ErrorCode, name: &str, hint: Option<String>) -> Refusal {
+fn not_found(code: ErrorCode, name: &str, hint: Option<String>) -> Refusal {
     // Debug formatting escapes line breaks, which the clients' patterns do not match.
     let name: String = name.chars().take(MAX_QUOTED_CHARS).collect();
     let mut text = format!("The messaging entity {name:?} could not be found");

@@ -15,7 +15,7 @@ pub(crate) use self::protocol_header::ProtocolHeader;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The size of a frame header in bytes, excluding any extended header.
-pub(crate) const HEADER: usize = 8;
+pub(crate) const HEADER_BYTES: usize = 8;
 
 /// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) struct Frame {
 /// Removes the first frame from `input`, or returns `None` if it is incomplete. The size is checked as soon as the
 /// header has arrived.
 pub(crate) fn take(input: &mut BytesMut, max_size: u32) -> Result<Option<Frame>, FrameError> {
-    let Some(header) = input.first_chunk::<HEADER>() else {
+    let Some(header) = input.first_chunk::<HEADER_BYTES>() else {
         return Ok(None);
     };
     let [s0, s1, s2, s3, data_offset, kind, c0, c1] = *header;
@@ -45,10 +45,10 @@ pub(crate) fn take(input: &mut BytesMut, max_size: u32) -> Result<Option<Frame>,
     }
     let length = size as usize;
     let offset = usize::from(data_offset) * 4;
-    if length < HEADER {
+    if length < HEADER_BYTES {
         return Err(FrameError::TooSmall(size));
     }
-    if offset < HEADER || offset > length {
+    if offset < HEADER_BYTES || offset > length {
         return Err(FrameError::DataOffset(data_offset));
     }
     let kind = match kind {

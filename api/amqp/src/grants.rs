@@ -64,7 +64,7 @@ pub(crate) struct ValidTokens(HashSet<(usize, Actions)>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
     /// A device or module.
-    Device(Bearer),
+    Device(TokenIdentity),
     /// A policy or a user.
     Policy(Scope),
 }
@@ -73,7 +73,7 @@ pub(crate) enum Subject {
 /// token for `a:b` has the same resource as another SDK's token for a device called `a%3Ab`. The signing key tells them
 /// apart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Bearer {
+pub(crate) struct TokenIdentity {
     /// The id as written in the resource.
     pub(crate) written: Identity,
     /// The id after a second round of percent-decoding, if that differs from `written`.
@@ -138,9 +138,9 @@ impl Subject {
             }
         };
         let other = (decoded != written).then(|| decoded.parse().ok()).flatten();
-        let bearer = match (written.parse(), other) {
-            (Ok(written), decoded) => Bearer { written, decoded },
-            (Err(_), Some(written)) => Bearer {
+        let token_identity = match (written.parse(), other) {
+            (Ok(written), decoded) => TokenIdentity { written, decoded },
+            (Err(_), Some(written)) => TokenIdentity {
                 written,
                 decoded: None,
             },
@@ -150,13 +150,13 @@ impl Subject {
                 )));
             }
         };
-        Ok(Subject::Device(bearer))
+        Ok(Subject::Device(token_identity))
     }
 }
 
-// === impl Bearer ===
+// === impl TokenIdentity ===
 
-impl Bearer {
+impl TokenIdentity {
     /// Returns the possible identities, with a `known` one first.
     pub(crate) fn candidates(
         self,
@@ -171,10 +171,10 @@ impl Bearer {
     }
 }
 
-impl From<Identity> for Bearer {
-    fn from(written: Identity) -> Bearer {
+impl From<Identity> for TokenIdentity {
+    fn from(written: Identity) -> TokenIdentity {
         let decoded = None;
-        Bearer { written, decoded }
+        TokenIdentity { written, decoded }
     }
 }
 
@@ -202,8 +202,9 @@ impl Grants {
     /// Returns whether a token for `subject` fits within `max_tokens`.
     pub(crate) fn has_room(&self, subject: &Subject, max_tokens: usize) -> bool {
         let renews = match subject {
-            Subject::Device(bearer) => {
-                let mut candidates = std::iter::once(&bearer.written).chain(&bearer.decoded);
+            Subject::Device(token_identity) => {
+                let mut candidates =
+                    std::iter::once(&token_identity.written).chain(&token_identity.decoded);
                 candidates.any(|identity| {
                     self.devices.contains_key(identity) || self.endpoints.contains(identity)
                 })
@@ -444,11 +445,13 @@ mod tests {
 
     #[test]
     fn an_id_with_a_percent_sign_is_tried_both_literally_and_decoded() {
-        let Some(Subject::Device(bearer)) = subject("hub%2fdevices%2f00%253a1a", "") else {
+        let Some(Subject::Device(token_identity)) = subject("hub%2fdevices%2f00%253a1a", "") else {
             panic!("no device");
         };
         let of = |known: &str| {
-            let (first, second) = bearer.clone().candidates(|id| id.to_string() == known);
+            let (first, second) = token_identity
+                .clone()
+                .candidates(|id| id.to_string() == known);
             [first, second.unwrap()].map(|identity| identity.to_string())
         };
         assert_eq!(of("nobody"), ["00%3a1a", "00:1a"]);

@@ -10,12 +10,12 @@ use std::collections::VecDeque;
 use roost_model::limits::MAX_CONFIGURABLE_MESSAGE_BYTES;
 use roost_model::{Identity, Limits};
 
-use crate::address::{DeviceNode, Ids};
-use crate::backlog::Held;
+use crate::address::{DeviceNode, IdEncoding};
+use crate::backlog::DeliveryGuard;
 use crate::codec::Role;
 use crate::engine::{Outgoing, SessionId};
 use crate::grants::LinkGrant;
-use crate::metrics::Open;
+use crate::metrics::GaugeGuard;
 use reader::Reader;
 use service_queue::{QueueLink, ServiceQueue};
 
@@ -37,14 +37,14 @@ pub(crate) struct Link {
     pub(crate) session: SessionId,
     pub(crate) kind: Kind,
     /// Deliveries that wait for credit, each with the request that it answers.
-    pub(crate) outbox: VecDeque<(Outgoing, Option<Held>)>,
+    pub(crate) outbox: VecDeque<(Outgoing, Option<DeliveryGuard>)>,
     /// The number of incoming deliveries in flight.
-    pub(crate) held: u32,
+    pub(crate) in_flight: u32,
     /// Whether deliveries to the client are sent settled, so that no disposition follows.
     pub(crate) sends_settled: bool,
     /// The token and policy that authorize a service link.
     pub(crate) grant: Option<Box<LinkGrant>>,
-    pub(crate) _open: Open,
+    pub(crate) _open: GaugeGuard,
 }
 
 /// The purpose of a link.
@@ -57,7 +57,7 @@ pub(crate) enum Kind {
     /// A device link. The role is the client's.
     Device(Identity, DeviceNode, Role),
     /// Cloud-to-device messages from a back end, with its id encoding if known.
-    Commands(Option<Ids>),
+    Commands(Option<IdEncoding>),
     /// Feedback about those messages, or file notifications.
     ServiceQueue(QueueLink),
     /// Events from one partition of the event stream.

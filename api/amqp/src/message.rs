@@ -17,8 +17,8 @@ mod sections;
 mod service_queue;
 
 pub(crate) use batch::decode_events;
-pub(crate) use command::{Addressed, command};
+pub(crate) use command::{Recipient, decode_command};
 pub(crate) use content::text;
-pub(crate) use devicebound::devicebound;
+pub(crate) use devicebound::encode_devicebound;
 pub(crate) use event::{ReaderInfo, event, last_sequence, reader_info};
-pub(crate) use service_queue::{feedback, file_notification};
+pub(crate) use service_queue::{encode_feedback, encode_file_notification};

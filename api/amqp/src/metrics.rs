@@ -47,32 +47,32 @@ pub fn describe() {
 
 /// A guard that increments a gauge when created and decrements it when dropped.
 #[derive(Debug)]
-pub(crate) struct Open(Gauge);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Open {
-    fn new(gauge: Gauge) -> Open {
+impl GaugeGuard {
+    fn new(gauge: Gauge) -> GaugeGuard {
         gauge.increment(1);
-        Open(gauge)
+        GaugeGuard(gauge)
     }
 }
 
-impl Drop for Open {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.decrement(1);
     }
 }
 
-pub(crate) fn opened(transport: &'static str) -> Open {
+pub(crate) fn opened(transport: &'static str) -> GaugeGuard {
     counter!(CONNECTS, "transport" => transport).increment(1);
-    Open::new(gauge!(CONNECTIONS, "transport" => transport))
+    GaugeGuard::new(gauge!(CONNECTIONS, "transport" => transport))
 }
 
 pub(crate) fn refused(reason: &'static str) {
     counter!(REFUSALS, "reason" => reason).increment(1);
 }
 
-pub(crate) fn attached(kind: &'static str) -> Open {
-    Open::new(gauge!(LINKS, "kind" => kind))
+pub(crate) fn attached(kind: &'static str) -> GaugeGuard {
+    GaugeGuard::new(gauge!(LINKS, "kind" => kind))
 }
 
 pub(crate) fn link_refused(code: &'static str) {

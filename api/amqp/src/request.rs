@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{Encode as _, Map, Value};
 use crate::engine::SessionId;
@@ -17,11 +17,11 @@ pub(crate) struct ReplyTo {
     /// The correlation id, echoed with its original type.
     pub(crate) correlation: Option<MessageId>,
     /// Holds the request's credit until the response is sent.
-    pub(crate) request: Held,
+    pub(crate) request: DeliveryGuard,
 }
 
 impl ReplyTo {
-    pub(crate) fn of(session: SessionId, message: &Message, request: Held) -> ReplyTo {
+    pub(crate) fn of(session: SessionId, message: &Message, request: DeliveryGuard) -> ReplyTo {
         let properties = message.properties.as_ref();
         ReplyTo {
             session,
@@ -45,7 +45,7 @@ impl ReplyTo {
                 Map::new()
                     .string("status-code", status)
                     .string("status-description", description)
-                    // Older clients look for these.
+                    // Older clients expect these property names.
                     .string("statusCode", status)
                     .string("statusDescription", description),
             ),
@@ -77,7 +77,7 @@ mod tests {
             MessageId::Uuid([3; 16]),
             MessageId::String("x".into()),
         ] {
-            let held = Backlog::default().hold(LinkId::for_test(0), 0, Default::default());
+            let guard = Backlog::default().hold(LinkId::for_test(0), 0, Default::default());
             let request = Message {
                 properties: Some(Properties {
                     message_id: Some(id.clone()),
@@ -86,7 +86,7 @@ mod tests {
                 }),
                 ..Message::default()
             };
-            let reply = ReplyTo::of(SessionId::for_test(0), &request, held);
+            let reply = ReplyTo::of(SessionId::for_test(0), &request, guard);
             assert_eq!(reply.address.as_deref(), Some("cbs"));
             let bytes = reply.response(200, "OK", &Value::Null);
             let response = Message::decode(&bytes).unwrap();

@@ -110,7 +110,7 @@ mod tests {
     /// Python `_utils.py`, Java `EventHubReactorSession.java`, JavaScript `eventPosition.ts` and Go
     /// `partition_client.go` quote the value; .NET `AmqpFilter.cs` and the command-line tools do not.
     #[test]
-    fn every_form_that_clients_write_is_understood() {
+    fn the_selector_syntax_of_every_sdk_is_parsed() {
         let after = |number| ReadFrom::After(SequenceNumber(number));
         let from = |number| ReadFrom::Sequence(SequenceNumber(number));
         let time = |at| ReadFrom::EnqueuedAfter(Timestamp(at));

@@ -95,7 +95,7 @@ pub(crate) fn command_targets<'a>(
     topic: &'a str,
 ) -> impl Iterator<Item = (&'a str, &'a str)> {
     let profiles = settings
-        .queueing
+        .queueing_profiles
         .iter()
         .filter_map(|name| settings.profiles.get_key_value(name));
     profiles.flat_map(move |(name, active)| {

@@ -166,15 +166,15 @@ impl Connection {
 
     /// Counts and logs a refused publish, and records it for the device's diagnostics.
     pub fn note_refused_message(&self, refusal: &Refusal) {
-        self.note(TroubleKind::MessageRefused, refusal);
+        self.record_refusal(TroubleKind::MessageRefused, refusal);
     }
 
     /// As [`Self::note_refused_message`], for any other request.
     pub fn note_refused_request(&self, refusal: &Refusal) {
-        self.note(TroubleKind::RequestRefused, refusal);
+        self.record_refusal(TroubleKind::RequestRefused, refusal);
     }
 
-    fn note(&self, kind: TroubleKind, refusal: &Refusal) {
+    fn record_refusal(&self, kind: TroubleKind, refusal: &Refusal) {
         note_refusal(&self.session, kind, refusal);
     }
 

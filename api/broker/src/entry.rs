@@ -24,7 +24,7 @@ pub(crate) struct StoredEntry {
 
 impl StoredEntry {
     /// Returns an entry in the partition that `name` hashes to.
-    pub(crate) fn named(client: &HubClient, name: &str, key: Key) -> Self {
+    pub(crate) fn partitioned_by(client: &HubClient, name: &str, key: Key) -> Self {
         debug_assert_eq!(key.partition_name().as_deref(), Some(name));
         Self {
             partition: client.partition_of_name(name),
@@ -40,7 +40,7 @@ impl StoredEntry {
             .as_ref()
             .map_or("", |module| module.as_str());
         let key = Key::of_device(Keyspace::KeptSession, &identity.device, module.as_bytes());
-        Self::named(client, identity.device.as_str(), key)
+        Self::partitioned_by(client, identity.device.as_str(), key)
     }
 
     pub(crate) async fn read<T: Decode<()>>(&self) -> Result<Option<T>, Refusal> {
@@ -116,8 +116,8 @@ impl StoredEntry {
     }
 }
 
-/// Returns whether the cluster is at level 7, where sessions store their in-flight messages.
-pub(crate) fn is_upgraded(client: &HubClient) -> bool {
+/// Returns whether the cluster level is at least 7, the first at which sessions store their in-flight messages.
+pub(crate) fn is_cluster_at_level_7(client: &HubClient) -> bool {
     client.level() >= Level::V0_4
 }
 

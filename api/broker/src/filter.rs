@@ -177,7 +177,7 @@ fn visit_from<T: AsRef<str>>(
     visit: &mut impl FnMut(&T),
 ) {
     let wildcards_match = offset > 0 || topic.is_none_or(|topic| !topic.starts_with('$'));
-    if wildcards_match && let Some(filter) = narrow(sorted, offset, "#").first() {
+    if wildcards_match && let Some(filter) = continuing_with(sorted, offset, "#").first() {
         visit(filter);
     }
     let Some(topic) = topic.filter(|_| !sorted.is_empty()) else {
@@ -187,7 +187,7 @@ fn visit_from<T: AsRef<str>>(
         .split_once('/')
         .map_or((topic, None), |(level, rest)| (level, Some(rest)));
     for name in wildcards_match.then_some("+").into_iter().chain([level]) {
-        let named = narrow(sorted, offset, name);
+        let named = continuing_with(sorted, offset, name);
         let end = offset + name.len();
         if let Some(filter) = named.first()
             && rest.is_none()
@@ -195,12 +195,12 @@ fn visit_from<T: AsRef<str>>(
         {
             visit(filter);
         }
-        visit_from(narrow(named, end, "/"), end + 1, rest, visit);
+        visit_from(continuing_with(named, end, "/"), end + 1, rest, visit);
     }
 }
 
 /// Returns the filters that continue with `text` at `offset`.
-fn narrow<'a, T: AsRef<str>>(sorted: &'a [T], offset: usize, text: &str) -> &'a [T] {
+fn continuing_with<'a, T: AsRef<str>>(sorted: &'a [T], offset: usize, text: &str) -> &'a [T] {
     let start = sorted.partition_point(|filter| filter.as_ref()[offset..].cmp(text).is_lt());
     let count =
         sorted[start..].partition_point(|filter| filter.as_ref()[offset..].starts_with(text));

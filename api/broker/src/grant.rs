@@ -5,7 +5,7 @@ use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Timestamp};
 
-use crate::entry::{StoredEntry, is_upgraded};
+use crate::entry::{StoredEntry, is_cluster_at_level_7};
 
 /// The key suffix of a device's timestamp, which is stored among its sessions. No module id contains NUL, so this is
 /// never the key of a session.
@@ -36,7 +36,7 @@ pub(crate) async fn changed_at(
 }
 
 async fn record(client: &HubClient, entry: StoredEntry) -> Result<(), Refusal> {
-    if !is_upgraded(client) {
+    if !is_cluster_at_level_7(client) {
         return Ok(());
     }
     Box::pin(entry.update(|_: Option<Timestamp>| Ok((Some(client.now()), ())))).await
@@ -44,10 +44,10 @@ async fn record(client: &HubClient, entry: StoredEntry) -> Result<(), Refusal> {
 
 fn device_entry(client: &HubClient, device: &DeviceId) -> StoredEntry {
     let key = Key::of_device(Keyspace::KeptSession, device, GRANTED_SUFFIX);
-    StoredEntry::named(client, device.as_str(), key)
+    StoredEntry::partitioned_by(client, device.as_str(), key)
 }
 
 fn profile_entry(client: &HubClient, profile: &str) -> StoredEntry {
     let key = Key::new(Keyspace::SharedSubscription, format!("profile/{profile}"));
-    StoredEntry::named(client, profile, key)
+    StoredEntry::partitioned_by(client, profile, key)
 }

@@ -32,7 +32,7 @@ pub(crate) struct Settings {
     pub(crate) retention: Duration,
     pub(crate) profiles: BTreeMap<String, ActiveProfile>,
     /// The names of the profiles that queue commands.
-    pub(crate) queueing: Vec<String>,
+    pub(crate) queueing_profiles: Vec<String>,
 }
 
 /// A profile, and the signals that end its connections.
@@ -106,17 +106,17 @@ impl Hub {
         for changed in stale.values() {
             changed.revoked.cancel();
         }
-        let queueing = profiles
+        let queueing_profiles = profiles
             .iter()
             .filter(|(_, active)| active.profile.offline == Offline::Queue);
-        let queueing = queueing.map(|(name, _)| name.clone()).collect();
+        let queueing_profiles = queueing_profiles.map(|(name, _)| name.clone()).collect();
         *current = Arc::new(Settings {
             revision,
             mqtt,
             limits: client.mqtt_limits(),
             retention,
             profiles,
-            queueing,
+            queueing_profiles,
         });
         Ok(Arc::clone(&current))
     }

@@ -20,7 +20,7 @@ use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
     KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, StoredSession,
 };
-use crate::entry::{StoredEntry, is_upgraded};
+use crate::entry::{StoredEntry, is_cluster_at_level_7};
 use crate::{shared, task};
 
 /// Maximum interval between saves of a connected session. Each save extends the expiry, so the entry expires if the
@@ -41,19 +41,24 @@ pub(crate) struct KeptSession {
     pub(crate) id: Option<u64>,
     /// How long the session outlives the connection; zero if it does not.
     pub(crate) expiry: Duration,
-    pub(crate) is_stream: bool,
+    pub(crate) is_stream_mode: bool,
 }
 
 impl KeptSession {
-    pub(crate) fn new(edge: Edge, session: &Session, expiry: Duration, is_stream: bool) -> Self {
+    pub(crate) fn new(
+        edge: Edge,
+        session: &Session,
+        expiry: Duration,
+        is_stream_mode: bool,
+    ) -> Self {
         let epoch = session.epoch().get();
         Self {
             identity: session.identity().clone(),
             fence: (epoch, 0),
             connected_at: edge.now(),
-            id: is_upgraded(edge.client()).then_some(epoch),
+            id: is_cluster_at_level_7(edge.client()).then_some(epoch),
             expiry,
-            is_stream,
+            is_stream_mode,
             edge,
         }
     }
@@ -61,7 +66,7 @@ impl KeptSession {
     /// Returns whether the session has an entry while it is connected. A session in `queue` mode is stored even if it
     /// is not persistent, because command publishers need its filters.
     pub(crate) fn is_stored(&self) -> bool {
-        !self.expiry.is_zero() || (!self.is_stream && self.id.is_some())
+        !self.expiry.is_zero() || (!self.is_stream_mode && self.id.is_some())
     }
 
     /// Returns the number of the latest save that was started.
@@ -80,7 +85,7 @@ impl KeptSession {
         max_streams: usize,
     ) -> Result<Option<StoredSession>, Refusal> {
         let is_kept = !self.expiry.is_zero();
-        if is_kept && self.is_stream {
+        if is_kept && self.is_stream_mode {
             Box::pin(quota::acquire(&self.edge, &self.identity, max_streams)).await?;
         }
         if !clean_start {
@@ -105,13 +110,13 @@ impl KeptSession {
             let resumes = resumed.is_some();
             let after = self
                 .is_stored()
-                .then(|| self.claimed(resumed.unwrap_or_default()).to_bytes());
+                .then(|| self.mark_claimed(resumed.unwrap_or_default()).to_bytes());
             Ok((after, (before, resumes)))
         });
         let (_, (Some(mut before), resumes)) = claimed.await? else {
             return Ok(None);
         };
-        if !is_kept && self.is_stream {
+        if !is_kept && self.is_stream_mode {
             quota::release(&self.edge, &self.identity).await?;
         }
         if !resumes {
@@ -159,7 +164,7 @@ impl KeptSession {
         }
     }
 
-    fn claimed(&self, mut stored: StoredSession) -> StoredSession {
+    fn mark_claimed(&self, mut stored: StoredSession) -> StoredSession {
         stored.fence = self.fence;
         stored.expires_at = self.expires_at(true);
         match &mut stored.extension {
@@ -200,7 +205,7 @@ impl KeptSession {
         let identity = self.identity.clone();
         let fence = self.fence;
         let has_ended = self.expiry.is_zero() && !is_connected;
-        let releases_slot = has_ended && self.is_stream;
+        let releases_slot = has_ended && self.is_stream_mode;
         let stored = StoredSession {
             fence,
             expires_at: self.expires_at(is_connected),
@@ -272,7 +277,7 @@ pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
 
 /// Deletes the remaining entries of sessions that have ended.
 pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
-    if !is_upgraded(edge.client()) {
+    if !is_cluster_at_level_7(edge.client()) {
         return Ok(());
     }
     for partition in edge.client().partitions() {

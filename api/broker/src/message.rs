@@ -50,7 +50,7 @@ impl Message {
     }
 
     /// Copies the payload, so that a waiting message does not keep its whole batch in memory.
-    pub(crate) fn detached(mut self) -> Self {
+    pub(crate) fn with_copied_payload(mut self) -> Self {
         self.publish.payload = Bytes::copy_from_slice(&self.publish.payload);
         self
     }

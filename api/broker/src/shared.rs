@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::group::{Assignment, Group, LEASE_DURATION, Member, Report};
 use self::reader::PartitionReader;
-pub(crate) use self::reader::{SharedMessage, Ticket};
+pub(crate) use self::reader::{AckHandle, SharedMessage};
 use crate::entry::{self, StoredEntry};
 use crate::filter::Filter;
 
@@ -48,7 +48,7 @@ pub(crate) struct Join {
     pub(crate) messages: mpsc::Sender<SharedMessage>,
 }
 
-struct Participant {
+struct MemberTask {
     edge: Edge,
     join: Arc<Join>,
     member: Member,
@@ -73,7 +73,7 @@ impl Membership {
             Ok((Some(group), ()))
         });
         joined.await?;
-        let participant = Participant {
+        let member_task = MemberTask {
             edge,
             join: Arc::new(join),
             member,
@@ -82,7 +82,7 @@ impl Membership {
             readers: BTreeMap::new(),
         };
         let (leave, leave_rx) = oneshot::channel();
-        let task = tokio::spawn(participant.run(leave_rx));
+        let task = tokio::spawn(member_task.run(leave_rx));
         Ok(Self { leave, task })
     }
 
@@ -93,7 +93,7 @@ impl Membership {
     }
 }
 
-impl Participant {
+impl MemberTask {
     async fn run(mut self, mut leave_rx: oneshot::Receiver<Duration>) {
         let mut renewed_at = Instant::now();
         let expiry = loop {
@@ -199,5 +199,5 @@ fn group_entry(edge: &Edge, name: &str) -> StoredEntry {
         [&[GROUP_TAG][..], digest.as_ref()].concat(),
     );
     // The name that selects the partition must be a valid id, so use a hash.
-    StoredEntry::named(edge.client(), &format!("{:x}", digest.as_ref()[0]), key)
+    StoredEntry::partitioned_by(edge.client(), &format!("{:x}", digest.as_ref()[0]), key)
 }

@@ -15,21 +15,21 @@ const IDLE_FACTOR: u32 = 50;
 const PAGE_ENTRIES: usize = 256;
 
 /// A kind of entry that expires.
-struct Expiring {
+struct ExpiringKind {
     label: &'static str,
     keyspace: Keyspace,
     prefix: &'static [u8],
     is_expired: fn(&[u8], Timestamp) -> bool,
 }
 
-const EXPIRING: [Expiring; 2] = [
-    Expiring {
+const EXPIRING_KINDS: [ExpiringKind; 2] = [
+    ExpiringKind {
         label: "session",
         keyspace: Keyspace::KeptSession,
         prefix: &[],
         is_expired: kept::is_expired,
     },
-    Expiring {
+    ExpiringKind {
         label: "shared",
         keyspace: Keyspace::SharedSubscription,
         prefix: &[shared::GROUP_TAG],
@@ -58,14 +58,18 @@ pub(crate) async fn run(edge: Edge) {
 async fn sweep(hub: &Edge) -> Result<(), Refusal> {
     retained::sweep(hub).await?;
     for partition in hub.client().partitions() {
-        for kind in &EXPIRING {
+        for kind in &EXPIRING_KINDS {
             sweep_entries(hub, partition, kind).await?;
         }
     }
     Box::pin(kept::sweep(hub)).await
 }
 
-async fn sweep_entries(hub: &Edge, partition: PartitionId, kind: &Expiring) -> Result<(), Refusal> {
+async fn sweep_entries(
+    hub: &Edge,
+    partition: PartitionId,
+    kind: &ExpiringKind,
+) -> Result<(), Refusal> {
     let client = hub.client();
     let mut after = None::<Vec<u8>>;
     loop {

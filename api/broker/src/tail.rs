@@ -181,7 +181,7 @@ impl Tails {
         if !has_subscriber {
             return;
         }
-        let message = Arc::new(message.detached());
+        let message = Arc::new(message.with_copied_payload());
         trie.visit(&message.publish.topic, &mut |feed| {
             if feed.offer(&message) {
                 catch_up::start(self, feed);

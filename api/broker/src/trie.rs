@@ -88,7 +88,7 @@ mod tests {
     use crate::filter::tests::{all_filters, all_topics};
 
     #[test]
-    fn the_trie_finds_exactly_the_matching_filters_and_ends_empty() {
+    fn the_trie_finds_exactly_the_matching_filters_and_is_empty_after_removal() {
         let filters = all_filters();
         let mut trie = Trie::default();
         for (id, filter) in filters.iter().enumerate() {

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_families_listen_at_one_port() {
+    fn ipv4_and_ipv6_listeners_can_share_a_port() {
         let has_ipv6 = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
         let port = listen((Ipv4Addr::LOCALHOST, 0).into(), &[], 1)
             .and_then(|free| free.local_addr())

@@ -96,16 +96,16 @@ pub(crate) fn connection_rejected(listener: &'static str) {
 
 /// Counts a connection as waiting for admission until dropped.
 #[derive(Debug)]
-pub(crate) struct Waiting;
+pub(crate) struct WaitingGuard;
 
-impl Waiting {
-    pub(crate) fn begin() -> Waiting {
+impl WaitingGuard {
+    pub(crate) fn begin() -> WaitingGuard {
         gauge!("roost_edge_connections_waiting").increment(1.0);
-        Waiting
+        WaitingGuard
     }
 }
 
-impl Drop for Waiting {
+impl Drop for WaitingGuard {
     fn drop(&mut self) {
         gauge!("roost_edge_connections_waiting").decrement(1.0);
     }

@@ -1,16 +1,16 @@
-//! Both forms of the PROXY protocol header: a line of text, and binary.
+//! Parses the PROXY protocol header: version 1 (a line of text) and version 2 (binary).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The signature of version 1, including the space.
-const TEXT: &[u8] = b"PROXY ";
+const V1_SIGNATURE: &[u8] = b"PROXY ";
 /// The maximum length of a version 1 line, including CRLF.
 const MAX_LINE: usize = 107;
 
 /// The signature of version 2.
-const BINARY: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+const V2_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The length of the fixed part of a version 2 header, before the addresses.
-const FIXED: usize = 16;
+const V2_FIXED_BYTES: usize = 16;
 /// The size limit for addresses and TLVs. The largest address block takes 216 bytes.
 const MAX_BLOCK: usize = 4096;
 
@@ -41,7 +41,7 @@ pub(crate) struct Header {
 
 /// Returns whether `bytes` could be the start of a header.
 pub(crate) fn is_header(bytes: &[u8]) -> bool {
-    matches_prefix(bytes, TEXT) || matches_prefix(bytes, BINARY)
+    matches_prefix(bytes, V1_SIGNATURE) || matches_prefix(bytes, V2_SIGNATURE)
 }
 
 fn matches_prefix(bytes: &[u8], signature: &[u8]) -> bool {
@@ -57,9 +57,9 @@ impl Header {
     pub(crate) fn read(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
         if bytes.is_empty() {
             Ok(None)
-        } else if matches_prefix(bytes, TEXT) {
+        } else if matches_prefix(bytes, V1_SIGNATURE) {
             parse_text(bytes)
-        } else if matches_prefix(bytes, BINARY) {
+        } else if matches_prefix(bytes, V2_SIGNATURE) {
             parse_binary(bytes)
         } else {
             Err(InvalidHeader::Missing)
@@ -121,7 +121,7 @@ fn parse_source(line: &str) -> Result<Option<SocketAddr>, InvalidHeader> {
 }
 
 fn parse_binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
-    let Some(&[command, family, high, low]) = bytes.get(BINARY.len()..FIXED) else {
+    let Some(&[command, family, high, low]) = bytes.get(V2_SIGNATURE.len()..V2_FIXED_BYTES) else {
         return Ok(None);
     };
     let is_local = match command {
@@ -133,7 +133,7 @@ fn parse_binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     if length > MAX_BLOCK {
         return Err(InvalidHeader::TooLong);
     }
-    let Some(block) = bytes.get(FIXED..FIXED + length) else {
+    let Some(block) = bytes.get(V2_FIXED_BYTES..V2_FIXED_BYTES + length) else {
         return Ok(None);
     };
     let client = match (is_local, family) {
@@ -146,7 +146,7 @@ fn parse_binary(bytes: &[u8]) -> Result<Option<Header>, InvalidHeader> {
     };
     Ok(Some(Header {
         client,
-        length: FIXED + length,
+        length: V2_FIXED_BYTES + length,
     }))
 }
 

@@ -246,7 +246,7 @@ impl Session {
         &self,
         change: impl FnOnce(Channels) -> Channels + Send + 'static,
     ) -> Result<Channels, Refusal> {
-        let (devices, slot) = self.parts();
+        let (devices, slot) = self.task_handles();
         // Lock before spawning, because tasks may run in any order.
         let guard = Arc::clone(&self.subscribing).lock_owned().await;
         let changed = self.scope.runtime.spawn(async move {
@@ -275,7 +275,7 @@ impl Session {
     }
 
     /// Clones the handles that a spawned task needs.
-    pub(crate) fn parts(&self) -> (DeviceClient, Arc<EdgeSession>) {
+    pub(crate) fn task_handles(&self) -> (DeviceClient, Arc<EdgeSession>) {
         (self.scope.devices.clone(), Arc::clone(&self.slot))
     }
 
@@ -313,7 +313,7 @@ impl Session {
     /// # Errors
     /// As [`Edge::connect`](crate::Edge::connect), in which case the session is unchanged; 400027 if it has ended.
     pub async fn renew(&self, credential: Credential) -> Result<Timestamp, Refusal> {
-        let (devices, slot) = self.parts();
+        let (devices, slot) = self.task_handles();
         let renewed = self
             .scope
             .runtime

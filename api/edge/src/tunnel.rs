@@ -26,7 +26,7 @@ const MAGIC: &str = "ROOST/1 ";
 const MAX_LINE: usize = 128;
 
 /// Characters reserved for a space and the chain's length.
-const MAX_LENGTH: usize = 8;
+const LENGTH_FIELD_CHARS: usize = 8;
 
 /// Encodes the preface of a connection from `peer`, with its certificates if it presented any.
 pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> {
@@ -44,7 +44,7 @@ pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> 
 /// Formats the line up to and including the peer's address. Characters other than visible ASCII become `?`.
 fn line(peer: impl Display) -> String {
     let mut line = String::from(MAGIC);
-    let room = MAX_LINE - MAGIC.len() - MAX_LENGTH - 1;
+    let room = MAX_LINE - MAGIC.len() - LENGTH_FIELD_CHARS - 1;
     let text = peer.to_string();
     line.extend(
         text.chars()
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_follow_the_line_that_announces_them() {
+    fn the_certificate_chain_after_the_preface_line_is_parsed() {
         let chain = CertificateChain::from_der(vec![vec![7; 300], vec![8; 5]]).unwrap();
         let mut bytes = preface("10.0.0.1:5", Some(&chain));
         for cut in 0..bytes.len() {

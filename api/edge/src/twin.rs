@@ -22,7 +22,7 @@ impl Session {
     /// 400027 when the session is over, 503001 without a leader.
     pub async fn twin(&self) -> Result<Vec<u8>, Refusal> {
         self.wait_for_subscriptions().await;
-        let (devices, slot) = self.parts();
+        let (devices, slot) = self.task_handles();
         let fetched = self
             .runtime()
             .spawn(async move { devices.twin(&slot).await });
@@ -57,7 +57,7 @@ impl Session {
     /// 400004 if it is not a JSON object or violates a twin rule.
     pub async fn parse_report(&self, json: Bytes) -> Result<Patch, Refusal> {
         let size = json.len();
-        let devices = self.parts().0;
+        let devices = self.task_handles().0;
         let parse = move || parse_patch(&json, &devices.limits());
         self.offload(size, parse).await?
     }
@@ -68,7 +68,7 @@ impl Session {
         patch: Patch,
         expected: Option<u64>,
     ) -> impl Future<Output = Result<u64, Refusal>> + use<> {
-        let (devices, slot) = self.parts();
+        let (devices, slot) = self.task_handles();
         let reporting = devices.spawn_report(&slot, patch, expected);
         async move { Ok(reporting.await.map_err(|_| Refusal::stopping())??) }
     }

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_text_and_unknown_keys_are_refused() {
+    fn durations_are_parsed_from_strings_and_unknown_keys_are_refused() {
         let config: MqttConfig = toml::from_str("handshake_timeout = \"5s\"").unwrap();
         assert_eq!(config.handshake_timeout, Duration::from_secs(5));
         assert!(toml::from_str::<MqttConfig>("handshake_timeouts = \"5s\"").is_err());

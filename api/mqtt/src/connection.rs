@@ -28,7 +28,7 @@ use crate::username::is_node_sdk;
 use feature::FeatureState;
 use in_progress::InProgress;
 use pipelining::PendingSubscribes;
-pub(crate) use worker::{Served, Worker};
+pub(crate) use worker::{Worker, WorkerConnection};
 
 /// When a session ends, messages that were read get 50 × 100 ms at most to enter the hub's queue.
 const QUEUE_WAIT_TRIES: u32 = 50;
@@ -49,9 +49,9 @@ pub(crate) struct Connection {
     is_node_sdk: bool,
     /// Held from the arrival of a message until the hub's queue has it. Handlers take it in the order of arrival, so a
     /// payload that arrives in chunks cannot be overtaken by the next message.
-    order: Mutex<()>,
-    /// Whether the holder of `order` is waiting for the rest of a payload.
-    reading: Cell<bool>,
+    order_lock: Mutex<()>,
+    /// Whether the holder of `order_lock` is waiting for the rest of a payload.
+    is_reading_payload: Cell<bool>,
     ending: RefCell<Option<Ending>>,
     io: IoRef,
     /// Whether there was traffic since the worker's last idle check.
@@ -81,8 +81,8 @@ impl Connection {
             in_progress: InProgress::default(),
             features: FeatureState::default(),
             is_node_sdk: is_node_sdk(username),
-            order: Mutex::new(()),
-            reading: Cell::new(false),
+            order_lock: Mutex::new(()),
+            is_reading_payload: Cell::new(false),
             ending: RefCell::new(None),
         }
     }
@@ -108,12 +108,12 @@ impl Connection {
         self.io.encode(packet, &Codec::new())
     }
 
-    /// Reads a payload for the holder of `order`. The result keeps a page of ntex's read buffer alive, but only until
-    /// the hub copies it into its record.
+    /// Reads a payload for the holder of `order_lock`. The result keeps a page of ntex's read buffer alive, but only
+    /// until the hub copies it into its record.
     async fn read_payload(&self, packet: v3::Publish) -> Result<bytes::Bytes, PacketError> {
-        self.reading.set(true);
+        self.is_reading_payload.set(true);
         let payload = packet.read_all().await;
-        self.reading.set(false);
+        self.is_reading_payload.set(false);
         Ok(bytes::Bytes::from_owner(payload?))
     }
 
@@ -127,9 +127,11 @@ impl Connection {
     /// Waits until the messages that were read are in the hub's queue.
     pub(crate) async fn await_queued(&self) {
         for _ in 0..QUEUE_WAIT_TRIES {
-            let queued = timeout(QUEUE_WAIT_STEP, self.order.lock()).await.is_ok();
+            let queued = timeout(QUEUE_WAIT_STEP, self.order_lock.lock())
+                .await
+                .is_ok();
             // The connection has ended, so an incomplete payload will never be completed.
-            if queued || self.reading.get() {
+            if queued || self.is_reading_payload.get() {
                 return;
             }
         }
@@ -176,7 +178,7 @@ impl Connection {
     }
 }
 
-impl Served for Connection {
+impl WorkerConnection for Connection {
     fn stop(&self) {
         self.close(Ending::Stopping);
     }

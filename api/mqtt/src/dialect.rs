@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_name_without_a_slash_is_plain() {
+    fn a_user_name_without_a_slash_selects_the_plain_dialect() {
         let v3 = |is_bridge| Some(Dialect::Plain(Version::V3 { is_bridge }));
         assert_eq!(dialect(&connect(4, "lamp")), v3(false));
         assert_eq!(dialect(&connect(0x84, "lamp")), v3(true));

@@ -26,7 +26,7 @@ pub(crate) enum ConnectRefusal {
     #[error("the client certificates cannot be used: {0}")]
     Certificates(#[from] InvalidChain),
     #[error("the will topic {0}")]
-    WillTopic(NotTelemetry),
+    WillTopic(ForbiddenTopic),
     #[error("{0}")]
     Hub(#[from] Refusal),
     #[error("the hub did not answer in time")]
@@ -72,7 +72,7 @@ impl ConnectRefusal {
 #[derive(Debug, Error)]
 pub(crate) enum PacketError {
     #[error("the topic {0}")]
-    ForeignTopic(NotTelemetry),
+    ForeignTopic(ForbiddenTopic),
     #[error("the payload did not arrive: {0}")]
     Payload(#[from] PayloadError),
     #[error("too many topic filters in one packet: {0}")]
@@ -86,12 +86,12 @@ pub(crate) enum PacketError {
 #[error(
     "{topic:?} is not allowed for this device or module: publish telemetry to {prefix}/messages/events/"
 )]
-pub(crate) struct NotTelemetry {
+pub(crate) struct ForbiddenTopic {
     topic: Box<str>,
     prefix: Box<str>,
 }
 
-impl NotTelemetry {
+impl ForbiddenTopic {
     /// Creates the error, truncating `topic` for the log.
     pub(crate) fn new(topic: &str, identity: &Identity) -> Self {
         Self {
@@ -220,12 +220,12 @@ impl From<MqttProtocolError> for Ending {
 mod tests {
     use super::*;
 
-    fn foreign(topic: &str) -> NotTelemetry {
-        NotTelemetry::new(topic, &"d/m".parse().unwrap())
+    fn forbidden_topic(topic: &str) -> ForbiddenTopic {
+        ForbiddenTopic::new(topic, &"d/m".parse().unwrap())
     }
 
     #[test]
-    fn a_transient_refusal_is_code_3_and_all_else_code_5() {
+    fn a_transient_refusal_gets_connack_3_and_any_other_connack_5() {
         assert_eq!(
             ConnectRefusal::Timeout.connack(),
             ConnectAckReason::ServiceUnavailable
@@ -239,13 +239,13 @@ mod tests {
             ConnectAckReason::NotAuthorized
         );
         assert_eq!(
-            ConnectRefusal::WillTopic(foreign("x")).connack(),
+            ConnectRefusal::WillTopic(forbidden_topic("x")).connack(),
             ConnectAckReason::NotAuthorized
         );
     }
 
     #[test]
-    fn throttling_and_server_errors_are_code_3_and_refusals_code_5() {
+    fn throttling_and_server_errors_get_connack_3_and_client_errors_connack_5() {
         let connack_for = |code| ConnectRefusal::from(Refusal::new(code, "test")).connack();
         for code in [
             ErrorCode::IotHubQuotaExceeded,
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_long_foreign_topic_is_truncated_for_the_log() {
-        let error = PacketError::ForeignTopic(foreign(&"t".repeat(60_000)));
+        let error = PacketError::ForeignTopic(forbidden_topic(&"t".repeat(60_000)));
         assert!(error.to_string().len() < 300);
     }
 }

@@ -17,7 +17,7 @@ use roost_model::{Event, Identity};
 
 use crate::connection::feature::telemetry;
 use crate::connection::{Connection, Worker};
-use crate::error::{ConnectRefusal, NotTelemetry};
+use crate::error::{ConnectRefusal, ForbiddenTopic};
 use crate::slot::{Certificates, Slot};
 use crate::username::Username;
 
@@ -143,7 +143,7 @@ fn credential(
 
 fn will_event(will: &LastWill, identity: &Identity) -> Result<Event, ConnectRefusal> {
     let Some(bag) = telemetry::parse_topic(&will.topic, identity) else {
-        let topic = NotTelemetry::new(&will.topic, identity);
+        let topic = ForbiddenTopic::new(&will.topic, identity);
         return Err(ConnectRefusal::WillTopic(topic));
     };
     let bag = telemetry::properties(bag, will.retain);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_time_is_one_and_a_half_keep_alives_up_to_the_limit() {
+    fn the_idle_timeout_is_one_and_a_half_keep_alives_up_to_the_limit() {
         for (keep_alive, idle) in [
             (1, 2),
             (60, 90),

@@ -29,13 +29,13 @@ const MAX_PACKET: u32 = 192 * 1024;
 /// An error that ends the connection.
 struct Closed;
 
-struct Wire {
+struct PacketIo {
     io: IoBoxed,
     codec: Codec,
 }
 
 struct Registrant {
-    wire: Wire,
+    packets: PacketIo,
     applicant: Applicant,
     peer: Rc<str>,
     /// The QoS of responses.
@@ -55,12 +55,12 @@ pub(crate) async fn serve(
     certificates: Option<Certificates>,
     io: IoBoxed,
 ) {
-    let wire = Wire {
+    let packets = PacketIo {
         io,
         codec: Codec::new(),
     };
-    wire.codec.set_max_size(MAX_PACKET);
-    let Ok(Decoded::Packet(Packet::Connect(connect), _)) = wire.receive().await else {
+    packets.codec.set_max_size(MAX_PACKET);
+    let Ok(Decoded::Packet(Packet::Connect(connect), _)) = packets.receive().await else {
         return worker.metrics.refused("Protocol");
     };
     let (applicant, return_code) = match authenticate(&worker, &peer, &connect, certificates).await
@@ -74,22 +74,22 @@ pub(crate) async fn serve(
         return_code,
         session_present: false,
     };
-    let sent = wire.send(Packet::ConnectAck(response)).await;
-    let wire = match (applicant, sent) {
+    let sent = packets.send(Packet::ConnectAck(response)).await;
+    let packets = match (applicant, sent) {
         (Some(applicant), Ok(())) => {
             let mut registrant = Registrant {
-                wire,
+                packets,
                 applicant,
                 peer,
                 qos: QoS::AtLeastOnce,
                 packet_id: NonZeroU16::MIN,
             };
             while registrant.serve_packet().await.is_ok() {}
-            registrant.wire
+            registrant.packets
         }
-        _ => wire,
+        _ => packets,
     };
-    let _ = wire.io.shutdown().await;
+    let _ = packets.io.shutdown().await;
 }
 
 /// Checks the credential of CONNECT, and logs a refusal.
@@ -111,7 +111,7 @@ async fn authenticate(
     Applicant::connect(&worker.edge, address, credential, peer).await
 }
 
-impl Wire {
+impl PacketIo {
     async fn receive(&self) -> Result<Decoded, Closed> {
         match timeout(Millis::from(SILENCE_TIMEOUT), self.io.recv(&self.codec)).await {
             Ok(Ok(Some(decoded))) => Ok(decoded),
@@ -129,7 +129,7 @@ impl Wire {
 
 impl Registrant {
     async fn serve_packet(&mut self) -> Result<(), Closed> {
-        let response = match self.wire.receive().await? {
+        let response = match self.packets.receive().await? {
             Decoded::Publish(publish, first, _) => {
                 return self.serve_publish(publish, &first).await;
             }
@@ -155,7 +155,7 @@ impl Registrant {
             Decoded::Packet(Packet::PublishAck { .. }, _) => return Ok(()),
             _ => return Err(Closed),
         };
-        self.wire.send(response).await
+        self.packets.send(response).await
     }
 
     fn subscribe(&mut self, filter: &str, qos: QoS) -> SubscribeReturnCode {
@@ -173,7 +173,7 @@ impl Registrant {
     async fn serve_publish(&mut self, publish: Publish, first: &[u8]) -> Result<(), Closed> {
         let mut body = first.to_vec();
         while body.len() < publish.payload_size as usize {
-            let Decoded::PayloadChunk(chunk, _) = self.wire.receive().await? else {
+            let Decoded::PayloadChunk(chunk, _) = self.packets.receive().await? else {
                 return Err(Closed);
             };
             body.extend_from_slice(&chunk);
@@ -189,7 +189,7 @@ impl Registrant {
         };
         // The SDK for C# fails on a response that comes before the PUBACK.
         if let Some(packet_id) = publish.packet_id {
-            self.wire.send(Packet::PublishAck { packet_id }).await?;
+            self.packets.send(Packet::PublishAck { packet_id }).await?;
         }
         let result = match request {
             Request::Register => self.applicant.register(&body).await,
@@ -216,7 +216,7 @@ impl Registrant {
             packet_id: (self.qos == QoS::AtLeastOnce).then_some(self.packet_id),
             payload_size: u32::try_from(body.len()).map_err(|_| Closed)?,
         };
-        self.wire
+        self.packets
             .send(Encoded::Publish(publish, Some(Bytes::from(body))))
             .await
     }

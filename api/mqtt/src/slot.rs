@@ -9,7 +9,7 @@ use roost_model::x509::InvalidChain;
 
 use crate::connection::Connection;
 use crate::transport::Transport;
-use crate::watch::Watch;
+use crate::watch::DeliveryForwarder;
 
 /// The client's certificate chain, or the reason it is invalid.
 pub(crate) type Certificates = Result<CertificateChain, InvalidChain>;
@@ -24,7 +24,7 @@ pub(crate) struct Slot {
     pub refused: Cell<bool>,
     /// The number under which the worker has registered the session.
     number: OnceCell<u64>,
-    watch: Watch,
+    watch: DeliveryForwarder,
 }
 
 impl Slot {
@@ -39,7 +39,7 @@ impl Slot {
             certificates: Cell::new(certificates),
             refused: Cell::new(false),
             number: OnceCell::new(),
-            watch: Watch::default(),
+            watch: DeliveryForwarder::default(),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::error::{Ending, PacketError};
 /// Maximum number of filters per packet. This limit is specific to Roost.
 const MAX_FILTERS: usize = 100;
 
-pub(crate) async fn protocol(
+pub(crate) async fn on_control_packet(
     session: &v3::Session<Rc<Connection>>,
     message: ProtocolMessage,
 ) -> Result<ProtocolMessageAck, PacketError> {
@@ -61,7 +61,7 @@ async fn subscribe(
         subscription.confirm(qos);
     }
     log_refused_filters(connection, &refused);
-    change(connection, &affected).await?;
+    update_hub_subscriptions(connection, &affected).await?;
     Ok(packet.ack())
 }
 
@@ -99,12 +99,15 @@ async fn unsubscribe(
         connection.subscriptions.remove(filter);
         affected.extend(feature::channels(filter, connection.identity()));
     }
-    change(connection, &affected).await?;
+    update_hub_subscriptions(connection, &affected).await?;
     Ok(packet.ack())
 }
 
 /// Updates the hub's subscriptions to the `affected` channels to match the client's filters.
-async fn change(connection: &Connection, affected: &[Channel]) -> Result<(), PacketError> {
+async fn update_hub_subscriptions(
+    connection: &Connection,
+    affected: &[Channel],
+) -> Result<(), PacketError> {
     let subscriptions = &connection.subscriptions;
     let change = subscriptions.change(affected);
     subscriptions.mark_requested(&change);

@@ -182,7 +182,7 @@ mod tests {
         let unacknowledged = set(&[UNACKNOWLEDGED]);
         assert_eq!(subscribed(&client, "A", &[MESSAGES], 0), unacknowledged);
         assert_eq!(subscribed(&client, "a", &[MESSAGES], 1), set(&[MESSAGES]));
-        // Also when the earlier one was on another connection.
+        // The QoS is also replaced if the earlier subscription was made on another connection.
         let client = Subscriptions::new(set(&[MESSAGES]));
         assert_eq!(subscribed(&client, "a", &[MESSAGES], 0), unacknowledged);
     }

@@ -22,7 +22,7 @@ pub(crate) enum UsernameError {
     #[error("the user name is not {{host}}/{{client id}}/?{{query}}")]
     Malformed,
     #[error("the user name does not name the device or module of the client id")]
-    ForeignId,
+    IdMismatch,
 }
 
 impl Username {
@@ -33,8 +33,8 @@ impl Username {
         }
         let rest = rest
             .strip_prefix(client_id)
-            .ok_or(UsernameError::ForeignId)?;
-        let query = query(rest).ok_or(UsernameError::ForeignId)?;
+            .ok_or(UsernameError::IdMismatch)?;
+        let query = query(rest).ok_or(UsernameError::IdMismatch)?;
         Ok(Self {
             host: host.to_owned(),
             model_id: value(query, "model-id"),
@@ -117,9 +117,12 @@ mod tests {
             "h/DEV/?a=b",
             "h/",
         ] {
-            assert_eq!(host(form, "dev"), Err(UsernameError::ForeignId), "{form}");
+            assert_eq!(host(form, "dev"), Err(UsernameError::IdMismatch), "{form}");
         }
-        assert_eq!(host("h/dev/?a=b", "dev/mod"), Err(UsernameError::ForeignId));
+        assert_eq!(
+            host("h/dev/?a=b", "dev/mod"),
+            Err(UsernameError::IdMismatch)
+        );
     }
 
     #[test]
@@ -153,7 +156,7 @@ mod tests {
         }
 
         #[test]
-        fn the_name_that_the_client_writes_is_understood(
+        fn the_user_name_from_our_azure_client_is_parsed(
             host in "[a-z0-9.-]{1,30}",
             device in "[A-Za-z0-9.+%_#*?!(),:=@$';-]{1,40}",
         ) {

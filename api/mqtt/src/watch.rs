@@ -12,9 +12,9 @@ use crate::error::Ending;
 /// A future that forwards a session's deliveries until the hub closes it. It runs in the connection's task, which is
 /// cheaper than another task for each idle connection.
 #[derive(Default)]
-pub(crate) struct Watch(RefCell<Option<Pin<Box<dyn Future<Output = ()>>>>>);
+pub(crate) struct DeliveryForwarder(RefCell<Option<Pin<Box<dyn Future<Output = ()>>>>>);
 
-impl Watch {
+impl DeliveryForwarder {
     pub(crate) fn set(&self, connection: Rc<Connection>) {
         *self.0.borrow_mut() = Some(Box::pin(async move {
             loop {

@@ -73,7 +73,7 @@ impl Settings {
         let part = |name| {
             parts
                 .get(name)
-                .ok_or(InvalidSetting::Needs("connectionString", name))
+                .ok_or(InvalidSetting::Requires("connectionString", name))
         };
         let url = Url::parse(part("Endpoint")?).ok().filter(Url::has_host);
         let url = url.ok_or_else(|| {
@@ -189,7 +189,7 @@ impl Sink for Link {
                 let sent = match message::of(&self.hub, self.kind, &messages[*index]) {
                     // Sending waits for link credit from the server.
                     Ok(message) => match deadline
-                        .limit(async { Ok(self.sender.send_batchable(message).await) })
+                        .run(async { Ok(self.sender.send_batchable(message).await) })
                         .await
                     {
                         Ok(sent) => sent.map_err(|error| verdict(Err(error))),
@@ -211,7 +211,7 @@ impl Sink for Link {
                         Err(verdict) => verdict,
                     })
                 };
-                verdicts.push(match deadline.limit(settled).await {
+                verdicts.push(match deadline.run(settled).await {
                     Ok(Verdict::Failed(failure)) | Err(failure) => {
                         Verdict::Failed(self.frame_error.or(failure))
                     }

@@ -28,7 +28,7 @@ impl BatchBisector {
     }
 
     /// Adjusts the batch size and returns a verdict per message, or none if the batch must be retried in halves.
-    pub(crate) fn settle(&mut self, count: usize, verdict: Verdict) -> Vec<Verdict> {
+    pub(crate) fn record_verdict(&mut self, count: usize, verdict: Verdict) -> Vec<Verdict> {
         match verdict {
             Verdict::Accepted => self.limit = self.limit.saturating_mul(2).min(self.max_size),
             Verdict::Refused(_) if count > 1 => {
@@ -91,7 +91,7 @@ mod tests {
             } else {
                 Verdict::Accepted
             };
-            verdicts.extend(bisector.settle(batch.len(), verdict));
+            verdicts.extend(bisector.record_verdict(batch.len(), verdict));
             requests += 1;
         }
         let refused = numbers

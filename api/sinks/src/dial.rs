@@ -121,7 +121,7 @@ impl Dialer {
 
     /// Returns the servers that resolve and are not denied, or an error if there are none. Used for client libraries
     /// that open their own connections.
-    pub(crate) async fn usable(
+    pub(crate) async fn usable_servers(
         &self,
         servers: impl Iterator<Item = Server>,
     ) -> Result<Vec<Server>, Failure> {

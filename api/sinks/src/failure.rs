@@ -56,7 +56,7 @@ impl Deadline {
     }
 
     /// Awaits `work` until the deadline. A result that is ready is returned even after the deadline.
-    pub(crate) async fn limit<T>(
+    pub(crate) async fn run<T>(
         self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {

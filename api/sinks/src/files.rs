@@ -45,6 +45,7 @@ struct File {
     /// `None` while the encoder runs on a blocking thread.
     encoder: Option<Encoder>,
     writer: Writer,
+    /// The name, including the digest, under which to write the file again if another file has `name`.
     other_name: Option<String>,
 }
 

@@ -97,7 +97,7 @@ pub(crate) async fn post(
             .await
             .map_err(|error| transient(error.without_url()))
     };
-    let response = match deadline.limit(sent).await {
+    let response = match deadline.run(sent).await {
         Ok(response) => response,
         Err(failure) => return Verdict::Failed(failure),
     };
@@ -120,7 +120,7 @@ pub(crate) async fn post(
     };
     // Read the body on success too, so that the connection can be reused.
     let content = deadline
-        .limit(async { Ok(read_body_prefix(response).await) })
+        .run(async { Ok(read_body_prefix(response).await) })
         .await;
     if is_accepted(status) {
         return Verdict::Accepted;

@@ -30,7 +30,7 @@ pub(crate) struct Settings {
 struct Influx {
     settings: Settings,
     client: Client,
-    batches: BatchBisector,
+    bisector: BatchBisector,
 }
 
 impl Settings {
@@ -64,7 +64,7 @@ impl Settings {
     pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
         Ok(Box::new(Influx {
             client: http::client(&self.url, &self.tls, dialer)?,
-            batches: BatchBisector::new(BATCH_LINES),
+            bisector: BatchBisector::new(BATCH_LINES),
             settings: self,
         }))
     }
@@ -79,7 +79,7 @@ impl Sink for Influx {
         Box::pin(async move {
             let mut body = String::new();
             let mut count = 0;
-            for message in self.batches.batch(messages) {
+            for message in self.bisector.batch(messages) {
                 match line::of(&self.settings.measurement, message) {
                     Ok(line) if body.len() < BATCH_BYTES => body += &line,
                     Err(reason) if count == 0 => {
@@ -94,7 +94,7 @@ impl Sink for Influx {
             // InfluxDB 2 returns 200 for other paths, so require 204. After a partial write, resent lines overwrite the
             // points already stored.
             let verdict = http::post(request, |status| status == StatusCode::NO_CONTENT, now).await;
-            Ok(self.batches.settle(count, verdict))
+            Ok(self.bisector.record_verdict(count, verdict))
         })
     }
 }

@@ -12,7 +12,7 @@ pub(crate) enum InvalidSetting {
         requirement: String,
     },
     #[error("{0} needs {1}")]
-    Needs(&'static str, &'static str),
+    Requires(&'static str, &'static str),
     #[error("give only one of {0}")]
     Exclusive(&'static str),
 }

@@ -58,7 +58,7 @@ fn sasl(endpoint: &Endpoint) -> Result<AuthConfig, InvalidSetting> {
     let mechanism = endpoint.mechanism.as_deref().map(str::to_ascii_uppercase);
     Ok(match (endpoint.username.as_deref(), mechanism.as_deref()) {
         (None, None) => AuthConfig::plaintext(),
-        (None, Some(_)) => return Err(InvalidSetting::Needs("a mechanism", "a username")),
+        (None, Some(_)) => return Err(InvalidSetting::Requires("a mechanism", "a username")),
         (Some(name), None | Some("PLAIN")) => AuthConfig::sasl_plain(name, password),
         (Some(name), Some("SCRAM-SHA-256")) => AuthConfig::sasl_scram_sha256(name, password),
         (Some(name), Some("SCRAM-SHA-512")) => AuthConfig::sasl_scram_sha512(name, password),
@@ -114,7 +114,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, Failure> {
-        let servers = dialer.usable(self.servers.iter().cloned()).await?;
+        let servers = dialer.usable_servers(self.servers.iter().cloned()).await?;
         let servers = Vec::from_iter(servers.iter().map(Server::to_string)).join(",");
         let mut relay = None;
         let mut opened = self.open(destination, &servers, None).await;
@@ -221,12 +221,7 @@ impl KafkaSink {
                     Err(verdict) => verdict,
                 })
             };
-            verdicts.push(
-                deadline
-                    .limit(settled)
-                    .await
-                    .unwrap_or_else(Verdict::Failed),
-            );
+            verdicts.push(deadline.run(settled).await.unwrap_or_else(Verdict::Failed));
         }
         verdicts
     }

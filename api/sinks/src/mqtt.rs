@@ -42,7 +42,7 @@ pub(crate) struct Settings {
     sends_records: bool,
 }
 
-struct Broker {
+struct MqttSink {
     settings: Settings,
     hub: HubName,
     stream: Metered<Box<dyn Stream>>,
@@ -145,7 +145,7 @@ impl Settings {
                 Ok(Some((Reason::SUCCESS, limits))) if limits.has_qos_1 => {
                     let settings = self;
                     let hub = destination.hub.clone();
-                    return Ok(Box::new(Broker {
+                    return Ok(Box::new(MqttSink {
                         settings,
                         hub,
                         stream,
@@ -182,7 +182,7 @@ impl Settings {
     }
 }
 
-impl Broker {
+impl MqttSink {
     fn payload<'m>(&self, message: &'m RoutedMessage) -> Cow<'m, [u8]> {
         if !self.settings.sends_records {
             return Cow::Borrowed(&message.event.body);
@@ -264,7 +264,7 @@ impl Broker {
     }
 }
 
-impl Sink for Broker {
+impl Sink for MqttSink {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
@@ -275,7 +275,7 @@ impl Sink for Broker {
             let batch = &messages[..messages.len().min(MAX_BATCH_SIZE)];
             let mut verdicts = Vec::new();
             let Err(mut failure) = Deadline::start()
-                .limit(self.publish(batch, &mut verdicts))
+                .run(self.publish(batch, &mut verdicts))
                 .await
             else {
                 return Ok(verdicts);

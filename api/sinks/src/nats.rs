@@ -173,7 +173,7 @@ impl Sink for JetStream {
             let batch: Vec<_> = indices.iter().map(|index| &messages[*index]).collect();
             let mut verdicts = vec![Verdict::Unsent; batch.len()];
             if let Err(failure) = Deadline::start()
-                .limit(self.publish(&batch, &mut verdicts))
+                .run(self.publish(&batch, &mut verdicts))
                 .await
             {
                 for pending in verdicts

@@ -29,7 +29,7 @@ const BATCH_ROWS: usize = 5000;
 
 struct Postgres {
     table: Table,
-    batches: BatchBisector,
+    bisector: BatchBisector,
     meter: Meter,
     /// The error that closed the connection. The client's own error omits the cause.
     connection_error: watch::Receiver<Option<Failure>>,
@@ -67,7 +67,7 @@ impl Settings {
         };
         Ok(Box::new(Postgres {
             table: Table::new(client, self.table, destination),
-            batches: BatchBisector::new(BATCH_ROWS),
+            bisector: BatchBisector::new(BATCH_ROWS),
             meter,
             connection_error,
             _connection: JoinSet::from_iter([drive]),
@@ -86,12 +86,12 @@ impl Postgres {
             Ok(count) => count,
             Err(error) if is_row_error(&error) => {
                 return Ok(self
-                    .batches
-                    .settle(batch.len(), Verdict::Refused(reason(&error))));
+                    .bisector
+                    .record_verdict(batch.len(), Verdict::Refused(reason(&error))));
             }
             Err(error) => return Err(self.failure(&error)),
         };
-        let mut verdicts = self.batches.settle(batch.len(), Verdict::Accepted);
+        let mut verdicts = self.bisector.record_verdict(batch.len(), Verdict::Accepted);
         if count < batch.len() as u64
             && let Some(index) = self
                 .table
@@ -133,6 +133,6 @@ impl Sink for Postgres {
         _: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         self.meter.reset();
-        Box::pin(self.store(self.batches.batch(messages)))
+        Box::pin(self.store(self.bisector.batch(messages)))
     }
 }

@@ -105,7 +105,7 @@ fn only_unpaired_surrogates_are_detected() {
 }
 
 #[test]
-fn a_point_has_flat_fields_and_text_stays_text() {
+fn an_influxdb_point_has_flattened_fields_and_keeps_strings_as_strings() {
     let line = |body| influxdb::line::of("my data", &message("a=b,c", &[], body));
     assert_eq!(
         line(r#"{"a b":{"x":[1,null,true]},"s":"\"\\\nevil v=1","time":2.5}"#).unwrap(),
@@ -171,7 +171,7 @@ fn ids_keep_the_form_of_release_0_2_where_that_is_unique() {
 }
 
 #[test]
-fn an_id_is_one_level_of_a_topic() {
+fn a_device_id_is_escaped_to_fill_one_topic_level() {
     let template = Template::parse(
         "subject",
         Some("iot.{source}.{deviceId}.{moduleId}"),

@@ -62,7 +62,7 @@ struct Webhook {
     settings: Settings,
     hub: HubName,
     client: Client,
-    batches: Option<BatchBisector>,
+    bisector: Option<BatchBisector>,
 }
 
 /// Serializes system properties under both their routing names and their Event Grid names.
@@ -129,7 +129,7 @@ impl Settings {
         Ok(Box::new(Webhook {
             hub: to.hub.clone(),
             client: http::client(&self.url, &self.tls, dialer)?,
-            batches: self
+            bisector: self
                 .batch_size
                 .map(|size| BatchBisector::new(size as usize)),
             settings: self,
@@ -220,7 +220,7 @@ impl Webhook {
         // The specification reserves the dot as the separator in signed content.
         let mut body = Vec::new();
         let mut id = global_id(&self.hub, &messages[0]).replace('.', "_");
-        let content_type = if self.batches.is_some() {
+        let content_type = if self.bisector.is_some() {
             write_json(&mut body, &events);
             id += &batch_suffix(&Vec::from_iter(
                 messages.iter().map(|message| message.sequence),
@@ -262,7 +262,11 @@ impl Sink for Webhook {
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
         Box::pin(async move {
-            let Some(batch) = self.batches.as_ref().map(|batches| batches.batch(messages)) else {
+            let Some(batch) = self
+                .bisector
+                .as_ref()
+                .map(|bisector| bisector.batch(messages))
+            else {
                 let indices = first_of_each_sender(messages, CONCURRENCY);
                 let requests = indices
                     .iter()
@@ -271,9 +275,9 @@ impl Sink for Webhook {
             };
             let verdict = self.post(batch, now).await;
             let settled = self
-                .batches
+                .bisector
                 .as_mut()
-                .map(|batches| batches.settle(batch.len(), verdict));
+                .map(|bisector| bisector.record_verdict(batch.len(), verdict));
             Ok(settled.unwrap_or_default())
         })
     }

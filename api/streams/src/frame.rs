@@ -43,7 +43,7 @@ pub(crate) struct Decoder {
     /// The current data frame. Its `length` counts the bytes not yet assigned to a fragment.
     frame: Header,
     /// The number of bytes still needed to complete the last fragment in `output`.
-    missing: usize,
+    missing_bytes: usize,
     /// Whether a fragmented message is open.
     in_message: bool,
 }
@@ -71,7 +71,7 @@ impl Decoder {
     pub(crate) fn decode(&mut self) -> Result<Option<Decoded>, Violation> {
         loop {
             self.copy_payload();
-            if self.missing > 0 {
+            if self.missing_bytes > 0 {
                 return Ok(None);
             }
             if self.frame.length > 0 {
@@ -117,18 +117,18 @@ impl Decoder {
             .reserve(MAX_HEADER_BYTES + length + TRAILER_BYTES);
         put_header(&mut self.output, fin | frame.opcode, length);
         frame.opcode = CONTINUATION;
-        self.missing = length;
+        self.missing_bytes = length;
         self.payload_bytes += length;
     }
 
     fn copy_payload(&mut self) {
         let start = self.output.len();
-        let count = self.missing.min(self.input.len());
+        let count = self.missing_bytes.min(self.input.len());
         self.output.extend_from_slice(&self.input[..count]);
         unmask(&mut self.output[start..], self.frame.mask);
         self.frame.mask.rotate_left(count % 4);
         self.input.advance(count);
-        self.missing -= count;
+        self.missing_bytes -= count;
     }
 
     fn take_frames(&mut self) -> Decoded {

@@ -124,7 +124,7 @@ impl End {
     }
 
     /// Creates the `End` for a WebSocket that `side` has closed.
-    pub(crate) fn by(side: Side, code: u16, reason: String) -> End {
+    pub(crate) fn closed_by(side: Side, code: u16, reason: String) -> End {
         let cause = match side {
             Side::Service => Cause::Service,
             Side::Device => Cause::Device,

@@ -114,10 +114,10 @@ async fn inbound(
             }
             Ok(Some(Decoded::Ping(payload))) => drop(shared.last_ping.send_replace(payload)),
             Ok(Some(Decoded::Pong)) => {}
-            Ok(Some(Decoded::Close(code, reason))) => return End::by(side, code, reason),
+            Ok(Some(Decoded::Close(code, reason))) => return End::closed_by(side, code, reason),
             Ok(None) => match socket.read_buf(decoder.buffer()).await {
                 // Azure's samples end a stream by dropping the socket.
-                Ok(0) | Err(_) => return End::by(side, NORMAL, String::new()),
+                Ok(0) | Err(_) => return End::closed_by(side, NORMAL, String::new()),
                 Ok(_) => drop(shared.is_alive.fetch_or(is_open, Relaxed)),
             },
             Err(violation) => {

@@ -46,7 +46,7 @@ pub(crate) async fn run(
     stop: impl Future<Output = ()>,
 ) {
     let second_connected = stream.second_end();
-    let mut second = None;
+    let mut second_pipe = None;
     let mut audit = Audit::new(hub.clone(), stream.generation());
     let splice = Splice {
         metrics: OpenStream::new(hub.unit().label()),
@@ -65,7 +65,7 @@ pub(crate) async fn run(
             Err(end) => return end,
         };
         audit.opened(splice.stream.summary());
-        let StreamPipe { sender, receiver } = second.insert(pipe);
+        let StreamPipe { sender, receiver } = second_pipe.insert(pipe);
         tokio::select! {
             end = splice.forward(side, early_message, &mut first.receiver, sender) => end,
             end = splice.forward(side.other(), None, receiver, &mut first.sender) => end,
@@ -87,7 +87,7 @@ pub(crate) async fn run(
     };
     tokio::join!(
         send_end(Some(first)),
-        send_end(second),
+        send_end(second_pipe),
         audit.ended(summary, &end)
     );
 }
@@ -108,11 +108,11 @@ impl Splice {
             early_message = received.ok();
             std::future::pending().await
         };
-        let second = tokio::select! {
-            second = timeout(HANDSHAKE_TIMEOUT, second_connected) => second,
+        let second_pipe = tokio::select! {
+            second_pipe = timeout(HANDSHAKE_TIMEOUT, second_connected) => second_pipe,
             end = first_closed => return Err(end),
         };
-        second.map(|pipe| (pipe, early_message)).map_err(|_| {
+        second_pipe.map(|pipe| (pipe, early_message)).map_err(|_| {
             let missing_side = self.side.other().name();
             let reason = format!(
                 "the {missing_side} did not connect within {STREAM_HANDSHAKE_SECONDS} seconds"

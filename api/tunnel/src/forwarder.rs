@@ -12,7 +12,7 @@ use yamux::{Mode, Stream};
 
 use crate::error::TunnelError;
 use crate::mux::{self, MAX_CONNECTIONS, Multiplexer, Status, VERSION};
-use crate::records::{self, Until};
+use crate::records::{self, EndCondition};
 use crate::websocket::{CloseState, WebSocket};
 use crate::{local, plain};
 
@@ -117,7 +117,9 @@ impl Connection {
         let _ = socket.set_nodelay(true);
         local::reset_on_close(&socket);
         let (input, output) = socket.split();
-        let result = self.carry_until(input, output, Until::BothClosed).await;
+        let result = self
+            .forward_until(input, output, EndCondition::BothClosed)
+            .await;
         result.map(|()| local::close(socket))
     }
 
@@ -130,21 +132,22 @@ impl Connection {
         input: impl AsyncRead + Unpin,
         output: impl AsyncWrite + Unpin,
     ) -> Result<(), TunnelError> {
-        self.carry_until(input, output, Until::RemoteClosed).await
+        self.forward_until(input, output, EndCondition::RemoteClosed)
+            .await
     }
 
-    async fn carry_until(
+    async fn forward_until(
         self,
         input: impl AsyncRead + Unpin,
         output: impl AsyncWrite + Unpin,
-        until: Until,
+        until: EndCondition,
     ) -> Result<(), TunnelError> {
         match self.0 {
             Transport::Plain(socket) => {
-                Box::pin(plain::carry(*socket, input, output, HALF_CLOSE_LINGER)).await
+                Box::pin(plain::forward(*socket, input, output, HALF_CLOSE_LINGER)).await
             }
             Transport::Multiplexed(stream, slot) => {
-                match records::carry(stream, input, output, until).await {
+                match records::forward(stream, input, output, until).await {
                     Err(TunnelError::Reset) => Err(slot.tunnel.failure()),
                     result => result,
                 }

@@ -15,7 +15,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Copies both ways until one side ends. After the local end of input, the stream stays open until nothing has arrived
 /// for `linger`.
-pub(crate) async fn carry(
+pub(crate) async fn forward(
     socket: WebSocket,
     mut input: impl AsyncRead + Unpin,
     mut output: impl AsyncWrite + Unpin,

@@ -26,7 +26,7 @@ const IDLE_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The condition that ends a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Until {
+pub(crate) enum EndCondition {
     BothClosed,
     /// The remote side has closed. This is used for standard I/O, where the reader sees EOF only when the process
     /// exits. Input is still sent until it goes idle.
@@ -34,11 +34,11 @@ pub(crate) enum Until {
 }
 
 /// Copies data in both directions between `stream` and the local connection, until the condition `until` is met.
-pub(crate) async fn carry(
+pub(crate) async fn forward(
     stream: yamux::Stream,
     input: impl AsyncRead + Unpin,
     output: impl AsyncWrite + Unpin,
-    until: Until,
+    until: EndCondition,
 ) -> Result<(), TunnelError> {
     let (mut reader, mut writer) = stream.split();
     let read_counter = AtomicU64::new(0);
@@ -63,11 +63,11 @@ pub(crate) async fn carry(
                 tokio::select! {
                     sent = sending => sent?,
                     _ = &mut reset => return Ok(()),
-                    () = wait_for_idle_input(&read_counter), if until == Until::RemoteClosed => return Ok(()),
+                    () = wait_for_idle_input(&read_counter), if until == EndCondition::RemoteClosed => return Ok(()),
                 }
             }
             // Exiting now would lose queued data. Wait for the agent's reset, which confirms that it has everything.
-            if until == Until::RemoteClosed {
+            if until == EndCondition::RemoteClosed {
                 let _ = reset.await;
             }
             Ok(())

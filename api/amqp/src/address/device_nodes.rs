@@ -101,7 +101,7 @@ impl DeviceNode {
     }
 
     /// Returns the nodes whose address begins with `endpoint`.
-    pub(crate) fn below(endpoint: &[String]) -> impl Iterator<Item = DeviceNode> {
+    pub(crate) fn under_endpoint(endpoint: &[String]) -> impl Iterator<Item = DeviceNode> {
         DeviceNode::ALL.iter().copied().filter(move |node| {
             let path = node.spec().path;
             let mut pairs = path.iter().zip(endpoint);
@@ -111,7 +111,7 @@ impl DeviceNode {
     }
 
     /// Returns whether a client may attach a link in this role.
-    pub(crate) fn admits(self, role: Role, is_module: bool) -> bool {
+    pub(crate) fn allows_link(self, role: Role, is_module: bool) -> bool {
         match role {
             Role::Sender => self.spec().max_body_bytes.is_some(),
             Role::Receiver => is_module || !self.spec().only_modules_receive,
@@ -167,7 +167,7 @@ mod tests {
     fn devicebound_is_receive_only_and_only_modules_receive_inputs() {
         let refused = |role, is_module| {
             let nodes = DeviceNode::ALL.iter().copied();
-            Vec::from_iter(nodes.filter(|node| !node.admits(role, is_module)))
+            Vec::from_iter(nodes.filter(|node| !node.allows_link(role, is_module)))
         };
         assert_eq!(refused(Role::Sender, false), [DeviceNode::DeviceBound]);
         assert_eq!(refused(Role::Sender, true), [DeviceNode::DeviceBound]);

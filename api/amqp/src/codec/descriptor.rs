@@ -1,4 +1,4 @@
-//! Numbers and names of the described types of the standard.
+//! Numeric and symbolic descriptors of the AMQP standard's described types.
 
 use std::fmt;
 

@@ -34,7 +34,7 @@ pub enum DecodeError {
     #[error("descriptor {0} is not expected here")]
     UnexpectedDescriptor(Descriptor),
     /// The standard does not define this symbolic descriptor.
-    #[error("the descriptor is not known")]
+    #[error("unknown symbolic descriptor")]
     UnknownDescriptor,
     /// A mandatory field is null or absent.
     #[error("the mandatory field {0} is missing")]

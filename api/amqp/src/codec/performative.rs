@@ -79,7 +79,7 @@ impl Encode for Performative {
 }
 
 impl Performative {
-    /// Name for logs and errors.
+    /// Returns the performative's name, for logs and errors.
     pub fn name(&self) -> &'static str {
         match self {
             Performative::Open(_) => "open",

@@ -1,4 +1,4 @@
-//! Numbers that wrap around [2.8.10].
+//! Serial numbers, which wrap around on overflow [2.8.10].
 
 use bytes::BytesMut;
 

@@ -6,7 +6,7 @@ use roost_model::{Action, ErrorCode};
 use roost_provisioning::DeviceAddress;
 
 use super::Connection;
-use crate::address::{Address, EventsNode, Ids};
+use crate::address::{Address, EventsNode, IdEncoding};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
 use crate::engine::{Accept, Attaching, LinkId};
@@ -46,8 +46,8 @@ impl Connection {
             Address::Commands if is_sender => {
                 let grant =
                     self.authorize_link(&["messages", "devicebound"], Action::SendMessages)?;
-                let ids = Ids::of(attaching.properties.as_ref());
-                self.accept(attaching, Kind::Commands(ids), Some(grant));
+                let id_encoding = IdEncoding::of(attaching.properties.as_ref());
+                self.accept(attaching, Kind::Commands(id_encoding), Some(grant));
             }
             Address::Feedback if !is_sender => {
                 self.attach_queue(ServiceQueue::Feedback, attaching)?
@@ -75,12 +75,12 @@ impl Connection {
         if !text.contains('%') {
             return encoded;
         }
-        match (encoded, Address::parse_with(text, Ids::Plain)) {
+        match (encoded, Address::parse_with(text, IdEncoding::Plain)) {
             (Some(Address::Device(decoded, node)), Some(Address::Device(literal, _))) => {
                 let is_literal = match (self.is_known(&literal), self.is_known(&decoded)) {
                     (true, _) => true,
                     (false, true) => false,
-                    _ => Ids::of(attaching.properties.as_ref()) == Some(Ids::Plain),
+                    _ => IdEncoding::of(attaching.properties.as_ref()) == Some(IdEncoding::Plain),
                 };
                 let identity = if is_literal { literal } else { decoded };
                 Some(Address::Device(identity, node))
@@ -177,7 +177,7 @@ impl Connection {
             session,
             kind,
             outbox: std::collections::VecDeque::new(),
-            held: 0,
+            in_flight: 0,
             sends_settled: sends_settled && role == Role::Receiver,
             grant: grant.map(Box::new),
             _open: open,
@@ -204,7 +204,7 @@ impl Connection {
             tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
         }
         metrics::link_refused(code.name());
-        let amqp_error = match Address::parse_with(&address, Ids::Plain) {
+        let amqp_error = match Address::parse_with(&address, IdEncoding::Plain) {
             Some(Address::Device(..)) => error::device_link(refusal),
             Some(Address::Events(_)) => self.reader_client.error(refusal),
             _ => error::error(refusal),
@@ -216,7 +216,7 @@ impl Connection {
     pub(super) fn detach(&mut self, id: LinkId, error: AmqpError) {
         self.note_link_error(id, &error);
         let _ = self.engine.detach(id, Some(error));
-        self.detached(id);
+        self.on_detached(id);
     }
 
     /// Records `error` as the session's close cause if this is the device's last link.
@@ -235,7 +235,7 @@ impl Connection {
     }
 
     /// Cleans up after a link that either side has detached.
-    pub(super) fn detached(&mut self, id: LinkId) {
+    pub(super) fn on_detached(&mut self, id: LinkId) {
         let Some(link) = self.links.remove(&id) else {
             self.on_pending_link_detached(id);
             return;

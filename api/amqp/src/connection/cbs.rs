@@ -9,11 +9,13 @@ use roost_edge::{Credential, Edge, Refusal, Session};
 use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
 
 use super::{Connection, Done};
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::Value;
 use crate::codec::message::{Body, Message};
 use crate::engine::Delivery;
-use crate::grants::{Bearer, Scope, Signer, Subject, Verified, is_for_endpoint, on_behalf_of};
+use crate::grants::{
+    Scope, Signer, Subject, TokenIdentity, Verified, is_for_endpoint, on_behalf_of,
+};
 use crate::link::Service;
 use crate::link::device::Device;
 use crate::request::{ReplyTo, property};
@@ -38,8 +40,8 @@ pub(super) struct Candidate {
 
 impl Connection {
     /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.
-    pub(super) fn on_put_token(&mut self, delivery: &Delivery, held: Held) {
-        let Some((to, message)) = self.request(delivery, held) else {
+    pub(super) fn on_put_token(&mut self, delivery: &Delivery, guard: DeliveryGuard) {
+        let Some((to, message)) = self.decode_request(delivery, guard) else {
             return;
         };
         let token = token_of(&message.body);
@@ -55,8 +57,8 @@ impl Connection {
     pub(super) fn serve_put_token(&mut self, to: ReplyTo, message: &Message) {
         let success_status = success_status_for(property(message, "name").unwrap_or_default());
         match self.subject_of(message) {
-            Ok((Subject::Device(bearer), token)) => {
-                self.check_token(to, success_status, bearer, token)
+            Ok((Subject::Device(token_identity), token)) => {
+                self.check_token(to, success_status, token_identity, token)
             }
             Ok((Subject::Policy(scope), token)) => {
                 let stored = self.put_policy_token(scope, token);
@@ -105,9 +107,15 @@ impl Connection {
     }
 
     /// Starts verifying a device token. Renews the device's session on this connection, if any.
-    fn check_token(&self, to: ReplyTo, success_status: i32, bearer: Bearer, token: String) {
+    fn check_token(
+        &self,
+        to: ReplyTo,
+        success_status: i32,
+        token_identity: TokenIdentity,
+        token: String,
+    ) {
         let edge = self.edge.clone();
-        let candidates = self.candidates(bearer, &token);
+        let candidates = self.candidates(token_identity, &token);
         let leader_waits = Arc::clone(&self.leader_waits);
         self.start_work(async move {
             // Without a permit, a token is refused at once if its partition has no leader.
@@ -126,8 +134,12 @@ impl Connection {
     }
 
     /// Returns the identities that a token may be for, the likelier one first, each with the session that it renews.
-    pub(super) fn candidates(&self, bearer: Bearer, token: &str) -> (Candidate, Option<Candidate>) {
-        let (first, second) = bearer.candidates(|identity| self.is_known(identity));
+    pub(super) fn candidates(
+        &self,
+        token_identity: TokenIdentity,
+        token: &str,
+    ) -> (Candidate, Option<Candidate>) {
+        let (first, second) = token_identity.candidates(|identity| self.is_known(identity));
         let candidate = |identity: Identity| {
             let device = self
                 .devices

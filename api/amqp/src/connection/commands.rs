@@ -6,26 +6,31 @@ use roost_model::Identity;
 use roost_model::throttle::OperationClass;
 
 use super::{Connection, Done};
-use crate::address::Ids;
-use crate::backlog::Held;
+use crate::address::IdEncoding;
+use crate::backlog::DeliveryGuard;
 use crate::engine::Delivery;
-use crate::message::{self, Addressed};
+use crate::message::{self, Recipient};
 
 impl Connection {
-    pub(super) fn command(&mut self, delivery: &Delivery, ids: Option<Ids>, held: Held) {
+    pub(super) fn on_command(
+        &mut self,
+        delivery: &Delivery,
+        id_encoding: Option<IdEncoding>,
+        guard: DeliveryGuard,
+    ) {
         let link = delivery.link;
         let id = delivery.delivery;
-        let (addressed, draft) = match message::command(&delivery.payload, ids) {
+        let (recipient, draft) = match message::decode_command(&delivery.payload, id_encoding) {
             Ok(read) => read,
-            Err(refusal) => return self.outcome(link, id, Err(refusal)),
+            Err(refusal) => return self.send_outcome(link, id, Err(refusal)),
         };
         if let Err(refusal) = self.edge.throttle(OperationClass::Message) {
-            return self.outcome(link, id, Err(refusal));
+            return self.send_outcome(link, id, Err(refusal));
         }
         let hub = self.edge.client().clone();
         self.start_work(async move {
-            let enqueued = enqueue(&hub, addressed, draft).await;
-            drop(held);
+            let enqueued = enqueue(&hub, recipient, draft).await;
+            drop(guard);
             Done::Outcome {
                 link,
                 delivery: id,
@@ -37,10 +42,10 @@ impl Connection {
 
 async fn enqueue(
     hub: &HubClient,
-    addressed: Addressed,
+    recipient: Recipient,
     draft: MessageDraft,
 ) -> Result<(), Refusal> {
-    let Addressed { to, fallback } = addressed;
+    let Recipient { to, fallback } = recipient;
     let Some(fallback) = fallback else {
         return check_and_enqueue(hub, &to, draft).await;
     };

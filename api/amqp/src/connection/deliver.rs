@@ -21,7 +21,7 @@ impl Connection {
     ) {
         self.deliver_to_device(&identity, delivery);
         let room = self.wait_if_full(&identity);
-        self.watch(identity, session, room);
+        self.watch_session(identity, session, room);
     }
 
     /// If the device's outboxes are full, returns a receiver that resolves when they have room again.
@@ -32,8 +32,8 @@ impl Connection {
         if waiting < MAX_QUEUED_DELIVERIES {
             return None;
         }
-        let (full, room) = oneshot::channel();
-        device.full = Some(full);
+        let (resume_delivery, room) = oneshot::channel();
+        device.resume_delivery = Some(resume_delivery);
         Some(room)
     }
 
@@ -42,7 +42,7 @@ impl Connection {
         if let Some(device) = self.devices.get_mut(identity)
             && device.is_early(&delivery)
         {
-            device.early.push(delivery);
+            device.early_deliveries.push(delivery);
             return;
         }
         self.send_delivery(identity, delivery);

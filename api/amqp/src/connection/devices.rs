@@ -29,7 +29,7 @@ impl Connection {
         node: DeviceNode,
         attaching: Attaching,
     ) -> Result<(), Refusal> {
-        if !node.admits(attaching.role, identity.is_module()) {
+        if !node.allows_link(attaching.role, identity.is_module()) {
             return Err(Refusal::new(
                 ErrorCode::OperationNotAvailableInCurrentTier,
                 "a device has no such link in this direction",
@@ -105,7 +105,7 @@ impl Connection {
             device
                 .waiting
                 .iter()
-                .find_map(|attaching| text(attaching, name))
+                .find_map(|attaching| string_property(attaching, name))
         };
         if let Some(chain) = link_property("com.microsoft:auth-chain") {
             options = options.auth_chain(chain);
@@ -164,7 +164,7 @@ impl Connection {
                 let peer = &self.peer;
                 let id = &identity;
                 tracing::debug!(%peer, %id, "session attached");
-                self.watch(identity.clone(), session, None);
+                self.watch_session(identity.clone(), session, None);
                 for attaching in waiting {
                     self.subscribe(&identity, attaching);
                 }
@@ -180,7 +180,7 @@ impl Connection {
     }
 
     /// Waits in the background for `room` and then the session's next delivery, or for the session to end.
-    pub(super) fn watch(
+    pub(super) fn watch_session(
         &self,
         identity: Identity,
         session: Arc<Session>,
@@ -245,7 +245,7 @@ impl Connection {
         });
     }
 
-    pub(super) fn subscribed(
+    pub(super) fn on_subscribed(
         &mut self,
         identity: &Identity,
         attaching: Attaching,
@@ -287,7 +287,7 @@ impl Connection {
             && let Some(device) = self.devices.get_mut(identity)
         {
             device.links.insert((node, role), id);
-            for delivery in std::mem::take(&mut device.early) {
+            for delivery in std::mem::take(&mut device.early_deliveries) {
                 self.deliver_to_device(identity, delivery);
             }
         }
@@ -385,7 +385,7 @@ impl Connection {
             && let Some(session) = device.session
         {
             self.start_work(async move {
-                if let Some(queued) = device.queued {
+                if let Some(queued) = device.events_queued {
                     // Wait until the device's last events are queued before ending the session.
                     let _ = queued.await;
                 }
@@ -396,7 +396,7 @@ impl Connection {
     }
 
     /// Detaches the links of a device whose session the hub has ended. The connection stays open.
-    pub(super) fn session_ended(
+    pub(super) fn on_session_ended(
         &mut self,
         identity: &Identity,
         epoch: ConnectionEpoch,
@@ -447,13 +447,13 @@ fn no_link_token() -> Refusal {
 }
 
 /// Returns a link property as a string. An empty one counts as absent.
-fn text(attaching: &Attaching, name: &str) -> Option<String> {
+fn string_property(attaching: &Attaching, name: &str) -> Option<String> {
     let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
     (!text.is_empty()).then(|| text.to_owned())
 }
 
 /// Returns a link property as an integer.
-pub(super) fn number(attaching: &Attaching, name: &str) -> Option<i64> {
+pub(super) fn integer_property(attaching: &Attaching, name: &str) -> Option<i64> {
     let value: &Value = attaching.properties.as_ref()?.get(name)?;
     i64::try_from(value.as_integer()?).ok()
 }

@@ -11,7 +11,7 @@ use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId};
 use roost_provisioning::{Applicant, Reply};
 
 use super::Connection;
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
 use crate::error;
@@ -60,7 +60,7 @@ pub(crate) enum Done {
     Twin {
         identity: Identity,
         response: Bytes,
-        request: Held,
+        request: DeliveryGuard,
     },
     /// The hub applied, or failed to apply, the client's outcome for a delivery.
     Settled {
@@ -117,7 +117,7 @@ pub(crate) enum Done {
     /// The credential of a provisioning device was checked.
     RegistrantChecked(Result<Applicant, roost_provisioning::Error>),
     /// A provisioning response is ready.
-    RegistrationServed(Box<Served>),
+    RegistrationServed(Box<ServedRegistration>),
     /// The lookup of the signing key for a request's JWT finished.
     SigningKey(Box<DelayedRequest>, Result<(), Refusal>),
     /// The connection's hub was deleted.
@@ -137,7 +137,7 @@ pub(crate) struct DelayedRequest {
 
 /// A provisioning request and its result.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedRegistration {
     pub(super) link: LinkId,
     pub(super) delivery: DeliveryId,
     pub(super) to: ReplyTo,
@@ -160,7 +160,7 @@ impl Connection {
                 identity,
                 attaching,
                 result,
-            } => self.subscribed(&identity, *attaching, result),
+            } => self.on_subscribed(&identity, *attaching, result),
             Done::ForDevice {
                 identity,
                 session,
@@ -170,23 +170,23 @@ impl Connection {
                 identity,
                 epoch,
                 reason,
-            } => self.session_ended(&identity, epoch, reason),
+            } => self.on_session_ended(&identity, epoch, reason),
             Done::Outcome {
                 link,
                 delivery,
                 result,
-            } => self.outcome(link, delivery, result),
+            } => self.send_outcome(link, delivery, result),
             Done::Twin {
                 identity,
                 response,
                 request,
-            } => self.twin_message(&identity, response, Some(request)),
+            } => self.send_twin_message(&identity, response, Some(request)),
             Done::Settled {
                 link,
                 delivery,
                 state,
                 result,
-            } => self.settled(link, delivery, state, result),
+            } => self.on_settled(link, delivery, state, result),
             Done::PasswordVerified {
                 identity,
                 token,
@@ -216,7 +216,7 @@ impl Connection {
                 result,
             } => self.on_lease_acquired(*attaching, *grant, result),
             Done::Evicted { link, reason } => self.on_evicted(link, reason),
-            Done::ServiceQueue { link, result } => self.service_queue_polled(link, result),
+            Done::ServiceQueue { link, result } => self.on_service_queue_polled(link, result),
             Done::RegistrantChecked(result) => self.on_registrant_checked(result),
             Done::RegistrationServed(served) => self.on_registration_served(*served),
             Done::HubDeleted(refusal) => self.close(error::error(&refusal)),

@@ -12,7 +12,7 @@ use roost_model::Identity;
 
 use super::Connection;
 use crate::address::DeviceNode;
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::engine;
 
 impl Connection {
@@ -22,15 +22,15 @@ impl Connection {
         identity: &Identity,
         node: DeviceNode,
         message: &engine::Delivery,
-        held: Held,
+        guard: DeliveryGuard,
     ) {
         match node {
-            DeviceNode::Events => self.on_telemetry(identity, message, held),
+            DeviceNode::Events => self.on_telemetry(identity, message, guard),
             // Devices cannot send to this node.
             DeviceNode::DeviceBound => {}
             DeviceNode::Methods => self.on_method_response(identity, message),
             DeviceNode::Streams => self.on_stream_response(identity, message),
-            DeviceNode::Twin => self.on_twin_request(identity, message, held),
+            DeviceNode::Twin => self.on_twin_request(identity, message, guard),
         }
     }
 

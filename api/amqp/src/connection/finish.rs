@@ -11,7 +11,7 @@ use crate::metrics;
 
 impl Connection {
     /// Logs the close of the AMQP connection and records whether it was clean.
-    pub(super) fn closed(&mut self, by: Side, error: Option<AmqpError>) {
+    pub(super) fn on_closed(&mut self, by: Side, error: Option<AmqpError>) {
         let peer = &self.peer;
         self.is_clean = by == Side::Client && error.is_none();
         if let Some(error) = &error {

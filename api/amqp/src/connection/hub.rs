@@ -30,7 +30,7 @@ impl Connection {
     }
 
     /// Records the host name from the `open` frame. Closes the connection if its SASL password was for another hub.
-    pub(super) fn host_opened(&mut self, host: String) {
+    pub(super) fn set_host_from_open(&mut self, host: String) {
         self.set_host(host);
         if let Err(refusal) = self.check_same_hub(&self.host) {
             self.close(error::error(&refusal));

@@ -7,7 +7,7 @@ use roost_edge::Refusal;
 use roost_model::{Action, ErrorCode, PartitionId, Timestamp};
 
 use super::{Connection, Done};
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::delivery_state::DeliveryState;
 use crate::codec::message::Message;
 use crate::codec::performative::{AmqpError, condition};
@@ -29,8 +29,8 @@ enum ManagementSubject {
 }
 
 impl Connection {
-    pub(super) fn on_management_request(&mut self, delivery: &Delivery, held: Held) {
-        let Some((to, message)) = self.request(delivery, held) else {
+    pub(super) fn on_management_request(&mut self, delivery: &Delivery, guard: DeliveryGuard) {
+        let Some((to, message)) = self.decode_request(delivery, guard) else {
             return;
         };
         let token = property(&message, "security_token");
@@ -73,10 +73,10 @@ impl Connection {
 
     /// Decodes and settles a request. A malformed one is rejected, because it has no reply address and the client would
     /// otherwise keep waiting.
-    pub(super) fn request(
+    pub(super) fn decode_request(
         &mut self,
         delivery: &Delivery,
-        held: Held,
+        guard: DeliveryGuard,
     ) -> Option<(ReplyTo, Message)> {
         let decoded = Message::decode(&delivery.payload);
         let state = match &decoded {
@@ -92,7 +92,7 @@ impl Connection {
         let _ = self.engine.settle(delivery.link, delivery.delivery, state);
         let session = self.links.get(&delivery.link)?.session;
         let message = decoded.ok()?;
-        Some((ReplyTo::of(session, &message, held), message))
+        Some((ReplyTo::of(session, &message, guard), message))
     }
 
     /// Accepts a request's `security_token` as if it had been put on `$cbs`, which the .NET client skips. Source:

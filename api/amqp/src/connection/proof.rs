@@ -12,7 +12,7 @@ use super::cbs::verify_candidates;
 use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
-use crate::grants::{Bearer, Scope, Subject, Verified};
+use crate::grants::{Scope, Subject, TokenIdentity, Verified};
 use crate::sasl::Credentials;
 use crate::{limits, metrics};
 
@@ -59,7 +59,9 @@ impl Connection {
             return self.finish_sasl(Err(refusal));
         }
         let stored = match subject {
-            Ok(Subject::Device(bearer)) => return self.verify_device_password(bearer, password),
+            Ok(Subject::Device(token_identity)) => {
+                return self.verify_device_password(token_identity, password);
+            }
             Ok(Subject::Policy(scope)) => {
                 self.grants.insert_policy_token(&self.edge, password, scope)
             }
@@ -82,9 +84,9 @@ impl Connection {
     }
 
     /// Starts verifying a device's password at its partition leader.
-    fn verify_device_password(&self, bearer: Bearer, token: String) {
+    fn verify_device_password(&self, token_identity: TokenIdentity, token: String) {
         let edge = self.edge.clone();
-        let candidates = self.candidates(bearer, &token);
+        let candidates = self.candidates(token_identity, &token);
         self.start_work(async move {
             let (identity, result) =
                 verify_candidates(&edge, candidates, &token, Instant::now()).await;
@@ -112,7 +114,7 @@ impl Connection {
     fn finish_sasl(&mut self, result: Result<(), Refusal>) {
         let code = match result {
             Ok(()) => {
-                self.by_password = true;
+                self.used_password = true;
                 self.unauthenticated_since = None;
                 SaslCode::Ok
             }
@@ -135,7 +137,7 @@ impl Connection {
     pub(super) fn deadline(&self) -> Instant {
         let mut next = self.engine.next_deadline();
         // This is a hot path and a gateway has tens of thousands of links, so do not scan them.
-        if self.grants.has_policies() || !self.grants.endpoints.is_empty() || self.by_password {
+        if self.grants.has_policies() || !self.grants.endpoints.is_empty() || self.used_password {
             next = next.min(self.last_revalidation + REVALIDATION_INTERVAL);
         }
         match self.unauthenticated_since {
@@ -172,7 +174,7 @@ impl Connection {
     }
 
     /// Limits the sessions of an unauthenticated client.
-    pub(super) fn session_begun(&mut self) {
+    pub(super) fn on_session_begun(&mut self) {
         let is_unauthenticated = self.unauthenticated_since.is_some();
         if is_unauthenticated && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
             let description = "there are too many sessions for an unauthenticated client";

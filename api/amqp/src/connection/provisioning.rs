@@ -8,9 +8,9 @@ use roost_model::ErrorCode;
 use roost_provisioning::{Applicant, DeviceAddress, Error, RETRY_AFTER_SECONDS, Reply};
 
 use super::attach::address_of;
-use super::done::Served;
+use super::done::ServedRegistration;
 use super::{Connection, Done};
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::delivery_state::DeliveryState;
 use crate::codec::message::{Body, Message, Properties};
 use crate::codec::performative::{AmqpError, condition};
@@ -118,7 +118,7 @@ impl Connection {
     }
 
     /// Handles a provisioning request. It is settled only after it is served, so that an error can be its outcome.
-    pub(super) fn on_registration_request(&mut self, delivery: &Delivery, held: Held) {
+    pub(super) fn on_registration_request(&mut self, delivery: &Delivery, guard: DeliveryGuard) {
         let link = delivery.link;
         let id = delivery.delivery;
         let (Some(applicant), Some(session)) = (
@@ -131,11 +131,11 @@ impl Connection {
             Ok(message) => message,
             Err(error) => {
                 let refusal = Refusal::new(ErrorCode::ArgumentInvalid, error.to_string());
-                return self.outcome(link, id, Err(refusal));
+                return self.send_outcome(link, id, Err(refusal));
             }
         };
         self.restart_proof_timeout();
-        let mut to = ReplyTo::of(session, &message, held);
+        let mut to = ReplyTo::of(session, &message, guard);
         let correlation = message
             .properties
             .as_ref()
@@ -151,12 +151,12 @@ impl Connection {
                     "invalid iotdps-operation-type: expected iotdps-register or iotdps-get-operationstatus",
                 )),
             };
-            Done::RegistrationServed(Box::new(Served { link, delivery: id, to, result }))
+            Done::RegistrationServed(Box::new(ServedRegistration { link, delivery: id, to, result }))
         });
     }
 
-    pub(super) fn on_registration_served(&mut self, served: Served) {
-        let Served {
+    pub(super) fn on_registration_served(&mut self, served: ServedRegistration) {
+        let ServedRegistration {
             link,
             delivery,
             to,
@@ -165,7 +165,7 @@ impl Connection {
         self.restart_proof_timeout();
         match result {
             Ok(reply) => {
-                self.outcome(link, delivery, Ok(()));
+                self.send_outcome(link, delivery, Ok(()));
                 let response = response(&to, &reply);
                 self.reply(Service::Registration, to, response);
             }

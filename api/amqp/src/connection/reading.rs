@@ -13,14 +13,14 @@ use roost_edge::Refusal;
 use roost_model::{Action, ErrorCode};
 
 use super::attach::{events_path, find_group};
-use super::devices::number;
+use super::devices::integer_property;
 use super::sending::too_large;
 use super::{Connection, Done, HIGH_WATER};
 use crate::address::EventsNode;
 use crate::engine::{Attaching, LinkId, Outgoing, SendError};
 use crate::grants::LinkGrant;
 use crate::link::Kind;
-use crate::link::reader::{PAGE, Reader};
+use crate::link::reader::{EVENTS_PER_READ, Reader};
 use crate::message::{ReaderInfo, event, reader_info};
 use crate::selector;
 use crate::{entity, metrics};
@@ -36,7 +36,7 @@ impl Connection {
     ) -> Result<(), Refusal> {
         self.check_stream(&node.entity)?;
         let path = events_path(node);
-        let owner_level = number(&attaching, "com.microsoft:epoch");
+        let owner_level = integer_property(&attaching, "com.microsoft:epoch");
         // A reader with an owner level (epoch) evicts other readers, so it needs the stronger permission.
         let action = if owner_level.is_some() {
             Action::ConsumeEvents
@@ -67,7 +67,7 @@ impl Connection {
                     .acquire_lease(partition, &group, owner_level, &name)
                     .await?;
                 let progress = hub.track_reader(&group, partition, from);
-                let follower = hub.follower(partition, from, PAGE);
+                let follower = hub.follower(partition, from, EVENTS_PER_READ);
                 Ok(Reader::new(
                     partition, group, follower, wants_info, lease, progress,
                 ))

@@ -4,7 +4,7 @@ use roost_edge::Refusal;
 use roost_model::Identity;
 
 use super::Connection;
-use crate::address::{DeviceNode, Ids};
+use crate::address::{DeviceNode, IdEncoding};
 use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Delivery, DeliveryId, LinkId};
@@ -15,43 +15,43 @@ use crate::{error, metrics};
 enum Incoming {
     Request(Service),
     Device(Identity, DeviceNode),
-    Command(Option<Ids>),
+    Command(Option<IdEncoding>),
     /// The client does not send on this link.
     None,
 }
 
 impl Connection {
-    pub(super) fn delivered(&mut self, delivery: &Delivery) {
+    pub(super) fn on_delivery(&mut self, delivery: &Delivery) {
         let Some(link) = self.links.get_mut(&delivery.link) else {
             return;
         };
         metrics::received(link.kind.label(), delivery.payload.len());
-        link.held += 1;
-        let held = self
+        link.in_flight += 1;
+        let guard = self
             .backlog
             .hold(delivery.link, delivery.payload.len(), self.share.take());
         let incoming = match &link.kind {
             Kind::Requests(service) => Incoming::Request(*service),
             Kind::Device(identity, node, Role::Sender) => Incoming::Device(identity.clone(), *node),
-            Kind::Commands(ids) => Incoming::Command(*ids),
+            Kind::Commands(id_encoding) => Incoming::Command(*id_encoding),
             _ => Incoming::None,
         };
         match incoming {
-            Incoming::Request(Service::Cbs) => self.on_put_token(delivery, held),
-            Incoming::Request(Service::Management) => self.on_management_request(delivery, held),
+            Incoming::Request(Service::Cbs) => self.on_put_token(delivery, guard),
+            Incoming::Request(Service::Management) => self.on_management_request(delivery, guard),
             Incoming::Request(Service::Registration) => {
-                self.on_registration_request(delivery, held)
+                self.on_registration_request(delivery, guard)
             }
             Incoming::Device(identity, node) => {
-                self.on_device_message(&identity, node, delivery, held);
+                self.on_device_message(&identity, node, delivery, guard);
             }
-            Incoming::Command(ids) => self.command(delivery, ids, held),
+            Incoming::Command(id_encoding) => self.on_command(delivery, id_encoding, guard),
             Incoming::None => {}
         }
     }
 
     /// Settles a client's message as accepted or rejected.
-    pub(super) fn outcome(
+    pub(super) fn send_outcome(
         &mut self,
         link: LinkId,
         delivery: DeliveryId,

@@ -12,11 +12,12 @@ use super::{Connection, Done};
 use crate::grants::{PolicyToken, Scope};
 
 /// The number of renewals that start together.
-const BATCH: usize = 64;
+const BATCH_SIZE: usize = 64;
 /// Maximum wait for a batch before the next one starts. Otherwise a partition without a leader could delay renewals
 /// until sessions in other partitions expire.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(100);
-/// Replaces [`BATCH_TIMEOUT`] while earlier renewals are overdue, since they would delay every batch.
+/// The shorter wait used instead of [`BATCH_TIMEOUT`] while earlier renewals are overdue, since they would delay every
+/// batch.
 const OVERDUE_TIMEOUT: Duration = Duration::from_millis(1);
 /// Delay before renewals are retried after a transient failure.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -82,7 +83,7 @@ impl Connection {
 async fn renew_all(sessions: &[Weak<Arc<Session>>], token: &str) -> Vec<(Identity, Refusal)> {
     let mut running = FuturesUnordered::new();
     let mut refused = Vec::new();
-    for batch in sessions.chunks(BATCH) {
+    for batch in sessions.chunks(BATCH_SIZE) {
         let timeout = if running.is_empty() {
             BATCH_TIMEOUT
         } else {

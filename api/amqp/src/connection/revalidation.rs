@@ -27,7 +27,7 @@ impl Connection {
         if !self.grants.is_empty() || !self.devices.is_empty() {
             return;
         }
-        if std::mem::take(&mut self.by_password) {
+        if std::mem::take(&mut self.used_password) {
             let expired = Refusal::new(ErrorCode::IotHubUnauthorized, "the password has expired");
             self.close(error::error(&expired));
         } else {

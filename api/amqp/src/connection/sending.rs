@@ -8,7 +8,7 @@ use roost_model::ErrorCode;
 
 use super::Connection;
 use crate::address::DeviceNode;
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::delivery_state::DeliveryState;
 use crate::codec::performative::AmqpError;
 use crate::engine::{LinkId, Outgoing, SendError};
@@ -21,12 +21,12 @@ const MAX_PENDING_RESPONSES: usize = 64;
 
 impl Connection {
     /// Restores link credit for the deliveries that the hub has released.
-    pub(super) fn refill(&mut self) {
+    pub(super) fn refill_credit(&mut self) {
         let mut released = self.backlog.take_released();
         for (id, period) in &released {
             self.share.release(*period);
             if let Some(link) = self.links.get_mut(id) {
-                link.held -= 1;
+                link.in_flight -= 1;
             }
         }
         released.dedup();
@@ -35,7 +35,7 @@ impl Connection {
                 continue;
             };
             let window = link.kind.window();
-            let credit = window.saturating_sub(link.held);
+            let credit = window.saturating_sub(link.in_flight);
             // Grant credit in batches.
             if credit.saturating_sub(self.engine.credit(id)) >= window / 4 {
                 let _ = self.engine.grant(id, credit);
@@ -44,7 +44,7 @@ impl Connection {
     }
 
     /// Resumes sending on a link that has received credit.
-    pub(super) fn credit(&mut self, id: LinkId) {
+    pub(super) fn on_credit(&mut self, id: LinkId) {
         self.flush(id);
         self.poll_service_queue(id);
         self.pump(id);
@@ -52,7 +52,7 @@ impl Connection {
 
     /// Sends a delivery, or queues it until there is credit. `request` is released once the delivery is sent, which
     /// restores the credit for another request.
-    pub(super) fn send(&mut self, id: LinkId, outgoing: Outgoing, request: Option<Held>) {
+    pub(super) fn send(&mut self, id: LinkId, outgoing: Outgoing, request: Option<DeliveryGuard>) {
         if let Some(link) = self.links.get_mut(&id) {
             link.outbox.push_back((outgoing, request));
             self.flush(id);
@@ -95,11 +95,11 @@ impl Connection {
             if let Kind::Device(identity, ..) = &link.kind
                 && let Some(device) = self.devices.get_mut(identity)
             {
-                device.full = None;
+                device.resume_delivery = None;
             }
         }
         for (token, state) in settled {
-            self.disposition(id, token, Some(state), None);
+            self.on_disposition(id, token, Some(state), None);
         }
         if !fits {
             self.detach(id, too_large());

@@ -42,7 +42,7 @@ impl Connection {
         });
     }
 
-    pub(super) fn service_queue_polled(
+    pub(super) fn on_service_queue_polled(
         &mut self,
         id: LinkId,
         result: Result<Option<(LockToken, Bytes)>, HubError>,
@@ -59,7 +59,7 @@ impl Connection {
             Ok(Some((lock, sections))) => {
                 state.next_token += 1;
                 let token = state.next_token;
-                state.open.insert(token, lock);
+                state.locks.insert(token, lock);
                 let outgoing = Outgoing {
                     tag: Some(*lock.as_bytes()),
                     token,
@@ -85,11 +85,11 @@ async fn receive(
     Ok(match queue {
         ServiceQueue::Feedback => {
             let received = hub.receive_feedback().await?;
-            received.map(|item| (item.lock, message::feedback(name, &item)))
+            received.map(|item| (item.lock, message::encode_feedback(name, &item)))
         }
         ServiceQueue::FileNotifications => {
             let received = hub.receive_file_notification().await?;
-            received.map(|item| (item.lock, message::file_notification(name, &item)))
+            received.map(|item| (item.lock, message::encode_file_notification(name, &item)))
         }
     })
 }

@@ -17,7 +17,7 @@ use crate::link::service_queue::ServiceQueue;
 impl Connection {
     /// Handles the client's outcome for the delivery with `token`. `unsettled` is set if the client waits for the
     /// server to settle first. In that case the client is sent the result once the hub has applied the outcome.
-    pub(super) fn disposition(
+    pub(super) fn on_disposition(
         &mut self,
         link: LinkId,
         token: u64,
@@ -69,7 +69,7 @@ impl Connection {
             }
             Kind::ServiceQueue(state) => {
                 let queue = state.queue;
-                let lock = state.open.remove(&token)?;
+                let lock = state.locks.remove(&token)?;
                 let hub = self.edge.client().clone();
                 let settling = tokio::spawn(async move {
                     let settled = match queue {
@@ -91,7 +91,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn settled(
+    pub(super) fn on_settled(
         &mut self,
         link: LinkId,
         delivery: DeliveryId,

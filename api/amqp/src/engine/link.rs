@@ -105,11 +105,11 @@ impl Link {
     }
 
     /// Puts the state of the link into a flow.
-    pub(super) fn describe(&self, flow: &mut Flow) {
+    pub(super) fn fill_flow(&self, flow: &mut Flow) {
         flow.handle = Some(self.id.handle);
         match &self.end {
-            LinkEnd::Receiving(receiving) => receiving.describe(flow),
-            LinkEnd::Sending(sending) => sending.describe(flow),
+            LinkEnd::Receiving(receiving) => receiving.fill_flow(flow),
+            LinkEnd::Sending(sending) => sending.fill_flow(flow),
         }
     }
 
@@ -138,9 +138,9 @@ impl Link {
     }
 
     /// Returns the size of the partially received delivery, in bytes.
-    pub(super) fn assembled(&self) -> usize {
+    pub(super) fn partial_bytes(&self) -> usize {
         match &self.end {
-            LinkEnd::Receiving(receiving) => receiving.assembled(),
+            LinkEnd::Receiving(receiving) => receiving.partial_bytes(),
             LinkEnd::Sending(_) => 0,
         }
     }

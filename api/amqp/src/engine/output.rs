@@ -106,11 +106,11 @@ impl Output {
         body: &mut Bytes,
     ) -> bool {
         self.flush();
-        let room = self.max_frame_size - frame::HEADER - TRANSFER_SIZE;
+        let room = self.max_frame_size - frame::HEADER_BYTES - TRANSFER_SIZE;
         let remaining = head.len() + body.len();
         transfer.more = remaining > room;
         self.buffer
-            .reserve(frame::HEADER + TRANSFER_SIZE + remaining.min(room));
+            .reserve(frame::HEADER_BYTES + TRANSFER_SIZE + remaining.min(room));
         frame::put(&mut self.buffer, FrameKind::Amqp, channel, |out| {
             transfer.encode(out);
             let first = head.split_to(head.len().min(room));
@@ -121,7 +121,7 @@ impl Output {
     }
 
     /// Queues a disposition, merging consecutive deliveries with the same state into one range.
-    pub(super) fn dispose(
+    pub(super) fn queue_disposition(
         &mut self,
         channel: u16,
         role: Role,
@@ -160,14 +160,14 @@ impl Output {
         };
         // `frame` calls `flush`, but the recursion ends because the disposition has been taken.
         if !self.frame(channel, &disposition) {
-            shorten(&mut disposition);
+            strip_error_details(&mut disposition);
             let _ = self.frame(channel, &disposition);
         }
     }
 }
 
 /// Strips the description and info from a rejection.
-fn shorten(disposition: &mut Disposition) {
+fn strip_error_details(disposition: &mut Disposition) {
     if let Some(DeliveryState::Rejected(rejected)) = &mut disposition.state
         && let Some(error) = &mut rejected.error
     {

@@ -172,7 +172,7 @@ impl Engine {
         self.sessions.clear();
         self.low_windows.clear();
         self.links = 0;
-        self.assembled = 0;
+        self.partial_bytes = 0;
     }
 }
 

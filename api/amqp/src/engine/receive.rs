@@ -46,11 +46,11 @@ impl Engine {
                 match performative {
                     Performative::Begin(begin) => self.receive_begin(frame.channel, &begin),
                     Performative::Close(close) => self.receive_close(close),
-                    Performative::Open(_) => Err(illegal("open")),
+                    Performative::Open(_) => Err(illegal_state("open")),
                     in_session => self.receive_in_session(frame.channel, in_session, payload),
                 }
             }
-            (_, performative) => Err(illegal(performative.name())),
+            (_, performative) => Err(illegal_state(performative.name())),
         }
     }
 
@@ -115,7 +115,7 @@ impl Engine {
     }
 }
 
-fn illegal(name: &str) -> Fault {
+fn illegal_state(name: &str) -> Fault {
     Fault::connection(
         condition::ILLEGAL_STATE,
         format!("{name} is not expected here"),

@@ -78,7 +78,7 @@ impl Session {
     pub(super) fn send_flow(&self, handle: Option<u32>, output: &mut Output) {
         let mut flow = self.flow();
         if let Some(link) = handle.and_then(|handle| self.links.get(&handle)) {
-            link.describe(&mut flow);
+            link.fill_flow(&mut flow);
         }
         // A flow always fits in the minimum frame size.
         let _ = output.frame(self.id.channel, &flow);
@@ -101,8 +101,8 @@ impl Session {
     pub(super) fn forget_deliveries(&mut self, handle: u32) {
         let is_attached = |id| is_attached(&self.links, id);
         self.inbound.unsettled.sweep(is_attached);
-        self.outbound.undecided.sweep(is_attached);
-        self.outbound.decided.sweep(is_attached);
+        self.outbound.without_outcome.sweep(is_attached);
+        self.outbound.with_outcome.sweep(is_attached);
         self.waiting.remove(handle);
     }
 
@@ -111,8 +111,8 @@ impl Session {
         self.ending = true;
         self.links = BTreeMap::new();
         self.inbound.unsettled = Unsettled::default();
-        self.outbound.undecided = Unsettled::default();
-        self.outbound.decided = Unsettled::default();
+        self.outbound.without_outcome = Unsettled::default();
+        self.outbound.with_outcome = Unsettled::default();
         self.waiting = WriteQueue::default();
     }
 

@@ -14,7 +14,7 @@ pub(super) struct Timers {
     /// The heartbeat interval: half of the peer's idle timeout [2.4.5].
     heartbeat: Option<Duration>,
     /// The deadline for the handshake or for the peer's close.
-    limit: Option<Instant>,
+    handshake_deadline: Option<Instant>,
 }
 
 /// The action that is due at a deadline.
@@ -25,7 +25,7 @@ pub(super) enum Due {
     /// The peer has been silent for too long.
     Idle,
     /// The opening or closing handshake has timed out.
-    Limit,
+    HandshakeTimeout,
 }
 
 impl Timers {
@@ -35,19 +35,19 @@ impl Timers {
             last_sent: now,
             idle_timeout,
             heartbeat: None,
-            limit: Some(now + handshake),
+            handshake_deadline: Some(now + handshake),
         }
     }
 
     /// Cancels the handshake deadline and starts heartbeats if the peer needs them.
     pub(super) fn opened(&mut self, peer_idle_timeout: Option<Duration>) {
         self.heartbeat = peer_idle_timeout.map(|timeout| timeout / 2);
-        self.limit = None;
+        self.handshake_deadline = None;
     }
 
     /// Starts the timeout for the peer's close.
     pub(super) fn closing(&mut self, now: Instant) {
-        self.limit = Some(now + limits::CLOSE_TIMEOUT);
+        self.handshake_deadline = Some(now + limits::CLOSE_TIMEOUT);
     }
 
     pub(super) fn received(&mut self, now: Instant) {
@@ -62,7 +62,7 @@ impl Timers {
     pub(super) fn next(&self) -> Instant {
         let idle = self.last_received + self.idle_timeout;
         let heartbeat = self.heartbeat.map(|interval| self.last_sent + interval);
-        [heartbeat, self.limit]
+        [heartbeat, self.handshake_deadline]
             .into_iter()
             .flatten()
             .fold(idle, Instant::min)
@@ -70,8 +70,11 @@ impl Timers {
 
     /// Returns the action that is due. Timeouts take precedence over heartbeats.
     pub(super) fn due(&self, now: Instant) -> Option<Due> {
-        if self.limit.is_some_and(|limit| now >= limit) {
-            return Some(Due::Limit);
+        if self
+            .handshake_deadline
+            .is_some_and(|handshake_deadline| now >= handshake_deadline)
+        {
+            return Some(Due::HandshakeTimeout);
         }
         if now >= self.last_received + self.idle_timeout {
             return Some(Due::Idle);

@@ -6,11 +6,11 @@
 use percent_encoding::percent_decode_str;
 use roost_model::{Identity, SasToken};
 
-use super::Bearer;
+use super::TokenIdentity;
 
 /// Returns the identity in `audience`, if `token` is signed with the key of a gateway's `$edgeHub` and the audience
 /// names an identity other than that module and its device. The edge decides whether it is a descendant of the gateway.
-pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
+pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<TokenIdentity> {
     let token = SasToken::parse(token).ok()?;
     if token.policy().is_some() || token.path().len() != 4 || token.id_at(3) != "$edgeHub" {
         return None;
@@ -50,7 +50,7 @@ pub(crate) fn on_behalf_of(token: &str, audience: &str) -> Option<Bearer> {
                 .is_none_or(|module| module.as_str() == "$edgeHub")
     };
     let is_own = is_gateway(&first) || second.as_ref().is_some_and(is_gateway);
-    (!is_own).then_some(Bearer {
+    (!is_own).then_some(TokenIdentity {
         written: first,
         decoded: second,
     })
@@ -62,7 +62,7 @@ mod tests {
 
     fn target(resource: &str, audience: &str) -> Option<String> {
         let token = format!("SharedAccessSignature sr={resource}&sig=AAAA&se=1");
-        on_behalf_of(&token, audience).map(|bearer| bearer.written.to_string())
+        on_behalf_of(&token, audience).map(|token_identity| token_identity.written.to_string())
     }
 
     #[test]

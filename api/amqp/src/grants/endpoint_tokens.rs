@@ -70,7 +70,8 @@ impl EndpointTokens {
             expires_at,
             signer,
         });
-        let nodes = DeviceNode::below(parsed.endpoint()).map(|node| (node, Arc::clone(&token)));
+        let nodes =
+            DeviceNode::under_endpoint(parsed.endpoint()).map(|node| (node, Arc::clone(&token)));
         let tokens = self.0.entry(identity).or_default();
         tokens.retain(|_, other| other.signer == token.signer);
         tokens.extend(nodes);
@@ -105,7 +106,7 @@ impl EndpointTokens {
         endpoint: &[String],
         expires_at: Timestamp,
     ) -> bool {
-        let covered = Vec::from_iter(DeviceNode::below(endpoint));
+        let covered = Vec::from_iter(DeviceNode::under_endpoint(endpoint));
         let mut tokens = self.0.get(identity).into_iter().flatten();
         !covered.is_empty()
             && tokens.all(|(node, token)| covered.contains(node) || token.expires_at <= expires_at)
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_another_key_replaces_all_others() {
+    fn a_token_signed_with_another_key_replaces_all_earlier_tokens() {
         let identity: Identity = "d".parse().unwrap();
         let mut tokens = EndpointTokens::default();
         for (endpoint, key) in [("messages", "B"), ("twin", "C")] {

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn all_tokens_that_are_put_during_a_round_share_the_next_one() {
+    fn tokens_put_during_a_renewal_round_cause_one_more_round() {
         let mut renewals = Renewals::new();
         let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', false);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_whose_renewal_must_be_repeated_is_alone_in_the_next_round() {
+    fn a_retry_renews_only_the_failed_session_in_the_next_round() {
         let mut renewals = Renewals::new();
         let scope = Scope::all("gateway");
         renewals.insert(&scope, "a".parse().unwrap(), 'a', true);

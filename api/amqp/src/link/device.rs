@@ -43,11 +43,11 @@ pub(crate) struct Device {
     pub(crate) streams: Vec<([u8; 16], StreamReply)>,
     pub(crate) next_token: u64,
     /// Deliveries for a link that is about to attach: the subscription takes effect before the link is accepted.
-    pub(crate) early: Vec<Delivery>,
+    pub(crate) early_deliveries: Vec<Delivery>,
     /// Resolves when the device's earlier events are in the hub's queue. Later ones wait for it, to preserve order.
-    pub(crate) queued: Option<oneshot::Receiver<()>>,
+    pub(crate) events_queued: Option<oneshot::Receiver<()>>,
     /// Set while the device's outboxes are full. Dropping it resumes delivery.
-    pub(crate) full: Option<oneshot::Sender<()>>,
+    pub(crate) resume_delivery: Option<oneshot::Sender<()>>,
 }
 
 impl Device {
@@ -59,7 +59,7 @@ impl Device {
     /// Removes a link and its pending requests.
     pub(crate) fn remove_link(&mut self, node: DeviceNode, role: Role) {
         self.links.remove(&(node, role));
-        self.full = None;
+        self.resume_delivery = None;
         if node == DeviceNode::Methods {
             self.methods.clear();
         }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_settled_messages_stay_known_under_their_locks() {
+    fn the_lock_tokens_of_recently_settled_messages_are_remembered() {
         let lock = |sequence: u64| LockToken::new(sequence, 0, 1);
         let mut device = Device::default();
         for token in 0..=MAX_SETTLED as u64 {

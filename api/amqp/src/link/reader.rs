@@ -7,7 +7,7 @@ use roost_actors::{ReaderLease, ReaderProgress};
 use roost_model::PartitionId;
 
 /// Events per read; enough to keep a client busy while the next read is in flight.
-pub(crate) const PAGE: usize = 512;
+pub(crate) const EVENTS_PER_READ: usize = 512;
 
 #[derive(Debug)]
 pub(crate) struct Reader {

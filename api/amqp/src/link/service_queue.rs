@@ -10,7 +10,7 @@ pub(crate) struct QueueLink {
     /// Whether a poll is in flight.
     pub(crate) is_polling: bool,
     /// The locks of unsettled messages, by delivery token.
-    pub(crate) open: HashMap<u64, LockToken>,
+    pub(crate) locks: HashMap<u64, LockToken>,
     pub(crate) next_token: u64,
 }
 
@@ -25,7 +25,7 @@ impl QueueLink {
         Self {
             queue,
             is_polling: false,
-            open: HashMap::new(),
+            locks: HashMap::new(),
             next_token: 0,
         }
     }

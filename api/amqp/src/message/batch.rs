@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roost_model::Event;
 
-use super::content::{InvalidContent, content};
+use super::content::{InvalidContent, to_event};
 use crate::codec::message::{Body, Message};
 
 /// `message-format` of a delivery whose data sections are messages of their own.
@@ -20,7 +20,7 @@ pub(crate) fn decode_events(
 ) -> Result<Vec<Event>, InvalidContent> {
     let message = Message::decode(payload)?;
     if message_format != BATCH_FORMAT {
-        return Ok(vec![content(&message)?]);
+        return Ok(vec![to_event(&message)?]);
     }
     let Body::Data(messages) = &message.body else {
         return Err(InvalidContent::Body);
@@ -31,7 +31,7 @@ pub(crate) fn decode_events(
     }
     messages
         .iter()
-        .map(|section| content(&Message::decode(section)?))
+        .map(|section| to_event(&Message::decode(section)?))
         .collect()
 }
 

@@ -6,49 +6,49 @@ use roost_edge::Refusal;
 use roost_model::limits::MAX_MESSAGE_ID_CHARS;
 use roost_model::{Acknowledge, ErrorCode, Identity, SystemProperty, Timestamp};
 
-use super::content::content;
-use crate::address::{Ids, message_target};
+use super::content::to_event;
+use crate::address::{IdEncoding, message_target};
 use crate::codec::message::Message;
 
 const ACKNOWLEDGE: &str = "iothub-ack";
 
 /// The recipient of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Addressed {
+pub(crate) struct Recipient {
     pub(crate) to: Identity,
     /// The fallback if `to` does not exist. Set when the sender's id encoding is unknown.
     pub(crate) fallback: Option<Identity>,
 }
 
-impl Addressed {
-    fn read(to: &str, ids: Option<Ids>) -> Option<Addressed> {
-        let read = |ids| message_target(to, ids);
-        let (to, fallback) = match ids {
-            Some(ids) => (read(ids)?, None),
-            None => match (read(Ids::Plain), read(Ids::Encoded)) {
+impl Recipient {
+    fn read(to: &str, id_encoding: Option<IdEncoding>) -> Option<Recipient> {
+        let read = |id_encoding| message_target(to, id_encoding);
+        let (to, fallback) = match id_encoding {
+            Some(id_encoding) => (read(id_encoding)?, None),
+            None => match (read(IdEncoding::Plain), read(IdEncoding::Encoded)) {
                 (Some(plain), decoded) => (plain, decoded),
                 (None, decoded) => (decoded?, None),
             },
         };
         let fallback = fallback.filter(|other| *other != to);
-        Some(Addressed { to, fallback })
+        Some(Recipient { to, fallback })
     }
 }
 
-/// Decodes a message and its recipient. `ids` is the sender's id encoding, if known.
+/// Decodes a message and its recipient. `id_encoding` is the sender's id encoding, if known.
 ///
 /// # Errors
 /// 400004 if the message is malformed, names no device, has an unknown `iothub-ack`, or has control characters in a
 /// system property, which could not be delivered over HTTPS.
-pub(crate) fn command(
+pub(crate) fn decode_command(
     payload: &Bytes,
-    ids: Option<Ids>,
-) -> Result<(Addressed, MessageDraft), Refusal> {
+    id_encoding: Option<IdEncoding>,
+) -> Result<(Recipient, MessageDraft), Refusal> {
     let invalid = |reason: String| Refusal::new(ErrorCode::ArgumentInvalid, reason);
     let message = Message::decode(payload).map_err(|error| invalid(error.to_string()))?;
-    let mut content = content(&message).map_err(|error| invalid(error.to_string()))?;
+    let mut content = to_event(&message).map_err(|error| invalid(error.to_string()))?;
     let to = content.system_property(SystemProperty::To).unwrap_or("");
-    let addressed = Addressed::read(to, ids)
+    let recipient = Recipient::read(to, id_encoding)
         .ok_or_else(|| invalid("`to` must be /devices/{id}/messages/devicebound".to_owned()))?;
     content
         .system
@@ -86,7 +86,7 @@ pub(crate) fn command(
         acknowledge,
         expires_at,
     };
-    Ok((addressed, draft))
+    Ok((recipient, draft))
 }
 
 fn remove_property(properties: &mut Vec<(String, Option<String>)>, name: &str) -> Option<String> {
@@ -116,8 +116,8 @@ mod tests {
     fn a_command_carries_its_recipient_and_feedback_mode() {
         let app_properties = Map::new().string("iothub-ack", "full").string("k", "v");
         let bytes = encoded("/devices/a%2Bb/messages/devicebound", app_properties);
-        let (addressed, draft) = command(&bytes, Some(Ids::Encoded)).unwrap();
-        assert_eq!(addressed.to.to_string(), "a+b");
+        let (recipient, draft) = decode_command(&bytes, Some(IdEncoding::Encoded)).unwrap();
+        assert_eq!(recipient.to.to_string(), "a+b");
         assert_eq!(draft.acknowledge, Acknowledge::Full);
         assert_eq!(draft.expires_at, None);
         assert_eq!(draft.content.properties.len(), 1);
@@ -127,15 +127,16 @@ mod tests {
 
     #[test]
     fn an_id_is_decoded_for_senders_that_encode_it() {
-        let read = |ids| {
-            let addressed = Addressed::read("/devices/a%3Ab/messages/devicebound", ids).unwrap();
-            let fallback = addressed.fallback.map(|other| other.to_string());
-            (addressed.to.to_string(), fallback)
+        let read = |id_encoding| {
+            let recipient =
+                Recipient::read("/devices/a%3Ab/messages/devicebound", id_encoding).unwrap();
+            let fallback = recipient.fallback.map(|other| other.to_string());
+            (recipient.to.to_string(), fallback)
         };
-        assert_eq!(read(Some(Ids::Encoded)), ("a:b".into(), None));
-        assert_eq!(read(Some(Ids::Plain)), ("a%3Ab".into(), None));
+        assert_eq!(read(Some(IdEncoding::Encoded)), ("a:b".into(), None));
+        assert_eq!(read(Some(IdEncoding::Plain)), ("a%3Ab".into(), None));
         assert_eq!(read(None), ("a%3Ab".into(), Some("a:b".into())));
-        let plain = Addressed::read("/devices/ab/messages/devicebound", None).unwrap();
+        let plain = Recipient::read("/devices/ab/messages/devicebound", None).unwrap();
         assert_eq!(plain.fallback, None);
     }
 
@@ -151,7 +152,7 @@ mod tests {
                 }),
                 ..Message::data(&b"go"[..])
             };
-            command(&message.to_bytes(), None)
+            decode_command(&message.to_bytes(), None)
         };
         for (id, correlation, name) in [
             ("a\u{1b}[2J", "c", "message-id"),
@@ -174,7 +175,7 @@ mod tests {
             encoded(to, Map::new().string("iothub-ack", "maybe")),
             Bytes::from_static(b"no message"),
         ] {
-            let refusal = command(&bytes, None).unwrap_err();
+            let refusal = decode_command(&bytes, None).unwrap_err();
             assert_eq!(refusal.code(), ErrorCode::ArgumentInvalid);
         }
     }

@@ -43,7 +43,7 @@ impl InvalidContent {
 }
 
 /// System properties that clients send by name, as annotations or application properties.
-const NAMED: [SystemProperty; 7] = [
+const SENT_BY_NAME: [SystemProperty; 7] = [
     SystemProperty::CreationTimeUtc,
     SystemProperty::InterfaceId,
     SystemProperty::Subject,
@@ -57,7 +57,7 @@ const NAMED: [SystemProperty; 7] = [
 ///
 /// # Errors
 /// [`InvalidContent`]
-pub(crate) fn content(message: &Message) -> Result<Event, InvalidContent> {
+pub(crate) fn to_event(message: &Message) -> Result<Event, InvalidContent> {
     let mut event = Event {
         body: body(&message.body)?,
         ..Event::default()
@@ -66,7 +66,7 @@ pub(crate) fn content(message: &Message) -> Result<Event, InvalidContent> {
         copy_standard_properties(&mut event, properties)?;
     }
     if let Some(annotations) = &message.message_annotations {
-        for property in NAMED {
+        for property in SENT_BY_NAME {
             if let Some(value) = annotations.get(property.name()).and_then(text) {
                 event.set_system_property(property, value);
             }
@@ -136,7 +136,10 @@ fn copy_application_properties(
             Value::Null => None,
             value => Some(text(value).ok_or_else(|| InvalidContent::Property(name.to_owned()))?),
         };
-        match NAMED.into_iter().find(|property| property.name() == name) {
+        match SENT_BY_NAME
+            .into_iter()
+            .find(|property| property.name() == name)
+        {
             Some(property) => event.set_system_property(property, text.unwrap_or_default()),
             None => event.properties.push((name.to_owned(), text)),
         }
@@ -233,7 +236,7 @@ mod tests {
             ),
             ..Message::data(&b"hello"[..])
         };
-        let event = content(&message).unwrap();
+        let event = to_event(&message).unwrap();
         assert_eq!(event.body, "hello");
         let system = |property| event.system_property(property);
         assert_eq!(system(SystemProperty::MessageId), Some("7"));
@@ -257,7 +260,7 @@ mod tests {
                 body,
                 ..Message::default()
             };
-            content(&message).map(|event| event.body)
+            to_event(&message).map(|event| event.body)
         };
         let parts = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
         assert_eq!(of(Body::Data(parts)).unwrap(), "ab");
@@ -269,12 +272,12 @@ mod tests {
     }
 
     #[test]
-    fn a_compound_value_is_refused_by_name() {
+    fn a_compound_property_value_is_refused_with_the_property_name() {
         let message = Message {
             application_properties: Some(Map::new().string("deep", Map::new())),
             ..Message::default()
         };
-        let refused = content(&message).unwrap_err();
+        let refused = to_event(&message).unwrap_err();
         assert_eq!(refused, InvalidContent::Property("deep".into()));
     }
 
@@ -287,7 +290,7 @@ mod tests {
             }),
             ..Message::default()
         };
-        let refused = content(&message).unwrap_err();
+        let refused = to_event(&message).unwrap_err();
         assert_eq!(refused, InvalidContent::Time("creation-time"));
     }
 
@@ -295,6 +298,6 @@ mod tests {
     fn an_encoded_value_reads_back() {
         let message = Message::data(&b"x"[..]);
         let decoded = Message::decode(&message.to_bytes()).unwrap();
-        assert_eq!(content(&decoded).unwrap().body, "x");
+        assert_eq!(to_event(&decoded).unwrap().body, "x");
     }
 }

@@ -9,7 +9,7 @@ use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
 /// Encodes a cloud-to-device message for `identity`.
-pub(crate) fn devicebound(identity: &Identity, message: &ReceivedMessage) -> Bytes {
+pub(crate) fn encode_devicebound(identity: &Identity, message: &ReceivedMessage) -> Bytes {
     let mut standard = properties(&message.content).unwrap_or_default();
     standard.to = Some(match &identity.module {
         None => format!("/devices/{}/messages/deviceBound", identity.device),
@@ -62,7 +62,7 @@ mod tests {
                 body: Bytes::new(),
             },
         };
-        let bytes = devicebound(&"d/x".parse().unwrap(), &received);
+        let bytes = encode_devicebound(&"d/x".parse().unwrap(), &received);
         let message = Message::decode(&bytes).unwrap();
         let properties = message.properties.unwrap();
         assert_eq!(properties.message_id, Some(MessageId::String("m".into())));

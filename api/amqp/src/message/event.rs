@@ -9,7 +9,7 @@ use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
 
 /// System properties that travel as annotations: the standard has no field for them.
-const ANNOTATED: [SystemProperty; 7] = [
+const SENT_AS_ANNOTATIONS: [SystemProperty; 7] = [
     SystemProperty::InterfaceId,
     SystemProperty::Subject,
     SystemProperty::DataSchema,
@@ -51,7 +51,7 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
         )
         .symbol("iothub-enqueuedtime", timestamp_value(stored.enqueued_at))
         .symbol("iothub-message-source", record.kind().name());
-    for property in ANNOTATED {
+    for property in SENT_AS_ANNOTATIONS {
         if let Some(value) = event.system_property(property) {
             annotations = annotations.symbol(property.name(), value);
         }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_partition_has_minus_one_for_its_last_event() {
+    fn the_last_sequence_number_of_an_empty_partition_is_minus_one() {
         let info = PartitionInfo {
             begin_sequence: SequenceNumber(0),
             next_sequence: SequenceNumber(0),

@@ -21,7 +21,7 @@ struct Delivery {
 }
 
 /// Encodes a feedback batch as an AMQP message.
-pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
+pub(crate) fn encode_feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
     let records = received.batch.records.iter().map(record).collect();
     let delivery = Delivery {
         lock: received.lock,
@@ -32,7 +32,10 @@ pub(crate) fn feedback(hub: &HubName, received: &ReceivedFeedback) -> Bytes {
 }
 
 /// Encodes a file notification as an AMQP message.
-pub(crate) fn file_notification(hub: &HubName, received: &ReceivedFileNotification) -> Bytes {
+pub(crate) fn encode_file_notification(
+    hub: &HubName,
+    received: &ReceivedFileNotification,
+) -> Bytes {
     let notification = &received.notification;
     let delivery = Delivery {
         lock: received.lock,

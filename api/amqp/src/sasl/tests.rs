@@ -4,7 +4,7 @@ use super::{Credentials, Mechanism, Password};
 use crate::codec::Symbol;
 
 #[test]
-fn plain_is_three_parts_and_the_password_may_hold_anything() {
+fn a_plain_response_has_three_fields_and_any_password_is_accepted() {
     let response = Bytes::from_static(b"\0owner@sas.root.hub\0sig=a\0b");
     let Some(Credentials::Plain {
         authzid,

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use roost_model::Settlement;
 
 use super::Connection;
-use super::outgoing::{Acknowledgement, Handshake, Source};
+use super::outgoing::{AckTarget, Acknowledgement, Handshake};
 
 impl Connection {
     /// Sets the client's limit on unacknowledged messages.
@@ -25,17 +25,17 @@ impl Connection {
 
     /// Ends a delivery after PUBACK, PUBCOMP, or a PUBREC with an error. Ignores an unknown identifier.
     pub fn acknowledge_packet(&mut self, id: NonZeroU16) {
-        self.settle(Source::Packet(id), Settlement::Complete);
+        self.settle(AckTarget::Packet(id), Settlement::Complete);
     }
 
     /// Handles a PUBREC. [`Self::next_handshake`] returns the PUBREL once a kept session has recorded it.
     pub fn mark_received(&mut self, id: NonZeroU16) {
         if self.window.awaits_receipt(id)
-            && let Some((source, Some(kept))) = self.window.remove(id)
+            && let Some((target, Some(kept))) = self.window.remove(id)
         {
             let save = self.require_save();
             self.window.release(kept, save);
-            self.settle(source, Settlement::Complete);
+            self.settle(target, Settlement::Complete);
         }
     }
 
@@ -46,18 +46,18 @@ impl Connection {
         release.or_else(|| self.unreleased.pop_completed().map(Handshake::Complete))
     }
 
-    fn settle(&mut self, source: Source, settlement: Settlement) {
+    fn settle(&mut self, target: AckTarget, settlement: Settlement) {
         self.may_have_more = true;
         self.mark_changed();
-        match source {
-            Source::Untracked => {}
-            Source::Packet(id) => {
-                if let Some((source, _)) = self.window.remove(id) {
-                    self.settle(source, settlement);
+        match target {
+            AckTarget::Untracked => {}
+            AckTarget::Packet(id) => {
+                if let Some((target, _)) = self.window.remove(id) {
+                    self.settle(target, settlement);
                 }
             }
-            Source::Command(sequence) => self.settle_command(sequence, settlement),
-            Source::Shared(ticket) => ticket.complete(),
+            AckTarget::Command(sequence) => self.settle_command(sequence, settlement),
+            AckTarget::Shared(ack_handle) => ack_handle.complete(),
         }
     }
 }

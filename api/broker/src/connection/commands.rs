@@ -9,7 +9,7 @@ use roost_model::{Event, Settlement, SystemProperty, Timestamp};
 use tokio::time::{Instant, sleep_until};
 
 use super::Connection;
-use super::outgoing::{Content, Source};
+use super::outgoing::{AckTarget, Content};
 use crate::command::{Command, MAX_HELD, Tag, command_message};
 use crate::kept::Location;
 use crate::message::{is_expired, take_tags};
@@ -159,7 +159,7 @@ impl Connection {
             else {
                 return true;
             };
-            last.acknowledgement.0 = Source::Command(sequence);
+            last.acknowledgement.0 = AckTarget::Command(sequence);
             self.commands.mark_sent(sequence);
             false
         });

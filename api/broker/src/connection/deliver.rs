@@ -10,7 +10,7 @@ use roost_model::{Identity, Settlement};
 use tokio::time::{sleep, sleep_until};
 
 use super::Connection;
-use super::outgoing::{Content, Outgoing, Source};
+use super::outgoing::{AckTarget, Content, Outgoing};
 use super::publish::profile_changed;
 use super::save::Saved;
 use crate::command::Tag;
@@ -183,7 +183,7 @@ impl Connection {
             message
                 .as_ref()
                 .is_none_or(|message| !backlog.contains(message))
-                && self.has_read(&backlog.ends)
+                && self.has_read_up_to(&backlog.ends)
         });
         if ends_backlog {
             self.backlog = None;
@@ -205,7 +205,7 @@ impl Connection {
         Ok(ends_backlog)
     }
 
-    fn has_read(&self, ends: &[u64]) -> bool {
+    fn has_read_up_to(&self, ends: &[u64]) -> bool {
         self.subscriber.as_ref().is_none_or(|subscriber| {
             subscriber
                 .cursors()
@@ -220,7 +220,7 @@ impl Connection {
         if self
             .replays
             .front()
-            .is_none_or(|replay| replay.is_due || !self.has_read(&replay.ends))
+            .is_none_or(|replay| replay.is_due || !self.has_read_up_to(&replay.ends))
         {
             return;
         }
@@ -287,7 +287,7 @@ impl Connection {
         };
         match last {
             Some(last) => {
-                last.acknowledgement.0 = Source::Command(sequence);
+                last.acknowledgement.0 = AckTarget::Command(sequence);
                 self.commands.mark_sent(sequence);
             }
             None => self.settle_command(sequence, Settlement::Reject),
@@ -375,9 +375,9 @@ impl Connection {
         let SharedMessage {
             name,
             message,
-            ticket,
+            ack_handle,
         } = shared;
-        if ticket.is_revoked() {
+        if ack_handle.is_revoked() {
             return;
         }
         let is_current = !is_expired(&message.publish, self.now());
@@ -387,8 +387,8 @@ impl Connection {
             .map(|member| member.options)
             .collect();
         match self.queue_packets(&Content::Logged(Arc::from(message)), None, matching) {
-            Some(outgoing) => outgoing.acknowledgement.0 = Source::Shared(ticket),
-            None => ticket.complete(),
+            Some(outgoing) => outgoing.acknowledgement.0 = AckTarget::Shared(ack_handle),
+            None => ack_handle.complete(),
         }
     }
 

@@ -79,7 +79,7 @@ fn as_json(text: &str) -> String {
 
 impl Connection {
     /// Merges a payload into the twins that its topic maps to. The tasks end when the update is durable or was refused.
-    pub(super) async fn report(&mut self, publish: &Publish) -> Vec<JoinHandle<()>> {
+    pub(super) async fn update_reported(&mut self, publish: &Publish) -> Vec<JoinHandle<()>> {
         let profile = Arc::clone(&self.profile);
         let own = Arc::clone(&self.session);
         let mut reports = Vec::new();
@@ -95,7 +95,9 @@ impl Connection {
                 None => Ok(Some(Arc::clone(&own))),
             };
             let started = match target {
-                Ok(Some(session)) => start_report(&session, &reported.path, &publish.payload).await,
+                Ok(Some(session)) => {
+                    start_reported_update(&session, &reported.path, &publish.payload).await
+                }
                 Ok(None) => continue,
                 Err(refusal) => Err(refusal),
             };
@@ -294,7 +296,7 @@ fn json_message(topic: String, payload: Bytes) -> Publish {
 }
 
 /// Queues an update that merges `payload` into the reported properties at `path`, after the session's earlier updates.
-async fn start_report(
+async fn start_reported_update(
     session: &Session,
     path: &[String],
     payload: &[u8],

@@ -18,7 +18,7 @@ use super::unreleased::Unreleased;
 use super::window::Window;
 use super::{ConnectRequest, Connection, Transport, Will};
 use crate::command::{Commands, command_targets};
-use crate::entry::is_upgraded;
+use crate::entry::is_cluster_at_level_7;
 use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
 use crate::kept::KeptSession;
@@ -73,7 +73,7 @@ impl Connection {
             .will
             .map(|will| check_will(will, &rights, &settings));
         let will = will.transpose().inspect_err(record_refusal)?.map(|will| {
-            if is_upgraded(edge.client()) {
+            if is_cluster_at_level_7(edge.client()) {
                 let will = will.into_timed_will(std::mem::take(&mut will_delay), will_expiry);
                 with_topic_names(will, &device, &request.client_id)
             } else {

@@ -7,7 +7,7 @@ use roost_model::plain::Publish;
 
 use crate::kept::{KeptDelivery, Location};
 use crate::message::Message;
-use crate::shared::Ticket;
+use crate::shared::AckHandle;
 
 /// A message for the client.
 #[derive(Debug)]
@@ -46,15 +46,15 @@ pub(super) enum Content {
 
 /// A handle with which a delivered message is acknowledged or rejected.
 #[derive(Debug)]
-pub struct Acknowledgement(pub(super) Source);
+pub struct Acknowledgement(pub(super) AckTarget);
 
 #[derive(Debug)]
-pub(super) enum Source {
+pub(super) enum AckTarget {
     Untracked,
-    /// The original source is stored in the in-flight window under this packet identifier.
+    /// The original target is stored in the in-flight window under this packet identifier.
     Packet(NonZeroU16),
     Command(u64),
-    Shared(Ticket),
+    Shared(AckHandle),
 }
 
 impl Outgoing {
@@ -67,7 +67,7 @@ impl Outgoing {
             identifiers: Vec::new(),
             packet_id: None,
             is_duplicate: false,
-            acknowledgement: Acknowledgement(Source::Untracked),
+            acknowledgement: Acknowledgement(AckTarget::Untracked),
         }
     }
 
@@ -81,7 +81,8 @@ impl Outgoing {
             packet_id: kept.packet_id,
             is_duplicate: kept.packet_id.is_some(),
             acknowledgement: Acknowledgement(
-                kept.command.map_or(Source::Untracked, Source::Command),
+                kept.command
+                    .map_or(AckTarget::Untracked, AckTarget::Command),
             ),
         }
     }
@@ -100,7 +101,7 @@ impl Outgoing {
             retain: self.retain,
             identifier: self.identifiers.first().copied(),
             command: match self.acknowledgement.0 {
-                Source::Command(sequence) => Some(sequence),
+                AckTarget::Command(sequence) => Some(sequence),
                 _ => None,
             },
             is_received: false,

@@ -132,7 +132,7 @@ impl Connection {
             return Ok((stored, Vec::new()));
         };
         self.methods.complete(&publish);
-        Ok((stored, Box::pin(self.report(&publish)).await))
+        Ok((stored, Box::pin(self.update_reported(&publish)).await))
     }
 
     /// Checks that the session has not ended.
@@ -212,7 +212,7 @@ impl Future for Receipt {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         while let Some(report) = self.reports.last_mut() {
-            // A failed report logs its own error and does not undo the event.
+            // A failed twin update logs its own error and does not undo the event.
             let _ = ready!(Pin::new(report).poll(context));
             self.reports.pop();
         }

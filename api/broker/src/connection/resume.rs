@@ -231,7 +231,7 @@ async fn read(edge: Edge, location: Location) -> Result<Option<Content>, Refusal
     {
         Ok(page) => page.events,
         Err(refusal) if refusal.is_transient() => return Err(refusal),
-        // A restored partition can end before the event.
+        // The event may be missing if the partition was restored from an older backup.
         Err(_) => Vec::new(),
     };
     if let Some(event) = events
@@ -239,7 +239,7 @@ async fn read(edge: Edge, location: Location) -> Result<Option<Content>, Refusal
         .filter(|event| event.sequence.get() == sequence)
     {
         let message = Message::of(partition, event);
-        return Ok(message.map(|message| Content::Logged(Arc::new(message.detached()))));
+        return Ok(message.map(|message| Content::Logged(Arc::new(message.with_copied_payload()))));
     }
     let Some(filter) = topic.and_then(|topic| Filter::parse(&topic).ok()) else {
         return Ok(None);

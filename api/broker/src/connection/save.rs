@@ -32,9 +32,9 @@ pub(super) struct Saver {
     /// The version of the main entry, or `None` if the next save has to rewrite that entry.
     etag: Option<ETag>,
     /// The number of the latest save that has succeeded.
-    durable: u64,
+    last_durable: u64,
     /// The number of the latest save that a packet waits for.
-    required: u64,
+    last_required: u64,
     has_changed: bool,
     has_failed: bool,
 }
@@ -47,8 +47,8 @@ impl Saver {
             running: None,
             renewed_at: Instant::now(),
             etag: None,
-            durable: 0,
-            required: 0,
+            last_durable: 0,
+            last_required: 0,
             has_changed: false,
             has_failed: false,
         })
@@ -56,7 +56,7 @@ impl Saver {
 
     /// Returns whether a packet waits for a save that can start now.
     pub(super) fn is_urgent(&self) -> bool {
-        self.required > self.durable && self.running.is_none() && !self.has_failed
+        self.last_required > self.last_durable && self.running.is_none() && !self.has_failed
     }
 }
 
@@ -88,12 +88,12 @@ impl Connection {
         let Some(saver) = self.saver.as_mut().filter(|_| is_kept) else {
             return 0;
         };
-        saver.required = saver.kept.last_save() + 1;
-        saver.required
+        saver.last_required = saver.kept.last_save() + 1;
+        saver.last_required
     }
 
     pub(super) fn last_durable_save(&self) -> u64 {
-        self.saver.as_ref().map_or(0, |saver| saver.durable)
+        self.saver.as_ref().map_or(0, |saver| saver.last_durable)
     }
 
     /// Saves both the main entry and the progress. Does nothing for a session that is not stored.
@@ -103,7 +103,7 @@ impl Connection {
         };
         let etag = saving.await.map_err(|_| task::stopping())??;
         if let Some(saver) = &mut self.saver {
-            saver.durable = saver.kept.last_save();
+            saver.last_durable = saver.kept.last_save();
             saver.etag = etag;
         }
         Ok(())
@@ -141,9 +141,9 @@ impl Connection {
         };
         let had_failed = std::mem::take(&mut saver.has_failed);
         match saved {
-            _ if number < saver.durable => {}
+            _ if number < saver.last_durable => {}
             Ok(etag) => {
-                saver.durable = number;
+                saver.last_durable = number;
                 saver.etag = etag;
             }
             Err(error) if error.code() == ErrorCode::ConnectionForcefullyClosedOnNewConnection => {

@@ -32,7 +32,7 @@ const MAX_STORED_BYTES: usize = 8 << 20;
 const FILTERS_PER_YIELD: usize = 64;
 
 /// A filter that has passed its checks.
-struct Granted {
+struct GrantedFilter {
     filter: Filter,
     /// `$share/NAME/FILTER`, for a shared subscription.
     shared_name: Option<Arc<str>>,
@@ -41,8 +41,8 @@ struct Granted {
 
 /// The distinct filters of one request that have passed their checks.
 #[derive(Default)]
-struct Grants {
-    list: Vec<Granted>,
+struct GrantedFilters {
+    list: Vec<GrantedFilter>,
     /// Indexes into `list`, keyed by the filter as the client sent it.
     indexes: BTreeMap<String, usize>,
     /// The number of new subscriptions, how many of them are shared, and the bytes counted for them.
@@ -51,7 +51,7 @@ struct Grants {
     added_bytes: usize,
 }
 
-impl Grants {
+impl GrantedFilters {
     fn unshared_filters(&self) -> Vec<Filter> {
         let unshared = self.list.iter().filter(|grant| grant.shared_name.is_none());
         unshared.map(|grant| grant.filter.clone()).collect()
@@ -69,7 +69,7 @@ impl Connection {
         &mut self,
         requests: Vec<(String, SubscriptionOptions)>,
     ) -> Result<Vec<Result<u8, Refusal>>, Refusal> {
-        let mut grants = Grants::default();
+        let mut grants = GrantedFilters::default();
         let mut results = Vec::with_capacity(requests.len());
         let mut has_refused = false;
         for (text, options) in &requests {
@@ -155,7 +155,7 @@ impl Connection {
         subscriptions: Vec<KeptSubscription>,
         cursors: &[u64],
     ) -> Result<Cursors, Refusal> {
-        let mut grants = Grants::default();
+        let mut grants = GrantedFilters::default();
         let mut start_offsets = Vec::new();
         let mut refused = None;
         for (index, kept) in subscriptions.into_iter().enumerate() {
@@ -220,7 +220,7 @@ impl Connection {
         &self,
         text: &str,
         mut options: SubscriptionOptions,
-        grants: &mut Grants,
+        grants: &mut GrantedFilters,
     ) -> Result<u8, Refusal> {
         let (share, filter) = parse_filter(text)?;
         let settings = self.hub.settings();
@@ -262,7 +262,7 @@ impl Connection {
             return refuse(ErrorCode::IotHubQuotaExceeded, &problem);
         }
         grants.indexes.insert(text.to_owned(), grants.list.len());
-        grants.list.push(Granted {
+        grants.list.push(GrantedFilter {
             filter,
             shared_name: share.map(|_| text.into()),
             options,
@@ -276,7 +276,7 @@ impl Connection {
         text: &str,
         is_shared: bool,
         bytes: usize,
-        grants: &mut Grants,
+        grants: &mut GrantedFilters,
     ) -> Result<(), String> {
         let members = self
             .shared
@@ -323,7 +323,7 @@ impl Connection {
     }
 
     /// Adds or replaces the subscriptions that are not shared.
-    fn add(&mut self, grants: &Grants, ends: &Cursors) {
+    fn add(&mut self, grants: &GrantedFilters, ends: &Cursors) {
         self.replays.retain(|replay| {
             let index = grants.indexes.get(replay.filter.as_str());
             index.is_none_or(|index| {
@@ -366,7 +366,7 @@ impl Connection {
     async fn join(
         &mut self,
         name: Arc<str>,
-        grant: Granted,
+        grant: GrantedFilter,
         ends: &Cursors,
     ) -> Result<(), Refusal> {
         let session_expiry = self.session_expiry();
@@ -444,10 +444,10 @@ impl Connection {
             self.subscriber = None;
             return;
         }
-        let is_durable = self.keeps_cursors();
+        let is_kept_session = self.keeps_cursors();
         let subscriber = self
             .subscriber
-            .get_or_insert_with(|| Subscriber::new(&self.hub.tails, is_durable));
+            .get_or_insert_with(|| Subscriber::new(&self.hub.tails, is_kept_session));
         subscriber.set_filters(filters);
     }
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
 
-use super::outgoing::{Outgoing, Source};
+use super::outgoing::{AckTarget, Outgoing};
 use crate::kept::KeptDelivery;
 use crate::message::size_of_publish;
 
@@ -36,7 +36,7 @@ struct InFlight {
     /// Orders PUBLISH packets by send time, and PUBREL packets by their PUBREC (MQTT 5.0, 4.6).
     order: u64,
     bytes: usize,
-    source: Source,
+    target: AckTarget,
     kept: Option<KeptDelivery>,
 }
 
@@ -61,9 +61,9 @@ impl Window {
                 .packet_id
                 .get_or_insert_with(|| self.next_packet_id());
             let kept = outgoing.to_kept();
-            let source = std::mem::replace(&mut outgoing.acknowledgement.0, Source::Packet(id));
+            let target = std::mem::replace(&mut outgoing.acknowledgement.0, AckTarget::Packet(id));
             self.last_qos = outgoing.qos;
-            self.insert(id, bytes, source, kept);
+            self.insert(id, bytes, target, kept);
         }
         if save == 0 && self.staged.is_empty() {
             return Some(outgoing);
@@ -96,15 +96,15 @@ impl Window {
         if let Some(id) = kept.packet_id {
             kept.is_received = true;
             kept.command = None;
-            self.insert(id, 0, Source::Untracked, Some(kept));
+            self.insert(id, 0, AckTarget::Untracked, Some(kept));
             self.releases.push_back((save, id));
         }
     }
 
-    pub(super) fn remove(&mut self, id: NonZeroU16) -> Option<(Source, Option<KeptDelivery>)> {
+    pub(super) fn remove(&mut self, id: NonZeroU16) -> Option<(AckTarget, Option<KeptDelivery>)> {
         let sent = self.in_flight.remove(&id)?;
         self.in_flight_bytes -= sent.bytes;
-        Some((sent.source, sent.kept))
+        Some((sent.target, sent.kept))
     }
 
     /// Frees the memory of an empty window.
@@ -120,7 +120,13 @@ impl Window {
         all.iter().filter_map(|sent| sent.kept.clone()).collect()
     }
 
-    fn insert(&mut self, id: NonZeroU16, bytes: usize, source: Source, kept: Option<KeptDelivery>) {
+    fn insert(
+        &mut self,
+        id: NonZeroU16,
+        bytes: usize,
+        target: AckTarget,
+        kept: Option<KeptDelivery>,
+    ) {
         self.last_order += 1;
         self.in_flight_bytes += bytes;
         let order = self.last_order;
@@ -129,7 +135,7 @@ impl Window {
             InFlight {
                 order,
                 bytes,
-                source,
+                target,
                 kept,
             },
         );
@@ -175,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn qos_2_waits_for_its_saves_and_nothing_overtakes_it() {
+    fn qos_2_packets_wait_for_the_session_save_and_keep_their_order() {
         let mut window = Window::default();
         assert!(window.admit(message(2), 1).is_none());
         assert!(window.admit(message(0), 0).is_none());

@@ -9,7 +9,7 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::{ErrorCode, Identity, Timestamp};
 
 use super::stored::StoredSession;
-use crate::entry::{StoredEntry, decode, is_upgraded, list_all};
+use crate::entry::{StoredEntry, decode, is_cluster_at_level_7, list_all};
 
 const NAME: &str = "stream-sessions";
 const SLOT_PREFIX: &str = "stream-session/";
@@ -22,7 +22,7 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(30);
 type SessionList = BTreeMap<String, Timestamp>;
 
 pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
-    if !is_upgraded(edge.client()) {
+    if !is_cluster_at_level_7(edge.client()) {
         return acquire_in_list(edge, identity, limit).await;
     }
     let slot = slot(edge, &identity.to_string());
@@ -98,7 +98,7 @@ async fn acquire_in_list(edge: &Edge, identity: &Identity, limit: usize) -> Resu
 }
 
 pub(super) async fn release(edge: &Edge, identity: &Identity) -> Result<(), Refusal> {
-    if is_upgraded(edge.client()) {
+    if is_cluster_at_level_7(edge.client()) {
         let slot = slot(edge, &identity.to_string());
         return slot.update(|_: Option<Timestamp>| Ok((None, ()))).await;
     }
@@ -132,7 +132,7 @@ async fn ended_sessions(edge: &Edge, sessions: SessionList) -> Result<SessionLis
 
 fn entry(edge: &Edge) -> StoredEntry {
     let key = Key::new(Keyspace::SharedSubscription, NAME.as_bytes().to_vec());
-    StoredEntry::named(edge.client(), NAME, key)
+    StoredEntry::partitioned_by(edge.client(), NAME, key)
 }
 
 fn slot(edge: &Edge, session: &str) -> StoredEntry {
@@ -140,7 +140,7 @@ fn slot(edge: &Edge, session: &str) -> StoredEntry {
         Keyspace::SharedSubscription,
         format!("{SLOT_PREFIX}{session}"),
     );
-    StoredEntry::named(edge.client(), NAME, key)
+    StoredEntry::partitioned_by(edge.client(), NAME, key)
 }
 
 fn quota_exceeded(limit: usize) -> Refusal {

@@ -68,7 +68,7 @@ pub(super) fn progress_entry(client: &HubClient, identity: &Identity, session: u
         Keyspace::SessionProgress,
         format!("{identity}\0{session}\0progress"),
     );
-    StoredEntry::named(client, identity.device.as_str(), key)
+    StoredEntry::partitioned_by(client, identity.device.as_str(), key)
 }
 
 fn owner_of(key: &Key) -> Option<(Identity, u64)> {

@@ -185,7 +185,7 @@ impl StoredSession {
 mod tests {
     use super::*;
 
-    /// The sweep relies on this to keep the timestamps that are stored among the sessions.
+    /// Timestamps share a keyspace with sessions. The sweep must not mistake them for expired sessions.
     #[test]
     fn a_timestamp_does_not_decode_as_a_session() {
         for millis in [0, 1_800_000_000_000, u64::MAX] {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_layout_is_read_and_rewinds_to_unacknowledged_events() {
+    fn the_v1_format_is_decoded_with_cursors_rewound_to_unacknowledged_events() {
         let mut stored = StoredSession::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();
         assert_eq!(stored.progress.cursors, [10, 20]);
         stored.progress.deliveries.push(KeptDelivery {

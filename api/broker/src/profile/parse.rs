@@ -149,7 +149,7 @@ impl Profile {
 
     /// Refuses a path of reported properties that no twin can hold. Parsing accepts it, as stored profiles may have one.
     pub(super) fn check_paths(&self, limits: &Limits) -> Result<(), InvalidProfile> {
-        // The last name holds a value, and adds no level.
+        // The last name of a path holds the value, so it adds no nesting level.
         let max_names = limits.max_twin_depth + 1;
         let max_bytes = limits.max_twin_key_bytes;
         for Reported { path, .. } in &self.reported {

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_topics_outside_a_devices_own_reach_other_devices() {
+    fn a_profile_reaches_other_devices_only_with_topics_that_are_not_per_device() {
         let lamp = DeviceId::parse("lamp").unwrap();
         for (name, profile) in BUILT_IN.iter() {
             let expected = name == "backend" || name == "unrestricted";

@@ -19,7 +19,7 @@ const MAX_NAME_CHARS: usize = 64;
 const RESERVED_NAME: &str = "none";
 /// Built-in profiles whose names users could choose in an earlier release. A stored profile with such a name takes
 /// precedence.
-const REPLACEABLE: [&str; 1] = ["unrestricted"];
+const REPLACEABLE_BUILT_INS: [&str; 1] = ["unrestricted"];
 
 /// A profile of a hub.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ impl StoredProfile {
         Profile::from_json(json).map_err(|error| error.to_string())
     }
 
-    fn named(&self, name: &str, etag: ETag) -> Result<NamedProfile, Refusal> {
+    fn to_named_profile(&self, name: &str, etag: ETag) -> Result<NamedProfile, Refusal> {
         let decode_error = |error| {
             Refusal::new(
                 ErrorCode::ServerError,
@@ -107,7 +107,7 @@ pub(crate) fn profile_versions(client: &HubClient) -> BTreeMap<String, Option<ET
 /// As [`list_profiles`].
 pub fn get_profile(client: &HubClient, name: &str) -> Result<Option<NamedProfile>, Refusal> {
     match client.document::<StoredProfile>(name)? {
-        Some((stored, etag)) => stored.named(name, etag).map(Some),
+        Some((stored, etag)) => stored.to_named_profile(name, etag).map(Some),
         None => Ok(BUILT_IN.get_key_value(name).map(built_in)),
     }
 }
@@ -134,7 +134,7 @@ pub async fn put_profile(
             "invalid profile name {name:?}: must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9, `-._`, and not {RESERVED_NAME:?}"
         )));
     }
-    if !REPLACEABLE.contains(&name) {
+    if !REPLACEABLE_BUILT_INS.contains(&name) {
         refuse_built_in(name)?;
     }
     profile
@@ -142,7 +142,7 @@ pub async fn put_profile(
         .and_then(|()| profile.check_paths(&client.limits()))
         .map_err(|error| invalid(error.to_string()))?;
     if let Some(field) = profile.field_requiring_upgrade() {
-        require_upgraded(client, &format!("the profile field {field:?}"))?;
+        require_level_7(client, &format!("the profile field {field:?}"))?;
     }
     let limit = client.mqtt_settings().max_profiles as usize;
     let stored = client.document_versions::<StoredProfile>();
@@ -236,7 +236,7 @@ pub async fn delete_profile(
 }
 
 /// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `feature`.
-pub(crate) fn require_upgraded(client: &HubClient, feature: &str) -> Result<(), Refusal> {
+pub(crate) fn require_level_7(client: &HubClient, feature: &str) -> Result<(), Refusal> {
     if client.unit().cluster().meta().borrow().level >= Level::V0_4 {
         return Ok(());
     }

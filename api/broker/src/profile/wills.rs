@@ -1,4 +1,4 @@
-//! Copies a profile's publish rules to partitions, which check a will against them when it is due.
+//! Copies a profile's publish rules to partitions, which check an MQTT will against them before publishing it.
 //!
 //! A will is checked at CONNECT, so a partition needs the rules only once the profile is edited, or replaces another.
 
@@ -10,13 +10,14 @@ use roost_model::plain::{self, PublishRules};
 use roost_model::{ErrorCode, PartitionId, codec};
 
 use super::Profile;
-use crate::entry::is_upgraded;
+use crate::entry::is_cluster_at_level_7;
 use crate::template::Template;
 
 const MAX_ATTEMPTS: usize = 10;
 
-/// Returns the encoded rules to store, or `None` to delete them. It is called again after a conflicting write.
-type Source<'a> = &'a (dyn Fn() -> Result<Option<Vec<u8>>, Refusal> + Sync);
+/// A callback that returns the encoded rules to store, or `None` to delete them. It is called again after a conflicting
+/// write.
+type LoadRules<'a> = &'a (dyn Fn() -> Result<Option<Vec<u8>>, Refusal> + Sync);
 
 pub(super) fn encode_rules(profile: &Profile) -> Vec<u8> {
     let texts = |templates: &[Template]| {
@@ -35,24 +36,25 @@ pub(super) fn encode_rules(profile: &Profile) -> Vec<u8> {
 pub(super) async fn write_rules(
     client: &HubClient,
     name: &str,
-    source: Source<'_>,
+    load_rules: LoadRules<'_>,
 ) -> Result<(), Refusal> {
     let mut writes = Vec::new();
     for partition in client.partitions() {
-        writes.push(copy_rules(client, partition, name, source, true));
+        writes.push(copy_rules(client, partition, name, load_rules, true));
     }
     join_all(writes).await.into_iter().collect()
 }
 
-/// Writes a profile's rules to one partition, if they differ or the write `is_forced`.
+/// Writes a profile's rules to one partition, if they differ from the stored ones or `is_forced` is set.
+/// Does nothing below cluster level 7.
 pub(super) async fn copy_rules(
     client: &HubClient,
     partition: PartitionId,
     name: &str,
-    source: Source<'_>,
+    load_rules: LoadRules<'_>,
     is_forced: bool,
 ) -> Result<(), Refusal> {
-    if !is_upgraded(client) {
+    if !is_cluster_at_level_7(client) {
         return Ok(());
     }
     let key = PublishRules::key(name);
@@ -63,7 +65,7 @@ pub(super) async fn copy_rules(
             .pop()
             .flatten();
         let (etag, value) = stored.map(|entry| (entry.etag, entry.value)).unzip();
-        let rules = source()?;
+        let rules = load_rules()?;
         if rules == value && !is_forced {
             return Ok(());
         }

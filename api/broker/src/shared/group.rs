@@ -247,7 +247,7 @@ mod tests {
             .map(|held| held.cursor)
             .collect();
         assert_eq!(cursors, [11, 25]);
-        // The late report of the former holder moves no cursor.
+        // A late report from the former lease holder does not move the cursor.
         group.renew(&a, &[report(0, 50, false)], at(10));
         assert_eq!(group.leases[0].cursor, 11);
     }

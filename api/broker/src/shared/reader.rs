@@ -24,12 +24,12 @@ pub(crate) struct SharedMessage {
     /// The subscription's full name, `$share/NAME/FILTER`.
     pub(crate) name: Arc<str>,
     pub(crate) message: Box<Message>,
-    pub(crate) ticket: Ticket,
+    pub(crate) ack_handle: AckHandle,
 }
 
 /// Holds the group's cursor back until its message is acknowledged.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub(crate) struct AckHandle {
     progress: Arc<Mutex<Progress>>,
     sequence: u64,
 }
@@ -50,7 +50,7 @@ pub(super) struct PartitionReader {
     _task: Task,
 }
 
-impl Ticket {
+impl AckHandle {
     /// Returns whether the partition has moved to another member, which will deliver the message.
     pub(crate) fn is_revoked(&self) -> bool {
         self.progress.lock().is_lost
@@ -120,7 +120,7 @@ async fn read(
     progress: Arc<Mutex<Progress>>,
 ) {
     let mut next = progress.lock().next;
-    // A restored partition can end before the restored cursor.
+    // After a restore from a backup, the stored cursor can lie beyond the end of the partition.
     if let Ok(info) = client.partition_info(partition).await {
         next = next.min(info.next_sequence.get());
     }
@@ -151,8 +151,8 @@ async fn read(
             }
             permit.send(SharedMessage {
                 name: Arc::clone(&join.name),
-                message: Box::new(message.detached()),
-                ticket: Ticket {
+                message: Box::new(message.with_copied_payload()),
+                ack_handle: AckHandle {
                     progress: Arc::clone(&progress),
                     sequence,
                 },

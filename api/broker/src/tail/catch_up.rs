@@ -19,7 +19,7 @@ use crate::metrics;
 /// Starts the catch-up task for a feed (a subscriber's queue) that has just fallen behind. The task ends when no
 /// partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
-    let permit = if feed.is_durable {
+    let permit = if feed.is_kept_session {
         None
     } else {
         match tails
@@ -51,7 +51,7 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         if starts_added_partition(&tails.client, cursor) {
             tracing::info!(%partition, "a kept session starts at the earliest event of an added partition");
         } else if has_gap(&page, cursor) {
-            if !feed.is_durable {
+            if !feed.is_kept_session {
                 return feed.fail(too_slow("events expired before they were delivered"));
             }
             tracing::warn!(%partition, cursor, "events expired before a kept session read them");
@@ -122,7 +122,7 @@ fn append(
         .filter_map(|event| Message::of(partition, event));
     let matching = messages.filter(|message| any_matches(&filters[..], &message.publish.topic));
     let matching: Vec<_> = matching
-        .map(|message| Arc::new(message.detached()))
+        .map(|message| Arc::new(message.with_copied_payload()))
         .collect();
     let last_at = page
         .events

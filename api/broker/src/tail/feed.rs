@@ -22,7 +22,7 @@ const MIN_READ_AHEAD_BYTES: usize = 32 << 10;
 #[derive(Debug)]
 pub(super) struct Feed {
     /// Whether the feed belongs to a kept session, which needs no permit to fall behind and continues after a gap.
-    pub(super) is_durable: bool,
+    pub(super) is_kept_session: bool,
     pub(super) state: Mutex<FeedState>,
     pub(super) arrived: Notify,
     pub(super) drained: Notify,
@@ -49,17 +49,17 @@ pub(super) struct FeedState {
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
     positions: BTreeMap<PartitionId, (u64, Timestamp)>,
     /// A lower bound of the watermarks in `lagging`. It must be cleared when a partition is added there.
-    pub(super) merged_until: Option<Timestamp>,
+    pub(super) watermark_lower_bound: Option<Timestamp>,
     /// The partition that has to be read before the subscriber can continue.
-    pub(super) awaited: Option<PartitionId>,
+    pub(super) awaited_partition: Option<PartitionId>,
     /// Why the feed has ended.
     pub(super) failure: Option<Refusal>,
 }
 
 impl Feed {
-    pub(super) fn new(is_durable: bool) -> Self {
+    pub(super) fn new(is_kept_session: bool) -> Self {
         Self {
-            is_durable,
+            is_kept_session,
             state: Mutex::default(),
             arrived: Notify::new(),
             drained: Notify::new(),
@@ -71,7 +71,8 @@ impl Feed {
         let mut state = self.state.lock();
         let partition = message.partition;
         let sequence = message.sequence;
-        if state.lagging.contains_key(&partition) || sequence < state.floor(partition) {
+        if state.lagging.contains_key(&partition) || sequence < state.first_live_sequence(partition)
+        {
             return false;
         }
         if state.bytes >= MAX_QUEUED_BYTES {
@@ -94,11 +95,11 @@ impl Feed {
     pub(super) fn pop(&self, ends: &[u64]) -> Result<Option<Arc<Message>>, Refusal> {
         let mut state = self.state.lock();
         let Some((_, message)) = state.remove_next(ends) else {
-            let slowest = state.slowest(ends);
+            let slowest = state.lowest_watermark(ends);
             if state.queue.is_empty() {
                 state.queue.shrink_to(4);
             }
-            state.awaited = slowest.map(|(_, partition)| partition);
+            state.awaited_partition = slowest.map(|(_, partition)| partition);
             if slowest.is_some() {
                 self.drained.notify_one();
             }
@@ -129,7 +130,7 @@ impl FeedState {
     ) -> Option<&'a Arc<Message>> {
         self.is_over_budget = false;
         let first = messages.first()?;
-        let is_next = self.awaited == Some(first.partition)
+        let is_next = self.awaited_partition == Some(first.partition)
             && first.enqueued_at <= self.position(first.partition).1;
         let mut room = if self.reserve(messages.iter().map(|message| message.size()).sum(), budget)
         {
@@ -154,12 +155,14 @@ impl FeedState {
 
     fn remove_next(&mut self, ends: &[u64]) -> Option<(Timestamp, Arc<Message>)> {
         let oldest = self.queue.front()?.0;
-        if ends.is_empty() && (self.lagging.is_empty() || Some(oldest) <= self.merged_until) {
+        if ends.is_empty()
+            && (self.lagging.is_empty() || Some(oldest) <= self.watermark_lower_bound)
+        {
             return self.queue.pop_front();
         }
-        let watermark = self.slowest(ends).map(|(watermark, _)| watermark);
+        let watermark = self.lowest_watermark(ends).map(|(watermark, _)| watermark);
         if ends.is_empty() {
-            self.merged_until = watermark;
+            self.watermark_lower_bound = watermark;
         }
         let index = self
             .queue
@@ -210,7 +213,8 @@ impl FeedState {
         next: u64,
         time: Timestamp,
     ) -> Timestamp {
-        self.awaited.take_if(|awaited| *awaited == partition);
+        self.awaited_partition
+            .take_if(|awaited_partition| *awaited_partition == partition);
         let position = self.positions.entry(partition).or_default();
         *position = (next, position.1.max(time));
         position.1
@@ -218,14 +222,15 @@ impl FeedState {
 
     /// Returns the partition and offset that the catch-up task should read now, if any.
     pub(super) fn next_read(&self) -> Option<(PartitionId, u64)> {
-        let read_ahead = self.slowest(&[]).filter(|_| self.has_room());
+        let read_ahead = self.lowest_watermark(&[]).filter(|_| self.has_room());
         let partition = self
-            .awaited
+            .awaited_partition
             .or(read_ahead.map(|(_, partition)| partition))?;
         Some((partition, *self.lagging.get(&partition)?))
     }
 
-    pub(super) fn floor(&self, partition: PartitionId) -> u64 {
+    /// Returns the first sequence number that the partition's tail may add to this feed.
+    pub(super) fn first_live_sequence(&self, partition: PartitionId) -> u64 {
         self.position(partition).0
     }
 
@@ -234,7 +239,7 @@ impl FeedState {
     }
 
     /// Returns the lowest watermark among the partitions that are behind and have unread events before `ends`.
-    fn slowest(&self, ends: &[u64]) -> Option<(Timestamp, PartitionId)> {
+    fn lowest_watermark(&self, ends: &[u64]) -> Option<(Timestamp, PartitionId)> {
         let unread = self
             .lagging
             .iter()
@@ -250,9 +255,9 @@ impl FeedState {
 
     fn mark_lagging(&mut self, partition: PartitionId, sequence: u64) -> bool {
         let was_live = self.lagging.is_empty();
-        let cursor = sequence.max(self.floor(partition));
+        let cursor = sequence.max(self.first_live_sequence(partition));
         self.lagging.entry(partition).or_insert(cursor);
-        self.merged_until = None;
+        self.watermark_lower_bound = None;
         was_live
     }
 }
@@ -281,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_waits_for_the_older_ones_of_a_partition_that_is_behind() {
+    fn a_message_waits_for_older_messages_from_a_lagging_partition() {
         let feed = Feed::new(true);
         feed.mark_lagging(PartitionId(1), 0);
         feed.offer(&message(0, 0, 10));
@@ -296,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscriber_advances_while_another_holds_the_budget() {
+    fn a_subscriber_advances_while_another_holds_the_read_ahead_budget() {
         let page: Vec<_> = (0..1000).map(|sequence| message(0, sequence, 10)).collect();
         let bytes = page.len() * page[0].size();
         let budget = Arc::new(Semaphore::new(bytes));

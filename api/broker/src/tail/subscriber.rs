@@ -21,9 +21,9 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// Creates a subscriber without filters. Set `is_durable` if the subscriber belongs to a kept session.
-    pub(crate) fn new(tails: &Arc<Tails>, is_durable: bool) -> Self {
-        let feed = Arc::new(Feed::new(is_durable));
+    /// Creates a subscriber without filters. Set `is_kept_session` if the subscriber belongs to a kept session.
+    pub(crate) fn new(tails: &Arc<Tails>, is_kept_session: bool) -> Self {
+        let feed = Arc::new(Feed::new(is_kept_session));
         let mut state = tails.state.lock();
         let id = state.next_feed;
         state.next_feed += 1;
@@ -43,7 +43,7 @@ impl Subscriber {
             let mut state = self.feed.state.lock();
             let was_live = state.lagging.is_empty();
             state.lagging = partitions.zip(cursors.iter().copied()).collect();
-            state.merged_until = None;
+            state.watermark_lower_bound = None;
             state.backlog_ends = Arc::clone(ends);
             was_live
         };
@@ -94,7 +94,7 @@ impl Subscriber {
 
     /// Returns whether [`Self::pop`] waits for a page of the log, after which [`Self::arrived`] resolves.
     pub(crate) fn awaits_page(&self) -> bool {
-        self.feed.state.lock().awaited.is_some()
+        self.feed.state.lock().awaited_partition.is_some()
     }
 
     /// Returns, for each partition, the first event that [`Self::pop`] may still return. Empty until the tails have
@@ -104,7 +104,7 @@ impl Subscriber {
         let state = self.feed.state.lock();
         let unread = |(partition, tail): (&PartitionId, &u64)| match state.lagging.get(partition) {
             Some(cursor) => *cursor,
-            None => state.floor(*partition).max(*tail),
+            None => state.first_live_sequence(*partition).max(*tail),
         };
         let mut cursors: Vec<u64> = hub.positions.iter().map(unread).collect();
         drop(hub);

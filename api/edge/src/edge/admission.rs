@@ -59,7 +59,7 @@ impl Admission {
 
     /// Waits until a connection may start its handshake. A cancelled wait does not count against the rate.
     pub(super) async fn wait(&self, runtime: &Handle) {
-        let _waiting = metrics::Waiting::begin();
+        let _waiting = metrics::WaitingGuard::begin();
         let mut pacer = self.lock_limiter().await;
         let due = pacer.due();
         if due > Instant::now() {

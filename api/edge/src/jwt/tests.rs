@@ -145,7 +145,7 @@ fn only_three_algorithms_are_accepted_each_with_its_kind_of_key() {
 }
 
 #[test]
-fn a_key_that_comes_with_the_token_is_never_used() {
+fn a_key_embedded_in_the_token_header_is_never_used() {
     let other = Signer::new();
     let header =
         json!({"alg": "ES256", "kid": "ec", "jwk": other.ec_jwk(), "jku": URL, "x5u": URL});

@@ -6,33 +6,33 @@ use std::ops::BitOr;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Hello {
     /// Certificate types usable with the cipher suites that client and hub share.
-    pub(super) suites: Certificates,
+    pub(super) suites: CertificateTypes,
     /// Certificate types usable with the client's signature algorithms.
-    pub(super) signatures: Certificates,
+    pub(super) signatures: CertificateTypes,
     /// The requested maximum plaintext size of a record, in bytes (RFC 6066 §4).
     pub(crate) max_fragment_length: Option<u16>,
 }
 
 /// Certificate types that a client supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Certificates {
+pub(crate) struct CertificateTypes {
     pub(crate) rsa: bool,
     pub(crate) ecdsa: bool,
 }
 
-const BOTH: Certificates = Certificates {
+const BOTH: CertificateTypes = CertificateTypes {
     rsa: true,
     ecdsa: true,
 };
-const NONE: Certificates = Certificates {
+const NONE: CertificateTypes = CertificateTypes {
     rsa: false,
     ecdsa: false,
 };
-const RSA: Certificates = Certificates {
+const RSA: CertificateTypes = CertificateTypes {
     rsa: true,
     ecdsa: false,
 };
-const ECDSA: Certificates = Certificates {
+const ECDSA: CertificateTypes = CertificateTypes {
     rsa: false,
     ecdsa: true,
 };
@@ -52,8 +52,8 @@ impl Hello {
     }
 
     /// The kinds of certificates that the client supports.
-    pub(crate) fn certificates(self) -> Certificates {
-        Certificates {
+    pub(crate) fn certificates(self) -> CertificateTypes {
+        CertificateTypes {
             rsa: self.suites.rsa && self.signatures.rsa,
             ecdsa: self.suites.ecdsa && self.signatures.ecdsa,
         }
@@ -96,7 +96,7 @@ fn u16_values(bytes: &[u8]) -> impl Iterator<Item = u16> {
 
 /// Returns the certificate types for a suite. Only ECDHE with AES-GCM or ChaCha20-Poly1305 is supported. TLS 1.3 suites
 /// work with any type.
-fn certificates_for_suite(suite: u16) -> Certificates {
+fn certificates_for_suite(suite: u16) -> CertificateTypes {
     match suite {
         0x1301..=0x1303 => BOTH,
         0xc02b | 0xc02c | 0xcca9 => ECDSA,
@@ -106,7 +106,7 @@ fn certificates_for_suite(suite: u16) -> Certificates {
 }
 
 /// Returns the certificate types for a signature scheme, which must use SHA-256 or stronger (RFC 8446 §4.2.3).
-fn certificates_for_scheme(scheme: u16) -> Certificates {
+fn certificates_for_scheme(scheme: u16) -> CertificateTypes {
     match scheme {
         0x0401 | 0x0501 | 0x0601 | 0x0804..=0x0806 => RSA,
         0x0403 | 0x0503 => ECDSA,
@@ -114,23 +114,23 @@ fn certificates_for_scheme(scheme: u16) -> Certificates {
     }
 }
 
-impl Certificates {
+impl CertificateTypes {
     pub(crate) fn is_none(self) -> bool {
         self == NONE
     }
 }
 
-impl Default for Certificates {
-    fn default() -> Certificates {
+impl Default for CertificateTypes {
+    fn default() -> CertificateTypes {
         BOTH
     }
 }
 
-impl BitOr for Certificates {
-    type Output = Certificates;
+impl BitOr for CertificateTypes {
+    type Output = CertificateTypes;
 
-    fn bitor(self, other: Certificates) -> Certificates {
-        Certificates {
+    fn bitor(self, other: CertificateTypes) -> CertificateTypes {
+        CertificateTypes {
             rsa: self.rsa || other.rsa,
             ecdsa: self.ecdsa || other.ecdsa,
         }
@@ -181,7 +181,7 @@ mod tests {
             &bytes(suites),
             &[1, 0],
             &[0, 0],
-            // Another extension first.
+            // An unrelated extension comes first.
             &[0, 23, 0, 1, 5],
             &[0, 13],
             &length,

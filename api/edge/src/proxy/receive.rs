@@ -10,18 +10,18 @@ use tokio::io::{AsyncReadExt as _, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::ProxyConfig;
-use crate::opening::Opening;
+use crate::opening::DetectedProtocol;
 use crate::proxy_header::{Header, InvalidHeader};
 
 /// The number of bytes peeked at once. An old library's ClientHello takes about 300 bytes.
-const WINDOW: usize = 1024;
+const PEEK_BYTES: usize = 1024;
 
 /// A new connection whose first bytes have arrived.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival {
     /// The client's address. Behind a load balancer, it is taken from the PROXY header.
     pub client: SocketAddr,
-    pub(crate) opening: Opening,
+    pub(crate) opening: DetectedProtocol,
 }
 
 /// Why a connection ends before its TLS handshake.
@@ -44,7 +44,7 @@ impl Arrival {
     /// Returns the maximum plaintext size of a TLS record in bytes, if the client requested one.
     pub fn max_fragment_length(&self) -> Option<usize> {
         match self.opening {
-            Opening::Tls(hello) => hello.max_fragment_length.map(usize::from),
+            DetectedProtocol::Tls(hello) => hello.max_fragment_length.map(usize::from),
             _ => None,
         }
     }
@@ -69,7 +69,7 @@ impl ProxyConfig {
         } else {
             peer
         };
-        let opening = peek(socket, Opening::read).await?;
+        let opening = peek(socket, DetectedProtocol::read).await?;
         Ok(Arrival { client, opening })
     }
 
@@ -95,7 +95,7 @@ impl ProxyConfig {
         if rest.is_empty() {
             return Ok(None);
         }
-        let opening = Opening::read(rest);
+        let opening = DetectedProtocol::read(rest);
         Ok(Some((Arrival { client, opening }, length)))
     }
 }
@@ -123,7 +123,7 @@ async fn take_header(socket: &mut TcpStream) -> Result<Option<SocketAddr>, Arriv
 /// Waits for at least one byte and passes the available bytes to `look`, without consuming them.
 async fn peek<T>(socket: &TcpStream, mut look: impl FnMut(&[u8]) -> T) -> io::Result<T> {
     poll_fn(|cx| {
-        let mut space = [MaybeUninit::uninit(); WINDOW];
+        let mut space = [MaybeUninit::uninit(); PEEK_BYTES];
         let mut window = ReadBuf::uninit(&mut space);
         ready!(socket.poll_peek(cx, &mut window))?;
         Poll::Ready(match window.filled() {
@@ -193,7 +193,10 @@ mod tests {
         let (arrival, rest) = receive_chunks("10.0.0.0/8", &[LINE]).await;
         let arrival = arrival.unwrap();
         assert_eq!(arrival.client.ip().to_string(), "127.0.0.1");
-        assert_eq!((arrival.opening, rest.as_slice()), (Opening::Proxy, LINE));
+        assert_eq!(
+            (arrival.opening, rest.as_slice()),
+            (DetectedProtocol::Proxy, LINE)
+        );
     }
 
     #[tokio::test]

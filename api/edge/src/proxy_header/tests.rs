@@ -5,7 +5,7 @@ use super::*;
 fn version_2(command: u8, family: u8, block: &[u8]) -> Vec<u8> {
     let length = u16::try_from(block.len()).unwrap().to_be_bytes();
     let fixed = [&[command, family], length.as_slice()].concat();
-    [BINARY, &fixed, block].concat()
+    [V2_SIGNATURE, &fixed, block].concat()
 }
 
 /// Parses a header and returns its client. Asserts that it spans all of `bytes` and that each prefix is incomplete.
@@ -103,7 +103,10 @@ fn malformed_binary_headers_are_refused() {
         assert_eq!(refused, Err(InvalidHeader::Binary), "{command} {family}");
     }
     let long = version_2(0x21, 0x11, &[0; MAX_BLOCK + 1]);
-    assert_eq!(Header::read(&long[..FIXED]), Err(InvalidHeader::TooLong));
+    assert_eq!(
+        Header::read(&long[..V2_FIXED_BYTES]),
+        Err(InvalidHeader::TooLong)
+    );
 }
 
 #[test]
@@ -118,13 +121,13 @@ fn input_without_a_signature_is_not_a_header() {
         assert_eq!(refused, Err(InvalidHeader::Missing), "{other}");
         assert!(!is_header(other.as_bytes()), "{other}");
     }
-    assert!(is_header(b"PROXY TCP4") && is_header(BINARY) && !is_header(b""));
+    assert!(is_header(b"PROXY TCP4") && is_header(V2_SIGNATURE) && !is_header(b""));
 }
 
 proptest! {
     #[test]
     fn any_bytes_are_read_without_a_panic(bytes: Vec<u8>, binary: bool) {
-        let start = if binary { BINARY } else { TEXT };
+        let start = if binary { V2_SIGNATURE } else { V1_SIGNATURE };
         let _ = Header::read(&bytes);
         let _ = Header::read(&[start, &bytes].concat());
     }

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 
 use rustls::{AlertDescription, Error, PeerIncompatible};
 
-use crate::opening::{Certificates, Opening};
+use crate::opening::{CertificateTypes, DetectedProtocol};
 use crate::proxy::Arrival;
 
 /// Advice for clients that do not support ECDSA.
@@ -12,7 +12,7 @@ const RSA_HINT: &str =
     "`roost pki issue server --rsa` makes one, which goes under `[[tls.additional]]`";
 
 /// A fatal TLS alert record (RFC 5246 §7.2), without its description byte.
-const FATAL: [u8; 6] = [21, 3, 3, 0, 2, 2];
+const FATAL_ALERT_PREFIX: [u8; 6] = [21, 3, 3, 0, 2, 2];
 const HANDSHAKE_FAILURE: u8 = 40;
 const DECODE_ERROR: u8 = 50;
 
@@ -20,12 +20,12 @@ impl Arrival {
     /// Returns the alert to send if the client's first bytes show that a handshake cannot succeed.
     pub fn alert(&self) -> Option<[u8; 7]> {
         let description = match self.opening {
-            Opening::Tls(hello) if hello.certificates().is_none() => HANDSHAKE_FAILURE,
-            Opening::Tls(_) => return None,
+            DetectedProtocol::Tls(hello) if hello.certificates().is_none() => HANDSHAKE_FAILURE,
+            DetectedProtocol::Tls(_) => return None,
             _ => DECODE_ERROR,
         };
         let mut alert = [description; 7];
-        alert[..FATAL.len()].copy_from_slice(&FATAL);
+        alert[..FATAL_ALERT_PREFIX.len()].copy_from_slice(&FATAL_ALERT_PREFIX);
         Some(alert)
     }
 
@@ -33,11 +33,11 @@ impl Arrival {
     pub fn failure(&self, error: &io::Error) -> String {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
         let explanation = match (self.opening, inner) {
-            (Opening::Tls(hello), Some(Error::PeerIncompatible(reason))) => {
+            (DetectedProtocol::Tls(hello), Some(Error::PeerIncompatible(reason))) => {
                 explain_incompatibility(reason, hello.certificates())
             }
-            (Opening::Tls(_), Some(Error::AlertReceived(alert))) => explain_alert(*alert),
-            (Opening::Tls(_), _) => None,
+            (DetectedProtocol::Tls(_), Some(Error::AlertReceived(alert))) => explain_alert(*alert),
+            (DetectedProtocol::Tls(_), _) => None,
             (opening, _) => Some(explain_missing_tls(opening)),
         };
         explanation.unwrap_or_else(|| match error.kind() {
@@ -47,29 +47,32 @@ impl Arrival {
     }
 }
 
-fn explain_missing_tls(opening: Opening) -> String {
+fn explain_missing_tls(opening: DetectedProtocol) -> String {
     match opening {
-        Opening::Proxy => {
+        DetectedProtocol::Proxy => {
             "the client sent a PROXY protocol header; if it is a load balancer of yours, name its \
              address in the setting `proxy.from`"
                 .to_owned()
         }
-        Opening::Plain(protocol) => {
+        DetectedProtocol::Plain(protocol) => {
             format!(
                 "the client speaks {protocol} without TLS, which this port requires; enable TLS in the client"
             )
         }
-        Opening::OldSsl => {
+        DetectedProtocol::OldSsl => {
             "the client begins with SSL 2; TLS 1.2 is the minimum supported version".to_owned()
         }
-        Opening::Tls(_) | Opening::Other => {
+        DetectedProtocol::Tls(_) | DetectedProtocol::Other => {
             "the client does not speak TLS, which this port requires".to_owned()
         }
     }
 }
 
 /// Describes the capability that the client lacks.
-fn explain_incompatibility(reason: &PeerIncompatible, supported: Certificates) -> Option<String> {
+fn explain_incompatibility(
+    reason: &PeerIncompatible,
+    supported: CertificateTypes,
+) -> Option<String> {
     use PeerIncompatible as Reason;
     Some(match reason {
         Reason::NoCipherSuitesInCommon | Reason::NoSignatureSchemesInCommon => {

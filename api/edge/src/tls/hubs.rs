@@ -243,7 +243,7 @@ mod tests {
         };
         for (source, now, cause) in [
             (with_key(certificate(&[]).key_pem), NOW, "does not belong"),
-            (with_key(good.chain_pem.clone()), NOW, "no key"),
+            (with_key(good.chain_pem.clone()), NOW, "no private key"),
             (with_key("x".repeat(MAX_PEM_BYTES)), NOW, "at most"),
             (certificate(&["a.example"]), NOW, "does not name the hub"),
             (certificate(&["localhost"]), NOW, "never be presented"),

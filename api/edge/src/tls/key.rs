@@ -16,15 +16,15 @@ pub enum InvalidKey {
         "it has a passphrase, which is not supported: `openssl pkey -in KEY -out NEW` removes it"
     )]
     Passphrase,
-    #[error("it holds a certificate and no key; the key is in another file")]
+    #[error("it contains a certificate but no private key: use the key file instead")]
     Certificate,
-    #[error("it holds a public key; the private one is in another file")]
+    #[error("it contains a public key: use the private key file instead")]
     Public,
     #[error(
         "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nodes -nocerts` extracts the key"
     )]
     KeyStore,
-    #[error("there is no private key in it, neither as PEM nor as DER")]
+    #[error("it contains no private key in PEM or DER format")]
     Nothing,
     #[error(transparent)]
     Text(#[from] InvalidText),
@@ -39,13 +39,13 @@ pub enum InvalidKey {
 }
 
 /// The OIDs of unsupported curves and key types, DER-encoded with tag and length.
-const CURVES: [(&str, &[u8]); 4] = [
+const UNSUPPORTED_CURVES: [(&str, &[u8]); 4] = [
     ("P-521", &[6, 5, 0x2b, 0x81, 4, 0, 0x23]),
     ("secp256k1", &[6, 5, 0x2b, 0x81, 4, 0, 0x0a]),
     ("P-224", &[6, 5, 0x2b, 0x81, 4, 0, 0x21]),
     ("Brainpool", &[6, 9, 0x2b, 0x24, 3, 3, 2, 8, 1, 1]),
 ];
-const KINDS: [(&str, &[u8]); 3] = [
+const UNSUPPORTED_KEY_TYPES: [(&str, &[u8]); 3] = [
     ("Ed448", &[6, 3, 0x2b, 0x65, 0x71]),
     ("DSA", &[6, 7, 0x2a, 0x86, 0x48, 0xce, 0x38, 4, 1]),
     (
@@ -54,7 +54,7 @@ const KINDS: [(&str, &[u8]); 3] = [
     ),
 ];
 /// The OID prefixes of PBES2 and older key encryption schemes.
-const ENCRYPTIONS: [&[u8]; 2] = [
+const ENCRYPTION_OIDS: [&[u8]; 2] = [
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5],
     &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1],
 ];
@@ -94,7 +94,7 @@ pub fn private_key_from(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, InvalidK
 fn classify_invalid_der(der: &[u8]) -> InvalidKey {
     if CertificateFacts::read(der).is_ok() {
         InvalidKey::Certificate
-    } else if ENCRYPTIONS.iter().any(|name| contains(der, name)) {
+    } else if ENCRYPTION_OIDS.iter().any(|name| contains(der, name)) {
         InvalidKey::Passphrase
     } else {
         InvalidKey::Nothing
@@ -112,9 +112,9 @@ pub(super) fn signing_key(key: &PrivateKeyDer<'static>) -> Result<Arc<dyn Signin
         // Only the RSA parser reports why an RSA key is invalid.
         let rsa = RsaSigningKey::new(key).err();
         let rsa = rsa.map_or_else(String::new, |error| error.to_string());
-        if let Some(curve) = find_oid(&CURVES) {
+        if let Some(curve) = find_oid(&UNSUPPORTED_CURVES) {
             InvalidKey::Curve(curve)
-        } else if let Some(kind) = find_oid(&KINDS) {
+        } else if let Some(kind) = find_oid(&UNSUPPORTED_KEY_TYPES) {
             InvalidKey::Kind(kind)
         } else if rsa.contains("TooSmall") {
             InvalidKey::Size("less than 2048")

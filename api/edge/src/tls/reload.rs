@@ -175,8 +175,8 @@ impl NodeCertificates {
 
     fn report(&self, message: &str) {
         let now = SystemClock.now();
-        let ends = self.identities.iter().map(|entry| entry.facts.not_after);
-        if let Some(first) = ends.min() {
+        let expiry_times = self.identities.iter().map(|entry| entry.facts.not_after);
+        if let Some(first) = expiry_times.min() {
             metrics::certificate_not_after(first);
         }
         for identity in &self.identities {

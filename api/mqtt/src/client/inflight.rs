@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::ack::{AckKind, Waiter};
 
 /// Packet ids run from 1 to 65535.
-const IDS: u64 = 65_535;
+const PACKET_ID_COUNT: u64 = 65_535;
 
 /// Unacknowledged packets, in send order.
 ///
@@ -40,7 +40,7 @@ impl Inflight {
 
     /// Returns the id for a new packet, or None while all ids are in use.
     pub(super) fn push(&mut self, waiter: Waiter) -> Option<u16> {
-        if self.queue.len() as u64 >= IDS {
+        if self.queue.len() as u64 >= PACKET_ID_COUNT {
             return None;
         }
         let number = self.first + self.queue.len() as u64;
@@ -48,7 +48,7 @@ impl Inflight {
             is_publish: waiter.is_publish(),
             waiter: Some(waiter),
         });
-        u16::try_from(number % IDS + 1).ok()
+        u16::try_from(number % PACKET_ID_COUNT + 1).ok()
     }
 
     /// Removes the last packet, which was not sent.
@@ -77,7 +77,8 @@ impl Inflight {
 
     fn index(&self, id: u16) -> Option<usize> {
         let number = u64::from(id.checked_sub(1)?);
-        usize::try_from((number + IDS - self.first % IDS) % IDS).ok()
+        usize::try_from((number + PACKET_ID_COUNT - self.first % PACKET_ID_COUNT) % PACKET_ID_COUNT)
+            .ok()
     }
 
     /// Drops every waiter, to signal that the connection has ended.
@@ -134,7 +135,7 @@ mod tests {
         let mut inflight = Inflight::default();
         for round in 0..200_000_u64 {
             let id = inflight.push(publish()).unwrap();
-            assert_eq!(u64::from(id), round % IDS + 1);
+            assert_eq!(u64::from(id), round % PACKET_ID_COUNT + 1);
             assert_eq!(inflight.complete(id, AckKind::Publish), AckEffect::Freed(1));
         }
     }
@@ -154,7 +155,7 @@ mod tests {
     #[test]
     fn an_id_in_use_is_not_reallocated() {
         let mut inflight = Inflight::default();
-        for _ in 0..IDS {
+        for _ in 0..PACKET_ID_COUNT {
             assert!(inflight.push(publish()).is_some());
         }
         assert_eq!(inflight.push(publish()), None);

@@ -17,7 +17,7 @@ use roost_edge::Delivery;
 use roost_model::{Channel, Identity};
 
 use super::Connection;
-use crate::error::{NotTelemetry, PacketError};
+use crate::error::{ForbiddenTopic, PacketError};
 use crate::filter::OutboundTopic;
 
 /// The topics that a client may subscribe to.
@@ -34,8 +34,8 @@ const OUTBOUND: &[OutboundTopic] = &[
 /// The per-connection state of all features. Idle connections hold it too.
 #[derive(Default)]
 pub(super) struct FeatureState {
-    messages: devicebound::OpenMessages,
-    methods: method::OpenMethods,
+    messages: devicebound::InFlightMessages,
+    methods: method::PendingMethods,
     streams: stream::PendingOffers,
 }
 
@@ -80,7 +80,7 @@ pub(crate) async fn publish(
             stream::on_response(session, &packet, topic).await
         }
         None => {
-            let topic = NotTelemetry::new(packet.publish_topic(), session.identity());
+            let topic = ForbiddenTopic::new(packet.publish_topic(), session.identity());
             Err(PacketError::ForeignTopic(topic))
         }
     }

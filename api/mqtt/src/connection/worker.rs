@@ -18,7 +18,7 @@ use crate::transport::Transport;
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The operations that a worker performs on a connection of any dialect.
-pub(crate) trait Served {
+pub(crate) trait WorkerConnection {
     /// Closes the connection for a node shutdown.
     fn stop(&self);
 
@@ -34,7 +34,7 @@ pub(crate) struct Worker {
     pub transport: Transport,
     pub handshake_timeout: Duration,
     pub max_receive: u16,
-    sessions: RefCell<HashMap<u64, Weak<dyn Served>>>,
+    sessions: RefCell<HashMap<u64, Weak<dyn WorkerConnection>>>,
     next_number: Cell<u64>,
     stopping: Cell<bool>,
     emptied: Notify,
@@ -73,7 +73,7 @@ impl Worker {
         worker
     }
 
-    fn connections(&self) -> impl Iterator<Item = Rc<dyn Served>> {
+    fn connections(&self) -> impl Iterator<Item = Rc<dyn WorkerConnection>> {
         let connections: Vec<_> = self
             .sessions
             .borrow()
@@ -88,7 +88,7 @@ impl Worker {
     }
 
     /// Registers a session and returns the number by which it can be removed.
-    pub(crate) fn add<C: Served + 'static>(&self, connection: &Rc<C>) -> u64 {
+    pub(crate) fn add<C: WorkerConnection + 'static>(&self, connection: &Rc<C>) -> u64 {
         let weak: Weak<C> = Rc::downgrade(connection);
         let number = self.next_number.get();
         self.next_number.set(number + 1);

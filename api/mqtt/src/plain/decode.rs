@@ -25,7 +25,7 @@ const CHUNK_BYTES: u32 = 4096;
 
 /// The ntex-mqtt codec for the connection's MQTT version.
 #[derive(Debug)]
-pub(super) enum Wire {
+pub(super) enum VersionedCodec {
     V3(v3::Codec),
     V5(v5::Codec),
 }
@@ -33,7 +33,7 @@ pub(super) enum Wire {
 /// Decodes and encodes the packets of one connection.
 #[derive(Debug)]
 pub(super) struct Codec {
-    pub(super) wire: Wire,
+    pub(super) inner: VersionedCodec,
     is_bridge: bool,
     max_message_bytes: Cell<usize>,
     /// A PUBLISH whose payload is still arriving.
@@ -86,22 +86,22 @@ impl Codec {
     pub(super) fn new(version: Version) -> Self {
         let max_packet =
             (MAX_DROPPED_BYTES.max(MAX_CONFIGURABLE_MESSAGE_BYTES) + HEADER_BYTES) as u32;
-        let wire = match version {
+        let inner = match version {
             Version::V3 { .. } => {
                 let codec = v3::Codec::new();
                 codec.set_max_size(max_packet);
                 codec.set_min_chunk_size(CHUNK_BYTES);
-                Wire::V3(codec)
+                VersionedCodec::V3(codec)
             }
             Version::V5 => {
                 let codec = v5::Codec::new();
                 codec.set_max_inbound_size(max_packet);
                 codec.set_min_chunk_size(CHUNK_BYTES);
-                Wire::V5(codec)
+                VersionedCodec::V5(codec)
             }
         };
         Self {
-            wire,
+            inner,
             is_bridge: version == Version::V3 { is_bridge: true },
             max_message_bytes: Cell::new(0),
             partial: RefCell::new(None),
@@ -109,7 +109,7 @@ impl Codec {
     }
 
     pub(super) fn is_v5(&self) -> bool {
-        matches!(self.wire, Wire::V5(_))
+        matches!(self.inner, VersionedCodec::V5(_))
     }
 
     pub(super) fn max_message_bytes(&self) -> usize {
@@ -119,7 +119,7 @@ impl Codec {
     /// Sets the hub's size limit for incoming messages and the client's size limit for outgoing packets.
     pub(super) fn set_max_message_bytes(&self, inbound: usize, outbound: Option<NonZeroU32>) {
         self.max_message_bytes.set(inbound);
-        if let (Wire::V5(codec), Some(bytes)) = (&self.wire, outbound) {
+        if let (VersionedCodec::V5(codec), Some(bytes)) = (&self.inner, outbound) {
             codec.set_max_outbound_size(bytes.get());
         }
     }
@@ -230,11 +230,11 @@ impl Decoder for Codec {
     type Error = Ending;
 
     fn decode(&self, source: &mut BytesMut) -> Result<Option<Incoming>, Ending> {
-        match &self.wire {
-            Wire::V3(codec) => codec
+        match &self.inner {
+            VersionedCodec::V3(codec) => codec
                 .decode(source)?
                 .map(|decoded| self.convert_v3(decoded)),
-            Wire::V5(codec) => codec
+            VersionedCodec::V5(codec) => codec
                 .decode(source)?
                 .map(|decoded| self.convert_v5(decoded)),
         }

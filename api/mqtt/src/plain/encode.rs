@@ -12,7 +12,7 @@ use roost_broker::{Connection, Outgoing};
 use roost_edge::Refusal;
 use roost_model::{ErrorCode, Timestamp};
 
-use super::decode::{Codec, Wire};
+use super::decode::{Codec, VersionedCodec};
 use super::ending::{Ending, disconnect_code};
 
 /// Maximum number of topic aliases that a client may set.
@@ -28,9 +28,9 @@ pub(super) struct Accepted<'a> {
 impl Codec {
     /// Writes the packet built by `v3` or `v5`, depending on the client's MQTT version.
     fn send(&self, io: &IoRef, v3: impl FnOnce() -> v3::Packet, v5: impl FnOnce() -> v5::Packet) {
-        let written = match &self.wire {
-            Wire::V3(codec) => io.encode(v3().into(), codec),
-            Wire::V5(codec) => io.encode(v5().into(), codec),
+        let written = match &self.inner {
+            VersionedCodec::V3(codec) => io.encode(v3().into(), codec),
+            VersionedCodec::V5(codec) => io.encode(v5().into(), codec),
         };
         if let Err(error) = written {
             // The client's Maximum Packet Size leaves no room for a response that it waits for.
@@ -104,7 +104,7 @@ impl Codec {
     }
 
     pub(super) fn refuse_malformed_connect(&self, io: &IoRef) {
-        if let Wire::V5(codec) = &self.wire {
+        if let VersionedCodec::V5(codec) = &self.inner {
             let _ = io.encode(
                 refusal_v5(v5::ConnectAckReason::MalformedPacket, None).into(),
                 codec,
@@ -242,7 +242,7 @@ impl Codec {
 
     /// Sends a DISCONNECT with the reason, if the client uses MQTT 5.
     pub(super) fn disconnect(&self, io: &IoRef, ending: &Ending) {
-        if let (Wire::V5(codec), Some(reason_code)) = (&self.wire, ending.code()) {
+        if let (VersionedCodec::V5(codec), Some(reason_code)) = (&self.inner, ending.code()) {
             let packet = v5::Disconnect {
                 reason_code,
                 reason_string: Some(reason_string(ending)),
@@ -267,9 +267,9 @@ impl Codec {
         let retain = outgoing.retain;
         let packet_id = outgoing.packet_id;
         let payload_size = message.payload.len() as u32;
-        let codec = match &self.wire {
-            Wire::V5(codec) => codec,
-            Wire::V3(codec) => {
+        let codec = match &self.inner {
+            VersionedCodec::V5(codec) => codec,
+            VersionedCodec::V3(codec) => {
                 let packet = v3::Publish {
                     dup: outgoing.is_duplicate,
                     retain,

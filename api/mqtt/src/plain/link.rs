@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep_until};
 use self::publish::{Pending, poll_oldest};
 use super::decode::{Codec, Connect, Incoming};
 use super::ending::Ending;
-use crate::connection::{Served, Worker, release_write_pages};
+use crate::connection::{Worker, WorkerConnection, release_write_pages};
 
 /// Maximum number of publishes, of any QoS, that wait to be stored.
 const MAX_PENDING: usize = 2048;
@@ -69,7 +69,7 @@ enum Step {
     Woken,
 }
 
-impl Served for Handle {
+impl WorkerConnection for Handle {
     fn stop(&self) {
         self.stop.notify_one();
     }

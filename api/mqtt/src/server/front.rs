@@ -31,11 +31,11 @@ use crate::plain::{self, Client};
 use crate::preface::{OldProtocolCodec, PrefaceCodec, arrival};
 use crate::provisioning;
 use crate::slot::{Certificates, Slot};
-use crate::subscribe::protocol;
+use crate::subscribe::on_control_packet;
 use crate::transport::Transport;
 
 const RECORD_HEADER_BYTES: usize = 5;
-/// CONNACK with code 1, which MQTT 3.1 has as well.
+/// A CONNACK with code 1 (unacceptable protocol version), which MQTT 3.1 clients understand too.
 const UNACCEPTABLE_VERSION: [u8; 4] = [0x20, 2, 0, 1];
 
 type Mqtt = Pipeline<(Rc<Slot>, IoBoxed), (), MqttError<Infallible>>;
@@ -202,7 +202,7 @@ impl Service<(), Io> for PlaintextFront {
 impl MqttService {
     fn new(worker: Rc<Worker>) -> Self {
         Self {
-            mqtt: mqtt(Rc::clone(&worker)),
+            mqtt: azure_service(Rc::clone(&worker)),
             worker,
         }
     }
@@ -357,9 +357,9 @@ impl MqttService {
 }
 
 /// Builds the service for the IoT Hub dialect, which requires MQTT 3.1.1. Other protocol levels get CONNACK 1.
-fn mqtt(worker: Rc<Worker>) -> Mqtt {
+fn azure_service(worker: Rc<Worker>) -> Mqtt {
     let server = v3::MqttServer::<Rc<Slot>, Rc<Connection>, Infallible, _, _, _>::with(publish)
-        .protocol(protocol)
+        .protocol(on_control_packet)
         .control(control)
         .middleware(Intercept)
         .build(async move |connect| handshake(connect, Rc::clone(&worker)).await);

@@ -22,13 +22,13 @@ const PUBLISH: u8 = 3;
 /// A pass-through filter that tracks the fixed headers (MQTT 3.1.1, 2.2) of incoming packets.
 #[derive(Debug)]
 pub(super) struct LengthGuard {
-    next: Cell<Next>,
+    next: Cell<NextByte>,
     limit: u32,
 }
 
 /// The meaning of the next byte.
 #[derive(Debug, Clone, Copy, Default)]
-enum Next {
+enum NextByte {
     #[default]
     Kind,
     Length {
@@ -57,15 +57,15 @@ impl LengthGuard {
         while let [byte, rest @ ..] = bytes {
             let next;
             (next, bytes) = match self.next.get() {
-                Next::Kind => (
-                    Next::Length {
+                NextByte::Kind => (
+                    NextByte::Length {
                         kind: byte >> 4,
                         length: 0,
                         shift: 0,
                     },
                     rest,
                 ),
-                Next::Length {
+                NextByte::Length {
                     kind,
                     length,
                     shift,
@@ -81,7 +81,7 @@ impl LengthGuard {
                     // The length has at most four bytes; ntex-mqtt rejects a fifth.
                     if byte & 0x80 != 0 && shift < 21 {
                         (
-                            Next::Length {
+                            NextByte::Length {
                                 kind,
                                 length,
                                 shift: shift + 7,
@@ -89,13 +89,13 @@ impl LengthGuard {
                             rest,
                         )
                     } else {
-                        (Next::Body { remaining: length }, rest)
+                        (NextByte::Body { remaining: length }, rest)
                     }
                 }
-                Next::Body { remaining } => match bytes.get(remaining as usize..) {
-                    Some(after_body) => (Next::Kind, after_body),
+                NextByte::Body { remaining } => match bytes.get(remaining as usize..) {
+                    Some(after_body) => (NextByte::Kind, after_body),
                     None => (
-                        Next::Body {
+                        NextByte::Body {
                             remaining: remaining - bytes.len() as u32,
                         },
                         &[][..],

@@ -55,7 +55,7 @@ impl IoStream for Socket {
 }
 
 impl Socket {
-    /// Reads and writes until the connection has ended. Returns the way to close the socket.
+    /// Reads and writes until the connection has ended. Returns how the socket must be closed.
     async fn serve(&self, io: &IoContext) -> Readiness {
         loop {
             let served = poll_fn(|context| {
@@ -113,7 +113,7 @@ impl Socket {
         }
     }
 
-    /// Writes pending output. Resolves with the way to close the socket once the connection has ended.
+    /// Writes pending output. Once the connection has ended, resolves to how the socket must be closed.
     fn poll_writes(&self, io: &IoContext, context: &mut Context<'_>) -> Poll<Readiness> {
         loop {
             let readiness = ready!(io.poll_write_ready(context));

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use roost_model::{Event, SystemProperty};
 
-/// Keys of the bag and the properties they stand for.
-const SYSTEM: [(&str, SystemProperty); 14] = [
+/// Maps property bag keys to system properties.
+const SYSTEM_KEYS: [(&str, SystemProperty); 14] = [
     ("$.mid", SystemProperty::MessageId),
     ("$.cid", SystemProperty::CorrelationId),
     ("$.uid", SystemProperty::UserId),
@@ -29,19 +29,19 @@ const SYSTEM: [(&str, SystemProperty); 14] = [
     ("$.diagctx", SystemProperty::CorrelationContext),
 ];
 
-/// Ids that the hub itself stamps on an event; a device can't choose them.
-const STAMPED_BY_THE_HUB: [&str; 2] = ["$.cdid", "$.cmid"];
+/// The keys of the device and module ids, which the hub sets on each event. A device cannot choose them.
+const HUB_ASSIGNED_KEYS: [&str; 2] = ["$.cdid", "$.cmid"];
 
 /// Returns a property's key in an outgoing bag, without `$.`. Returns `None` if it has no key, and for `to`, which the
 /// hub writes itself.
 pub(crate) fn key_of(property: SystemProperty) -> Option<&'static str> {
-    let (key, _) = SYSTEM.iter().find(|(_, known)| *known == property)?;
+    let (key, _) = SYSTEM_KEYS.iter().find(|(_, known)| *known == property)?;
     key.strip_prefix("$.").filter(|key| *key != "to")
 }
 
 /// Returns whether this is the key of a property that only the hub or an SDK sets.
 pub(crate) fn is_system(key: &str) -> bool {
-    STAMPED_BY_THE_HUB.contains(&key) || SYSTEM.iter().any(|(known, _)| *known == key)
+    HUB_ASSIGNED_KEYS.contains(&key) || SYSTEM_KEYS.iter().any(|(known, _)| *known == key)
 }
 
 /// Properties of a message, decoded.
@@ -83,10 +83,10 @@ impl Bag {
 
     fn insert(&mut self, key: Cow<'_, str>, value: Option<Cow<'_, str>>) {
         if key.starts_with("$.") {
-            if STAMPED_BY_THE_HUB.contains(&key.as_ref()) {
+            if HUB_ASSIGNED_KEYS.contains(&key.as_ref()) {
                 return;
             }
-            if let Some(&(_, property)) = SYSTEM.iter().find(|(name, _)| *name == key) {
+            if let Some(&(_, property)) = SYSTEM_KEYS.iter().find(|(name, _)| *name == key) {
                 return self.insert_system(property, value.unwrap_or_default().into_owned());
             }
         }
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_the_hub_stamps_cannot_be_sent() {
+    fn hub_assigned_ids_in_a_property_bag_are_ignored() {
         assert_eq!(Bag::parse("%24.cdid=other&%24.cmid=m"), Bag::default());
     }
 
@@ -197,7 +197,7 @@ mod tests {
         }
 
         #[test]
-        fn the_bag_that_the_client_writes_is_understood(
+        fn application_properties_from_our_azure_client_round_trip(
             pairs in proptest::collection::vec(("[^$\0]\\PC{0,20}", "\\PC{0,30}"), 0..8),
         ) {
             let identity = "d".parse().unwrap();
@@ -209,11 +209,11 @@ mod tests {
         }
 
         #[test]
-        fn the_system_properties_that_the_client_writes_are_understood(
+        fn system_properties_from_our_azure_client_round_trip(
             value in "\\PC{0,30}",
-            index in 0..SYSTEM.len(),
+            index in 0..SYSTEM_KEYS.len(),
         ) {
-            let (key, property) = SYSTEM[index];
+            let (key, property) = SYSTEM_KEYS[index];
             let topic = crate::azure::telemetry_topic(&"d".parse().unwrap(), &[(key, &value)]);
             let bag = Bag::parse(topic.strip_prefix("devices/d/messages/events/").unwrap());
             prop_assert_eq!(bag.system, vec![(property, value)]);

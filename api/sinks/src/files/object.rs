@@ -162,9 +162,8 @@ impl Upload {
 impl Drop for Upload {
     fn drop(&mut self) {
         if let Some((mut parts, runtime)) = self.parts.take().zip(Handle::try_current().ok()) {
-            runtime.spawn(
-                Deadline::start().limit(async move { parts.abort().await.map_err(failure) }),
-            );
+            runtime
+                .spawn(Deadline::start().run(async move { parts.abort().await.map_err(failure) }));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A file in the hub's own store of files.
+//! Writes a file to the hub's built-in file store (`hub://` endpoints).
 
 use std::io;
 

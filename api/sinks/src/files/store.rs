@@ -110,7 +110,7 @@ impl Location {
             _ => {
                 folder(host)?;
                 folders.insert(0, host);
-                let unset = InvalidSetting::Needs(
+                let unset = InvalidSetting::Requires(
                     "folder://",
                     "routing.folder in the configuration of every node",
                 );
@@ -173,7 +173,7 @@ fn into_shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
 
 fn s3_builder(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), InvalidSetting> {
     let (Some(key_id), Some(key)) = (&endpoint.username, &endpoint.password) else {
-        return Err(InvalidSetting::Needs(
+        return Err(InvalidSetting::Requires(
             "s3://",
             "the access key's id as username, and its secret as password",
         ));
@@ -210,7 +210,7 @@ fn google_builder(endpoint: &Endpoint, bucket: &str) -> Result<(Url, Builder), I
         serde_json::from_str::<serde_json::Value>(key)
             .is_ok_and(|key| key["private_key"].is_string())
     };
-    let key = key.filter(has_private_key).ok_or(InvalidSetting::Needs(
+    let key = key.filter(has_private_key).ok_or(InvalidSetting::Requires(
         "gs://",
         "the JSON key of a service account as credentials",
     ))?;
@@ -231,7 +231,7 @@ fn azure(parts: ConnectionParts<'_>, container: &str) -> Result<(Url, Builder), 
     let part = |name| {
         parts
             .get(name)
-            .ok_or(InvalidSetting::Needs("connectionString", name))
+            .ok_or(InvalidSetting::Requires("connectionString", name))
     };
     let (credential, secret) = match parts.get("SharedAccessSignature") {
         Some(signature) => (AzureConfigKey::SasKey, signature),

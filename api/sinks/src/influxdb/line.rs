@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 const MAX_LINE_BYTES: usize = 1 << 20;
 const NANOS_PER_MILLI: u64 = 1_000_000;
 /// The limit up to which an `f64` represents every integer exactly.
-const MAX_EXACT: f64 = (1u64 << 53) as f64;
+const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 /// Names that fields and enrichments may not use. InfluxDB reserves `time`.
 const RESERVED: [&str; 3] = ["deviceId", "moduleId", "time"];
 /// The tag with the topic of a plain MQTT publish.
@@ -185,7 +185,7 @@ fn quote_long_integers(json: &str) -> Option<String> {
                     && !number.contains(['.', 'e', 'E'])
                     && number
                         .parse()
-                        .is_ok_and(|number: f64| number.abs() >= MAX_EXACT)
+                        .is_ok_and(|number: f64| number.abs() >= MAX_EXACT_INTEGER)
                 {
                     let _ = write!(quoted, "{}\"{number}\"", &json[copied..start]);
                     copied = index;

@@ -30,7 +30,7 @@ const OTHER_UNIQUE_INDEXES: &str = "\
         FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \
         WHERE attrelid = i.indrelid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]))";
 /// The SQL after `SELECT sequence FROM table`.
-const STORED: &str = "\
+const SELECT_STORED_SUFFIX: &str = "\
     WHERE hub = $1 AND partition = $2 AND sequence = ANY ($3) \
     AND enqueued_at BETWEEN to_timestamp($4 / 1000.0 - 1) AND to_timestamp($5 / 1000.0 + 1)";
 
@@ -130,7 +130,10 @@ impl Table {
             (&batch.iter().map(millis).min(), Type::INT8),
             (&batch.iter().map(millis).max(), Type::INT8),
         ];
-        let statement = format!("SELECT sequence::int8 FROM {} {STORED}", self.name);
+        let statement = format!(
+            "SELECT sequence::int8 FROM {} {SELECT_STORED_SUFFIX}",
+            self.name
+        );
         let rows = self.client.query_typed(&statement, &parameters).await?;
         (rows.iter())
             .map(|row| Ok(SequenceNumber(row.try_get::<_, i64>(0)?.cast_unsigned())))

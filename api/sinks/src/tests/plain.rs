@@ -23,18 +23,18 @@ fn in_legacy_format(mut routed: RoutedMessage) -> RoutedMessage {
 }
 
 #[test]
-fn json_needs_no_declaration_except_in_the_legacy_format() {
+fn a_json_body_needs_no_content_type_except_in_the_legacy_format() {
     let body = |message: &RoutedMessage| serde_json::to_value(forms::Body(message)).unwrap();
-    let warm = published("a", r#"{"t":30}"#);
+    let reading = published("a", r#"{"t":30}"#);
     let condition = Condition::parse("$body.t > 20").unwrap();
-    assert_eq!(condition.evaluate(&*warm, &Value::Null), Truth::True);
-    assert_eq!(body(&warm), json!({"t": 30}));
-    assert_eq!(body(&in_legacy_format(warm)), "eyJ0IjozMH0=");
+    assert_eq!(condition.evaluate(&*reading, &Value::Null), Truth::True);
+    assert_eq!(body(&reading), json!({"t": 30}));
+    assert_eq!(body(&in_legacy_format(reading)), "eyJ0IjozMH0=");
     assert_eq!(body(&published("a", "ON")), "T04=");
 }
 
 #[test]
-fn each_topic_is_a_series_except_in_the_legacy_format() {
+fn each_topic_is_an_influxdb_series_except_in_the_legacy_format() {
     for (message, expected) in [
         (published("a b/c", "21.5"), r",topic=a\ b/c value=21.5"),
         (published("a", "ON"), r#",topic=a value_text="ON""#),
@@ -50,7 +50,7 @@ fn each_topic_is_a_series_except_in_the_legacy_format() {
 }
 
 #[test]
-fn a_topic_is_kept_as_far_as_the_protocol_allows() {
+fn a_forwarded_topic_is_escaped_only_where_the_protocol_requires() {
     let mqtt = Template::parse("topic", Some("{topic}"), "/+#").unwrap();
     let nats = Template::parse("subject", Some("iot.{topic}"), ".*> ").unwrap();
     for (topic, mqtt_topic, nats_subject) in [

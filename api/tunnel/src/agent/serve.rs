@@ -12,7 +12,7 @@ use yamux::{Mode, Stream};
 
 use super::allowed::Allowed;
 use crate::mux::{self, MAX_AGENT_CONNECTIONS, Status, VERSION};
-use crate::records::{self, Until};
+use crate::records::{self, EndCondition};
 use crate::websocket::WebSocket;
 use crate::{local, plain};
 
@@ -34,7 +34,7 @@ pub(super) async fn multiplexed(socket: WebSocket, allowed: &[Allowed], id: &str
     while let Some(Ok(stream)) = poll_fn(|cx| multiplexer.poll_next_inbound(cx)).await {
         while connections.try_join_next().is_some() {}
         let slot = Arc::clone(&slots).try_acquire_owned().ok();
-        connections.spawn(connection(
+        connections.spawn(serve_connection(
             stream,
             Arc::clone(&allowed),
             id.to_owned(),
@@ -59,7 +59,7 @@ pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, nam
     match connect(target, id).await {
         Ok(mut local) => {
             let (input, output) = local.split();
-            match Box::pin(plain::carry(socket, input, output, Duration::ZERO)).await {
+            match Box::pin(plain::forward(socket, input, output, Duration::ZERO)).await {
                 Ok(()) => local::close(local),
                 Err(error) => tracing::info!(stream = id, "{error}"),
             }
@@ -68,7 +68,7 @@ pub(super) async fn single(socket: WebSocket, allowed: &[Allowed], id: &str, nam
     }
 }
 
-async fn connection(
+async fn serve_connection(
     mut stream: Stream,
     allowed: Arc<[Allowed]>,
     id: String,
@@ -102,7 +102,7 @@ async fn connection(
     // A failed write shows as a reset below.
     let _ = mux::write_greeting(&mut stream, Status::Connected as u8, "").await;
     let (input, output) = local.split();
-    match records::carry(stream, input, output, Until::BothClosed).await {
+    match records::forward(stream, input, output, EndCondition::BothClosed).await {
         Ok(()) => local::close(local),
         Err(error) => tracing::info!(stream = id, name, "{error}"),
     }

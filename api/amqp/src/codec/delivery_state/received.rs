@@ -6,9 +6,9 @@ composite! {
     /// A position in a message.
     #[derive(Copy, Eq)]
     pub struct Received = RECEIVED {
-        /// The section.
+        /// The index of the message section.
         section_number: u32 => required,
-        /// Bytes into the section.
+        /// The byte offset within that section.
         section_offset: u64 => required,
     }
 }

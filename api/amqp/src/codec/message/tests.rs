@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn changed_bytes_never_panic(
+    fn decoding_corrupted_bytes_never_panics(
         message in message(),
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..5),
     ) {

@@ -1,4 +1,4 @@
-//! Open: a container's parameters for the connection [2.7.1].
+//! The `open` performative, which carries a peer's connection parameters [2.7.1].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, Symbols};

@@ -16,7 +16,7 @@ proptest! {
     }
 
     #[test]
-    fn changed_bytes_never_panic(
+    fn decoding_corrupted_bytes_never_panics(
         performative in strategy::performative(),
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 1..5),
     ) {

@@ -7,7 +7,7 @@ use crate::codec::delivery_state::DeliveryState;
 use crate::codec::{ReceiverSettleMode, SequenceNo};
 
 composite! {
-    /// The performative in front of a message, or of a part of it.
+    /// The header of a frame that carries a message, or a part of one.
     pub struct Transfer = TRANSFER {
         /// The sender's handle for the link.
         handle: u32 => required,

@@ -1,4 +1,4 @@
-//! Where messages come from [3.5.3].
+//! A link's source: the node that its messages come from [3.5.3].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, Symbol, Symbols, Value};

@@ -1,10 +1,10 @@
-//! Where messages go to [3.5.4].
+//! A link's target: the node that its messages go to [3.5.4].
 
 use crate::codec::composite::composite;
 use crate::codec::{Map, Symbol, Symbols, Value};
 
 composite! {
-    /// A node to which messages go.
+    /// The target terminus of a link.
     #[derive(Default)]
     pub struct Target = TARGET {
         /// The address of the node.

@@ -11,7 +11,7 @@ pub struct Array(Vec<Value>);
 
 /// The elements of an array have different types or an unsupported type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("an array holds values of one type, and neither null nor described ones")]
+#[error("array elements must all have one type, and must not be null or described")]
 pub struct MixedArray;
 
 impl Array {

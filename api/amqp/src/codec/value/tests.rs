@@ -183,7 +183,7 @@ fn an_array_has_elements_of_one_type() {
 }
 
 #[test]
-fn the_deepest_value_needs_little_stack() {
+fn a_value_at_the_depth_limit_decodes_on_a_small_stack() {
     let mut value = Value::Null;
     for level in 0..limits::MAX_DEPTH {
         value = if level % 2 == 0 {

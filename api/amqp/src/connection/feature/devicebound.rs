@@ -47,7 +47,7 @@ impl Connection {
             // The C# SDK uses the delivery tag as the lock token.
             tag: Some(*received.lock.as_bytes()),
             token,
-            ..Outgoing::new(message::devicebound(identity, received))
+            ..Outgoing::new(message::encode_devicebound(identity, received))
         };
         self.send(link, outgoing, None);
     }

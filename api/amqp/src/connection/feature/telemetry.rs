@@ -5,7 +5,7 @@ use roost_edge::{Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Event, Identity};
 use tokio::sync::oneshot;
 
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::connection::{Connection, Done};
 use crate::engine::Delivery;
 use crate::message;
@@ -13,15 +13,20 @@ use crate::message;
 impl Connection {
     /// Queues events behind the device's earlier ones, as soon as there is room in the hub's queue; they
     /// are settled when they are durable.
-    pub(super) fn on_telemetry(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
+    pub(super) fn on_telemetry(
+        &mut self,
+        identity: &Identity,
+        delivery: &Delivery,
+        guard: DeliveryGuard,
+    ) {
         let link = delivery.link;
         let id = delivery.delivery;
         let settled = delivery.settled;
-        let events = match self.events(delivery) {
+        let events = match self.decode_telemetry(delivery) {
             Ok(events) => events,
             Err(refusal) => {
                 self.edge.note_undelivered(identity, &refusal);
-                return self.outcome(link, id, Err(refusal));
+                return self.send_outcome(link, id, Err(refusal));
             }
         };
         let device = self.devices.get_mut(identity);
@@ -31,10 +36,10 @@ impl Connection {
         }) else {
             let code = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
             let session_ended = Refusal::new(code, "the session has ended");
-            return self.outcome(link, id, Err(session_ended));
+            return self.send_outcome(link, id, Err(session_ended));
         };
         let (queued, next) = oneshot::channel();
-        let previous = device.queued.replace(next);
+        let previous = device.events_queued.replace(next);
         self.start_work(async move {
             if let Some(previous) = previous {
                 // The previous delivery drops its sender once it is queued.
@@ -46,7 +51,7 @@ impl Connection {
                 Ok(receipts) if !settled => try_join_all(receipts).await.map(drop),
                 queued => queued.map(drop),
             };
-            drop(held);
+            drop(guard);
             Done::Outcome {
                 link,
                 delivery: id,
@@ -56,7 +61,7 @@ impl Connection {
     }
 
     /// Returns the events in a delivery, checked against the hub's limits.
-    fn events(&self, delivery: &Delivery) -> Result<Vec<Event>, Refusal> {
+    fn decode_telemetry(&self, delivery: &Delivery) -> Result<Vec<Event>, Refusal> {
         let limit = self.edge.limits().max_batch_messages;
         let decoded = message::decode_events(delivery.message_format, &delivery.payload, limit);
         let mut events =

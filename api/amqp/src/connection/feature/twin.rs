@@ -9,7 +9,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::address::DeviceNode;
-use crate::backlog::Held;
+use crate::backlog::DeliveryGuard;
 use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{Encode as _, Map, Value, delivery_state::DeliveryState};
 use crate::connection::{Connection, Done};
@@ -38,7 +38,12 @@ struct TwinResponse {
 }
 
 impl Connection {
-    pub(super) fn on_twin_request(&mut self, identity: &Identity, delivery: &Delivery, held: Held) {
+    pub(super) fn on_twin_request(
+        &mut self,
+        identity: &Identity,
+        delivery: &Delivery,
+        guard: DeliveryGuard,
+    ) {
         let _ = self
             .engine
             .settle(delivery.link, delivery.delivery, DeliveryState::Accepted);
@@ -50,7 +55,7 @@ impl Connection {
             Ok(message) => {
                 let properties = message.properties.as_ref();
                 let id = properties.and_then(|properties| properties.correlation_id.clone());
-                (id, request(&message))
+                (id, parse_request(&message))
             }
             Err(error) => {
                 let peer = &self.peer;
@@ -62,7 +67,7 @@ impl Connection {
         let identity = identity.clone();
         self.start_work(async move {
             let result = match request {
-                Ok(request) => perform(&session, request).await,
+                Ok(request) => serve_request(&session, request).await,
                 Err(refusal) => Err(refusal),
             };
             let twin_response = result.unwrap_or_else(|refusal| error_response(&session, &refusal));
@@ -70,17 +75,17 @@ impl Connection {
             Done::Twin {
                 identity,
                 response,
-                request: held,
+                request: guard,
             }
         });
     }
 
     /// Sends a response or notification on the device's twin link.
-    pub(in crate::connection) fn twin_message(
+    pub(in crate::connection) fn send_twin_message(
         &mut self,
         identity: &Identity,
         message: Bytes,
-        request: Option<Held>,
+        request: Option<DeliveryGuard>,
     ) {
         let device = self.devices.get(identity);
         if let Some(link) = device.and_then(|device| device.receiver(DeviceNode::Twin)) {
@@ -97,11 +102,11 @@ impl Connection {
             message_annotations: Some(annotations),
             ..Message::data(patch)
         };
-        self.twin_message(identity, message.to_bytes(), None);
+        self.send_twin_message(identity, message.to_bytes(), None);
     }
 }
 
-fn request(message: &Message) -> Result<Request, Refusal> {
+fn parse_request(message: &Message) -> Result<Request, Refusal> {
     let invalid = |reason: &str| Refusal::new(ErrorCode::ArgumentInvalid, reason);
     let annotations = message.message_annotations.as_ref();
     let get = |name: &str| annotations.and_then(|annotations| annotations.get(name));
@@ -137,7 +142,7 @@ fn request(message: &Message) -> Result<Request, Refusal> {
     }
 }
 
-async fn perform(session: &Session, request: Request) -> Result<TwinResponse, Refusal> {
+async fn serve_request(session: &Session, request: Request) -> Result<TwinResponse, Refusal> {
     let without_body = |status, version| TwinResponse {
         status,
         version,
@@ -215,7 +220,7 @@ mod tests {
     use super::*;
 
     fn parse(annotations: Map, body: &'static str) -> Result<Request, Refusal> {
-        request(&Message {
+        parse_request(&Message {
             message_annotations: Some(annotations),
             ..Message::data(body.as_bytes())
         })

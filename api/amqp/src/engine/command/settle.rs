@@ -34,7 +34,7 @@ impl Engine {
             return Ok(());
         }
         self.output
-            .dispose(link.channel, role, delivery.0, true, Some(state));
+            .queue_disposition(link.channel, role, delivery.0, true, Some(state));
         if let Some(entry) = session.link(link)
             && let LinkEnd::Sending(sending) = &mut entry.end
         {

@@ -86,13 +86,13 @@ impl Receiving {
         self.credit
     }
 
-    pub(super) fn describe(&self, flow: &mut Flow) {
+    pub(super) fn fill_flow(&self, flow: &mut Flow) {
         flow.delivery_count = Some(self.delivery_count);
         flow.link_credit = Some(self.credit);
         flow.drain = self.draining;
     }
 
-    pub(super) fn assembled(&self) -> usize {
+    pub(super) fn partial_bytes(&self) -> usize {
         self.partial
             .as_ref()
             .map_or(0, |partial| partial.payload.len())

@@ -27,7 +27,7 @@ pub(in crate::engine) struct Sending {
     /// Whether deliveries are sent without tracking their outcomes.
     pub(in crate::engine) ignores_outcomes: bool,
     /// Whether the host has been notified that it can send.
-    offered: bool,
+    host_notified: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Sending {
             unsettled: 0,
             max_unsettled,
             ignores_outcomes: false,
-            offered: false,
+            host_notified: false,
         }
     }
 
@@ -85,8 +85,8 @@ impl Sending {
     /// Returns the number of deliveries that can be sent, if it has risen from zero since the last call.
     pub(in crate::engine) fn newly_available(&mut self) -> Option<u32> {
         let available = self.available();
-        let was_offered = std::mem::replace(&mut self.offered, available > 0);
-        (available > 0 && !was_offered).then_some(available)
+        let was_notified = std::mem::replace(&mut self.host_notified, available > 0);
+        (available > 0 && !was_notified).then_some(available)
     }
 
     /// Returns whether the client accepts a message of this size.
@@ -172,12 +172,12 @@ impl Sending {
         }
         self.delivery_count = self.delivery_count.plus(self.credit);
         self.credit = 0;
-        self.offered = false;
+        self.host_notified = false;
         self.drain = Drain::Finished;
         true
     }
 
-    pub(super) fn describe(&self, flow: &mut Flow) {
+    pub(super) fn fill_flow(&self, flow: &mut Flow) {
         flow.delivery_count = Some(self.delivery_count);
         flow.link_credit = Some(self.credit);
         flow.available = Some(u32::try_from(self.waiting.len()).unwrap_or(u32::MAX));

@@ -22,7 +22,7 @@ impl Engine {
         };
         session.forget_deliveries(handle);
         self.links -= 1;
-        self.assembled -= link.assembled();
+        self.partial_bytes -= link.partial_bytes();
         if matches!(link.state, LinkState::Detaching) {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl Engine {
             closed,
             error,
         });
-        self.assembled -= link.assembled();
+        self.partial_bytes -= link.partial_bytes();
         let id = link.id;
         link.release_state();
         session.forget_deliveries(handle);

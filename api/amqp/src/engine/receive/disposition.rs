@@ -22,8 +22,8 @@ impl Engine {
             }
             Role::Receiver => {
                 let outbound = &session.outbound;
-                if outbound.undecided.overlaps(disposition)
-                    || outbound.decided.overlaps(disposition)
+                if outbound.without_outcome.overlaps(disposition)
+                    || outbound.with_outcome.overlaps(disposition)
                 {
                     report_outcomes(session, disposition, &mut self.events);
                 } else if outbound.has_sent(disposition.last.unwrap_or(disposition.first)) {
@@ -37,7 +37,7 @@ impl Engine {
                 }
             }
             Role::Sender if disposition.settled => {
-                forget(session, disposition, &mut self.events);
+                report_forgotten(session, disposition, &mut self.events);
             }
             // The hub has no use for a sender's unsettled state.
             Role::Sender => {}
@@ -50,9 +50,9 @@ fn report_outcomes(session: &mut Session, disposition: &Disposition, events: &mu
     let Some(outcome) = bare_state(disposition).filter(DeliveryState::is_outcome) else {
         return;
     };
-    while let Some((delivery, link, token)) = session.outbound.undecided.pop(disposition) {
+    while let Some((delivery, link, token)) = session.outbound.without_outcome.pop(disposition) {
         if session.is_attached(link) {
-            session.outbound.decided.insert(delivery, link, token);
+            session.outbound.with_outcome.insert(delivery, link, token);
             events.push_back(Event::Disposition {
                 link,
                 delivery: DeliveryId(delivery),
@@ -88,7 +88,7 @@ fn report_settlements(session: &mut Session, disposition: &Disposition, events: 
 }
 
 /// Removes and reports the incoming deliveries that the client has settled.
-fn forget(session: &mut Session, disposition: &Disposition, events: &mut Events) {
+fn report_forgotten(session: &mut Session, disposition: &Disposition, events: &mut Events) {
     while let Some((delivery, link, ())) = session.inbound.unsettled.pop(disposition) {
         if session.is_attached(link) {
             let delivery = DeliveryId(delivery);

@@ -49,10 +49,10 @@ impl Engine {
 
     fn release_links(&mut self, session: &Session) {
         self.links -= session.links.len();
-        self.assembled -= session
+        self.partial_bytes -= session
             .links
             .values()
-            .map(|link| link.assembled())
+            .map(|link| link.partial_bytes())
             .sum::<usize>();
     }
 }

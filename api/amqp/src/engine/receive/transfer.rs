@@ -40,13 +40,13 @@ impl Engine {
             .partial
             .as_ref()
             .map_or(0, |partial| partial.payload.len());
-        let max_assembly = self.config.max_assembly_bytes - (self.assembled - before);
+        let max_assembly = self.config.max_assembly_bytes - (self.partial_bytes - before);
         let delivery = assemble(id, receiving, transfer, payload, max_assembly);
         let after = receiving
             .partial
             .as_ref()
             .map_or(0, |partial| partial.payload.len());
-        self.assembled = self.assembled - before + after;
+        self.partial_bytes = self.partial_bytes - before + after;
         if let Some(delivery) = delivery? {
             if !delivery.settled {
                 session

@@ -18,9 +18,9 @@ pub(in crate::engine) struct Outbound {
     /// The id of the next delivery. Clients rely on these ids being consecutive.
     next_delivery_id: SequenceNo,
     /// Deliveries without an outcome, with the host's tokens.
-    pub(in crate::engine) undecided: Unsettled<u64>,
+    pub(in crate::engine) without_outcome: Unsettled<u64>,
     /// Deliveries whose outcome is final and was reported to the host.
-    pub(in crate::engine) decided: Unsettled<u64>,
+    pub(in crate::engine) with_outcome: Unsettled<u64>,
 }
 
 impl Outbound {
@@ -29,8 +29,8 @@ impl Outbound {
             next_outgoing_id: FIRST_OUTGOING_ID,
             remote_window,
             next_delivery_id: SequenceNo(0),
-            undecided: Unsettled::default(),
-            decided: Unsettled::default(),
+            without_outcome: Unsettled::default(),
+            with_outcome: Unsettled::default(),
         }
     }
 
@@ -45,7 +45,7 @@ impl Outbound {
 
     /// Removes a delivery. Returns `false` if it is unknown.
     pub(in crate::engine) fn remove(&mut self, delivery: SequenceNo) -> bool {
-        self.undecided.remove(delivery) || self.decided.remove(delivery)
+        self.without_outcome.remove(delivery) || self.with_outcome.remove(delivery)
     }
 
     /// Removes one of the deliveries that a disposition names, and returns its id, link and token.
@@ -53,8 +53,8 @@ impl Outbound {
         &mut self,
         disposition: &Disposition,
     ) -> Option<(SequenceNo, LinkId, u64)> {
-        let decided = self.decided.pop(disposition);
-        decided.or_else(|| self.undecided.pop(disposition))
+        let with_outcome = self.with_outcome.pop(disposition);
+        with_outcome.or_else(|| self.without_outcome.pop(disposition))
     }
 
     /// Recomputes the remote window from the client's flow [2.5.6].
@@ -78,7 +78,8 @@ impl Outbound {
             if delivery.is_new() {
                 self.next_delivery_id = self.next_delivery_id.plus(1);
                 if delivery.tracked {
-                    self.undecided.insert(delivery.id, link, delivery.token);
+                    self.without_outcome
+                        .insert(delivery.id, link, delivery.token);
                 }
             }
             let done = delivery.write(link, output);

@@ -19,16 +19,16 @@ fn link_and_reassembly_counters_return_to_zero() {
         client.send_with_payload(0, &part, b"0123456789");
     }
     client.events();
-    assert_eq!((client.engine.links, client.engine.assembled), (4, 30));
+    assert_eq!((client.engine.links, client.engine.partial_bytes), (4, 30));
     client.engine.detach(detached, None).unwrap();
-    assert_eq!((client.engine.links, client.engine.assembled), (4, 20));
+    assert_eq!((client.engine.links, client.engine.partial_bytes), (4, 20));
     client.send_frame(0, &detach(0));
     client.send_frame(0, &detach(1));
     client.events();
-    assert_eq!((client.engine.links, client.engine.assembled), (2, 10));
+    assert_eq!((client.engine.links, client.engine.partial_bytes), (2, 10));
     client.send_frame(0, &End { error: None });
     client.events();
-    assert_eq!((client.engine.links, client.engine.assembled), (0, 0));
+    assert_eq!((client.engine.links, client.engine.partial_bytes), (0, 0));
 }
 
 #[test]
@@ -45,5 +45,5 @@ fn unfinished_deliveries_are_bounded_over_all_links() {
         client.closing_frame(),
         ("detach", "amqp:resource-limit-exceeded".to_owned())
     );
-    assert_eq!(client.engine.assembled, 20);
+    assert_eq!(client.engine.partial_bytes, 20);
 }

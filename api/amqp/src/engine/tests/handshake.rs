@@ -53,7 +53,7 @@ fn sasl_mechanisms_are_encoded_as_a_symbol_array() {
 }
 
 #[test]
-fn nothing_is_read_until_the_host_has_decided() {
+fn no_input_is_read_while_authentication_is_pending() {
     let mut client = Client::connect();
     client.raw(SASL);
     client.sasl(&init("MSSBCBS", None));
@@ -136,7 +136,7 @@ fn malformed_sasl_ends_the_connection() {
 }
 
 #[test]
-fn another_protocol_gets_our_header_and_no_more() {
+fn an_unsupported_protocol_header_gets_ours_and_ends_the_connection() {
     for header in [
         &b"AMQP\x00\x00\x09\x01"[..],
         b"AMQP\x02\x01\x00\x00",
@@ -163,7 +163,7 @@ fn a_second_sasl_layer_is_refused() {
 }
 
 #[test]
-fn a_close_of_the_client_is_answered() {
+fn a_close_frame_from_the_client_is_answered_with_a_close() {
     let mut client = Client::running();
     client.send_frame(0, &Close { error: None });
     assert_eq!(

@@ -11,7 +11,7 @@ use crate::frame::ProtocolHeader;
 use crate::limits;
 
 /// Bytes in front of a frame's body.
-const HEADER: usize = 8;
+const HEADER_BYTES: usize = 8;
 
 fn part(delivery: u32) -> Transfer {
     Transfer {
@@ -29,7 +29,7 @@ fn opened(open: &Open) -> Client {
 
 #[test]
 fn the_frame_size_limit_is_exact() {
-    let room = limits::MAX_FRAME_SIZE as usize - HEADER - transfer(0, 0).to_bytes().len();
+    let room = limits::MAX_FRAME_SIZE as usize - HEADER_BYTES - transfer(0, 0).to_bytes().len();
     let client_sending = |payload: usize| {
         let mut client = Client::running();
         client.sender(0, 10);
@@ -55,7 +55,7 @@ fn sasl_frames_have_a_lower_size_limit() {
         hostname: None,
     };
     let overhead = init(1_000).to_bytes().len() - 1_000;
-    let room = limits::MAX_SASL_FRAME_SIZE as usize - HEADER - overhead;
+    let room = limits::MAX_SASL_FRAME_SIZE as usize - HEADER_BYTES - overhead;
     let client_sending = |response: usize| {
         let mut client = Client::connect();
         client.raw(b"AMQP\x03\x01\x00\x00");
@@ -203,7 +203,7 @@ fn reassembly_memory_is_limited() {
             assert!(client.events().is_empty());
         }
     }
-    assert_eq!(client.engine.assembled, limit);
+    assert_eq!(client.engine.partial_bytes, limit);
     client.frames();
     let one_more = Transfer {
         more: true,

@@ -117,7 +117,7 @@ fn a_disposition_range_yields_one_event_per_delivery() {
 }
 
 #[test]
-fn the_text_of_an_outcome_is_not_kept_for_each_delivery() {
+fn disposition_events_omit_the_error_of_a_rejection() {
     let mut client = Client::running();
     let link = client.receiver(0, 10);
     send(&mut client, link, 3);
@@ -141,7 +141,7 @@ fn the_text_of_an_outcome_is_not_kept_for_each_delivery() {
 }
 
 #[test]
-fn a_client_that_settles_second_gets_an_answer() {
+fn a_client_that_settles_second_gets_a_settling_disposition() {
     let mut client = Client::running();
     let mut requested = attach(0, Role::Receiver);
     requested.rcv_settle_mode = ReceiverSettleMode::Second;
@@ -188,7 +188,12 @@ fn ignored_outcomes_are_settled_without_tracking() {
     client.send_frame(0, &flow(0, 0, 10));
     client.events();
     send(&mut client, attaching.link, 5);
-    assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
+    assert!(
+        client.engine.sessions[&0]
+            .outbound
+            .without_outcome
+            .is_empty()
+    );
     client.send_frame(0, &disposition(Role::Receiver, 0, 2, true));
     client.send_frame(0, &disposition(Role::Receiver, 3, 4, false));
     client.send_frame(0, &disposition(Role::Receiver, 3, 900, false));
@@ -249,7 +254,12 @@ fn a_detached_link_forgets_its_deliveries() {
     client.engine.detach(link, None).unwrap();
     client.send_frame(0, &disposition(Role::Receiver, 0, 2, true));
     assert!(client.events().is_empty());
-    assert!(client.engine.sessions[&0].outbound.undecided.is_empty());
+    assert!(
+        client.engine.sessions[&0]
+            .outbound
+            .without_outcome
+            .is_empty()
+    );
 }
 
 #[test]

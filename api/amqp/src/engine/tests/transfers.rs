@@ -54,7 +54,7 @@ fn frames_are_reassembled_and_any_of_them_can_settle_the_delivery() {
     let delivery = delivery(&mut client);
     assert_eq!(&delivery.payload[..], b"one two three");
     assert!(delivery.settled);
-    assert_eq!(client.engine.assembled, 0);
+    assert_eq!(client.engine.partial_bytes, 0);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn an_aborted_delivery_is_discarded() {
     client.send_frame(0, &part);
     assert!(client.events().is_empty());
     assert_eq!(
-        (client.engine.assembled, client.engine.credit(link)),
+        (client.engine.partial_bytes, client.engine.credit(link)),
         (0, 9)
     );
     client.send_with_payload(0, &transfer(0, 1), b"whole");
@@ -181,7 +181,7 @@ fn the_clients_window_is_respected_and_links_resume_round_robin() {
 }
 
 #[test]
-fn the_queue_for_the_window_is_bounded() {
+fn deliveries_queued_behind_a_closed_session_window_are_bounded() {
     let mut client = Client::connect();
     client.raw(b"AMQP\x00\x01\x00\x00");
     client.send_frame(0, &open());

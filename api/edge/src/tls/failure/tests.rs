@@ -55,7 +55,7 @@ fn failure(
     loop {
         let mut bytes = Vec::new();
         client.write_tls(&mut bytes).unwrap();
-        let opening = *opening.get_or_insert_with(|| Opening::read(&bytes));
+        let opening = *opening.get_or_insert_with(|| DetectedProtocol::read(&bytes));
         accepted.read_tls(&mut bytes.as_slice()).unwrap();
         if let Err(error) = accepted.process_new_packets() {
             let client = "192.0.2.1:1".parse().unwrap();
@@ -105,7 +105,7 @@ fn a_rejected_certificate_is_logged_with_the_reason() {
 }
 
 #[test]
-fn a_plaintext_protocol_is_named() {
+fn the_failure_reason_names_a_plaintext_protocol() {
     let error = io::Error::new(
         ErrorKind::InvalidData,
         Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType),
@@ -118,7 +118,7 @@ fn a_plaintext_protocol_is_named() {
     ] {
         let arrival = Arrival {
             client: "192.0.2.1:1".parse().unwrap(),
-            opening: Opening::read(bytes),
+            opening: DetectedProtocol::read(bytes),
         };
         let reason = arrival.failure(&error);
         assert!(reason.contains(expected), "{reason}");
@@ -126,10 +126,10 @@ fn a_plaintext_protocol_is_named() {
 }
 
 #[test]
-fn an_old_version_of_tls_is_named() {
+fn the_failure_reason_names_an_old_tls_version() {
     let arrival = Arrival {
         client: "192.0.2.1:1".parse().unwrap(),
-        opening: Opening::read(b"\x16\x03\x01\0\x40\x01\0\0\x3c\x03\x01"),
+        opening: DetectedProtocol::read(b"\x16\x03\x01\0\x40\x01\0\0\x3c\x03\x01"),
     };
     let error = Error::PeerIncompatible(PeerIncompatible::Tls12NotOffered);
     let reason = arrival.failure(&io::Error::new(ErrorKind::InvalidData, error));

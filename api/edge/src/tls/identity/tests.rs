@@ -45,8 +45,8 @@ fn load(certificate: &[u8], key: &[u8]) -> Result<Identity, TlsError> {
 fn files_are_read_in_any_supported_encoding() {
     let Issued { root, leaf, key } = issue();
     let utf16 = |text: &str| -> Vec<u8> {
-        let marked = format!("\u{feff}{text}");
-        marked.encode_utf16().flat_map(u16::to_le_bytes).collect()
+        let with_bom = format!("\u{feff}{text}");
+        with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect()
     };
     let key_pem = key.serialize_pem();
     for (certificate, key) in [
@@ -69,7 +69,7 @@ fn files_are_read_in_any_supported_encoding() {
 }
 
 #[test]
-fn the_key_of_another_certificate_is_refused_by_name() {
+fn a_mismatched_key_is_refused_with_its_file_name() {
     let issued = issue();
     let other = issue();
     let refused = load(

@@ -179,7 +179,7 @@ fn rsa_keys_sign_with_pss_and_in_tls_1_2_with_pkcs1_too() {
 
 /// An old certificate, without a version and without extensions.
 #[test]
-fn a_certificate_of_version_one_is_read() {
+fn an_x509_version_1_client_certificate_is_accepted() {
     use rustls::pki_types::pem::PemObject as _;
     let server = server();
     let pem = include_bytes!("version_one.pem");

@@ -33,7 +33,7 @@ fn subject(tls: &ServerTls) -> String {
 }
 
 #[test]
-fn files_that_were_replaced_are_noticed_and_read() {
+fn replaced_certificate_files_are_detected_and_reloaded() {
     let folder = tempfile::tempdir().unwrap();
     let files = write(folder.path(), "old");
     let tls = files.load().unwrap();

@@ -160,7 +160,7 @@ fn a_packet_over_the_limit_is_refused_before_it_arrives() {
 }
 
 #[test]
-fn a_text_that_is_too_long_is_refused_and_nothing_is_written() {
+fn an_overlong_string_is_refused_and_nothing_is_written() {
     let mut out = BytesMut::new();
     let topic = "t".repeat(70_000);
     assert!(encode::publish(&mut out, Version::Three, &topic, b"", None).is_err());
@@ -178,7 +178,7 @@ proptest! {
     }
 
     #[test]
-    fn a_publish_is_read_by_both_sides(
+    fn a_publish_is_decoded_by_ntex_and_by_this_codec(
         topic in "[a-z/]{1,200}",
         payload in proptest::collection::vec(any::<u8>(), 0..3000),
         id in proptest::option::of(1..u16::MAX),

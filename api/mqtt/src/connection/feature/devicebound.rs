@@ -16,7 +16,7 @@ use crate::connection::Connection;
 use crate::filter::Level::{Any, AnyCase};
 use crate::filter::{OutboundTopic, Root};
 pub(crate) use acknowledge::acknowledge;
-pub(super) use open_messages::OpenMessages;
+pub(super) use open_messages::InFlightMessages;
 
 /// `devices/{device}[/modules/{module}]/messages/devicebound/{bag}`
 pub(super) const MESSAGES: OutboundTopic = OutboundTopic {

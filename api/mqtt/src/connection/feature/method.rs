@@ -13,7 +13,7 @@ use crate::error::PacketError;
 use crate::filter::Level::{Any, Exact};
 use crate::filter::{OutboundTopic, Root};
 use crate::topic::request_id;
-pub(super) use open_methods::OpenMethods;
+pub(super) use open_methods::PendingMethods;
 
 /// `$iothub/methods/POST/{name}/?$rid={rid}`
 pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn unknown_request_ids_match_no_call() {
-        let open = OpenMethods::default();
+        let open = PendingMethods::default();
         for rid in ["1", "", "x", "-1", "ffffffffffffffffff"] {
             assert!(open.take(rid).is_none(), "{rid}");
         }

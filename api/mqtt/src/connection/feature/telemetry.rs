@@ -53,7 +53,7 @@ pub(crate) async fn on_event(
     let size = event.body.len();
     connection.touch();
     connection.session.check_payload(size)?;
-    let guard = unconstrained(connection.order.lock()).await;
+    let guard = unconstrained(connection.order_lock.lock()).await;
     let receipt = unconstrained(connection.session.send(event)).await?;
     drop(guard);
     complete(connection, receipt, acknowledged, size).await
@@ -98,7 +98,7 @@ async fn enqueue(
     packet: v3::Publish,
     bag: Bag,
 ) -> Result<Receipt, PacketError> {
-    let _guard = connection.order.lock().await;
+    let _guard = connection.order_lock.lock().await;
     let body = connection.read_payload(packet).await?;
     Ok(connection.session.send(bag.into_event(body)).await?)
 }

@@ -99,7 +99,7 @@ proptest! {
     }
 
     #[test]
-    fn the_filter_that_the_client_writes_is_allowed(device in "[A-Za-z0-9.%_*?!(),:=@$';-]{1,40}") {
+    fn the_filter_from_our_azure_client_is_allowed(device in "[A-Za-z0-9.%_*?!(),:=@$';-]{1,40}") {
         let identity = Identity::device(device.parse().unwrap());
         let filter = crate::azure::devicebound_filter(&identity);
         prop_assert_eq!(super::channels(&filter, &identity), MESSAGES);
@@ -201,7 +201,7 @@ proptest! {
     }
 
     #[test]
-    fn the_topic_that_the_client_writes_is_understood(
+    fn the_topic_from_our_azure_client_is_parsed(
         device in "[A-Za-z0-9.%_*?!(),:=@$';-]{1,40}",
         module in proptest::option::of("[A-Za-z0-9.%_*?!(),:=@$';-]{1,40}"),
     ) {

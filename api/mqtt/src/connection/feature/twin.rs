@@ -78,7 +78,7 @@ pub(super) async fn on_request(
         }
         TwinRequest::Report { rid, version } => {
             let reporting = {
-                let _guard = unconstrained(connection.order.lock()).await;
+                let _guard = unconstrained(connection.order_lock.lock()).await;
                 let payload = connection.read_payload(packet).await?;
                 let parsed = parse_report(connection, version.as_deref(), payload).await;
                 parsed.map(|(patch, expected)| connection.session.report_patch(patch, expected))

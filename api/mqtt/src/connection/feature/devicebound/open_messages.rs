@@ -18,13 +18,13 @@ const MAX_IN_FLIGHT: usize = 256;
 const MAX_COMPLETED: usize = 64;
 
 #[derive(Default)]
-pub(crate) struct OpenMessages {
+pub(crate) struct InFlightMessages {
     /// The unacknowledged messages, in send order.
     open: RefCell<VecDeque<(NonZeroU16, LockToken)>>,
     completed: RefCell<VecDeque<LockToken>>,
 }
 
-impl OpenMessages {
+impl InFlightMessages {
     /// Returns `true` if the message is in flight, or was recently acknowledged, under this lock.
     pub(crate) fn contains(&self, lock: LockToken) -> bool {
         let is_open = self.open.borrow().iter().any(|(_, open)| *open == lock);
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn messages_are_acknowledged_in_any_order_and_once() {
-        let messages = OpenMessages::default();
+        let messages = InFlightMessages::default();
         let ids: Vec<_> = (1..=3).map(|number| messages.add(lock(number))).collect();
         for number in [3, 1, 2] {
             let id = ids[number as usize - 1];
@@ -101,8 +101,8 @@ mod tests {
 
     #[test]
     fn a_message_that_is_sent_again_keeps_its_id_on_every_connection() {
-        let first = OpenMessages::default();
-        let second = OpenMessages::default();
+        let first = InFlightMessages::default();
+        let second = InFlightMessages::default();
         let id = first.add(lock(7));
         second.add(lock(8));
         assert_eq!(second.acknowledge(id), None);
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn recently_acknowledged_messages_are_remembered() {
-        let messages = OpenMessages::default();
+        let messages = InFlightMessages::default();
         for number in 0..=MAX_COMPLETED as u64 {
             messages.mark_completed(lock(number));
         }
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_number_of_unacknowledged_messages_is_bounded() {
-        let messages = OpenMessages::default();
+        let messages = InFlightMessages::default();
         let first = messages.add(lock(1));
         for number in 2..=MAX_IN_FLIGHT as u64 + 1 {
             messages.add(lock(number));
@@ -139,10 +139,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_two_open_messages_have_the_same_id(
+        fn in_flight_messages_have_distinct_packet_ids(
             numbers in prop::collection::vec(0u64..30, 0..40),
         ) {
-            let messages = OpenMessages::default();
+            let messages = InFlightMessages::default();
             for number in numbers {
                 // Use only three packet ids, to force collisions.
                 messages.add(lock(number / 3 * 65_535 + number % 3));

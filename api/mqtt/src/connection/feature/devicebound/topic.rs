@@ -50,9 +50,9 @@ pub(super) fn topic(identity: &Identity, message: &ReceivedMessage) -> Option<St
         add(&mut topic, ACKNOWLEDGE, message.acknowledge.name());
     }
     for (name, value) in &message.content.properties {
-        let is_misleading = name == ACKNOWLEDGE || bag::is_system(name);
+        let spoofs_system_property = name == ACKNOWLEDGE || bag::is_system(name);
         if let Some(value) = value.as_deref().filter(|value| !value.is_empty())
-            && !is_misleading
+            && !spoofs_system_property
         {
             topic.push('&');
             add(&mut topic, name, value);
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_topic_is_sent_and_one_byte_more_is_not() {
+    fn a_topic_is_built_up_to_exactly_the_maximum_length() {
         let identity = "dev".parse().unwrap();
         let room = MAX_TOPIC - topic_for("dev", &message(&[], &[("k", Some("v"))])).len();
         let fits = "v".repeat(room + 1);
@@ -257,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_sent_value_reads_back(
+        fn a_property_value_round_trips_through_the_topic(
             id in "\\PC{1,30}",
             pairs in prop::collection::btree_map("[A-Za-z0-9.!*~-]{1,12}", "\\PC{1,20}", 0..6),
         ) {

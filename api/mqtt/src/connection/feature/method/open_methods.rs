@@ -6,12 +6,12 @@ use roost_edge::MethodReply;
 
 /// Pending method calls. Request ids count up from 1, in hexadecimal.
 #[derive(Default)]
-pub(crate) struct OpenMethods {
+pub(crate) struct PendingMethods {
     last: Cell<u64>,
     open: RefCell<Vec<(u64, MethodReply)>>,
 }
 
-impl OpenMethods {
+impl PendingMethods {
     pub(crate) fn add(&self, reply: MethodReply) -> u64 {
         let rid = self.last.get() + 1;
         self.last.set(rid);
