@@ -47,12 +47,12 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut nemesis = Nemesis::new(cluster);
     let mut rounds = Vec::new();
     for number in 1..=plan.rounds {
-        let hit = nemesis
+        let record = nemesis
             .round(&load)
             .await
             .with_context(|| format!("round {number}"))?;
-        println!("round {number}: {hit}");
-        rounds.push(hit);
+        println!("round {number}: {record}");
+        rounds.push(record);
     }
     let begin = load.begin();
     let journals = load.finish().await;

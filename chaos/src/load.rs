@@ -135,11 +135,11 @@ impl Load {
     /// The wait times out.
     pub(crate) async fn wait_for_progress(
         &self,
-        patience: Patience,
+        timeout: Patience,
         homes: impl Fn(u64) -> bool,
     ) -> anyhow::Result<()> {
         let devices = self.devices.iter().filter(|device| homes(device.home));
-        self.wait_for_acks(patience, devices).await
+        self.wait_for_acks(timeout, devices).await
     }
 
     /// Waits for progress of every device that is connected to a node other than `nodes`.
@@ -148,23 +148,23 @@ impl Load {
     /// The wait times out.
     pub(crate) async fn wait_for_progress_without(
         &self,
-        patience: Patience,
+        timeout: Patience,
         nodes: &[u64],
     ) -> anyhow::Result<()> {
         let devices = self.devices.iter();
         let devices = devices.filter(|device| !nodes.contains(&device.progress.node()));
-        self.wait_for_acks(patience, devices).await
+        self.wait_for_acks(timeout, devices).await
     }
 
     async fn wait_for_acks(
         &self,
-        patience: Patience,
+        timeout: Patience,
         devices: impl Iterator<Item = &Device>,
     ) -> anyhow::Result<()> {
         let waiting: Vec<_> = devices
             .map(|device| (&device.progress, device.progress.acked() + device.window))
             .collect();
-        until("acknowledgements for every device", patience, async || {
+        until("acknowledgements for every device", timeout, async || {
             let stuck = waiting
                 .iter()
                 .filter(|(device, past)| device.acked() <= *past);

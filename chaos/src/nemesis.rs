@@ -8,7 +8,7 @@
 //!
 //! Each fault is injected into a healthy cluster, and reverted a while after the other nodes have taken over. The
 //! cluster must then recover within a timeout. Each fault reports whether it took effect. Faults that need namespaces
-//! or disks that this machine cannot provide are reported as skipped.
+//! or disks that this host cannot provide are reported as skipped.
 
 mod availability;
 mod chance;
@@ -71,20 +71,26 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
     let begin = Instant::now();
     let mut history = History::create(&plan.report.join("history.jsonl"), begin)?;
     // Locals drop in reverse order, so the nodes exit before their networks and disks are removed.
-    let (ground, fleet) = prepare(plan).await?;
-    let limits = limits(plan, &ground);
-    let mut scene = start(plan, ground, fleet).await?;
+    let (environment, fleet) = prepare(plan).await?;
+    let limits = missing_capabilities(plan, &environment);
+    let mut testbed = start(plan, environment, fleet).await?;
 
     let mut strikes = Vec::new();
     let mut broken = Vec::new();
-    if let Err(error) = Box::pin(inject_faults(plan, &mut scene, &mut history, &mut strikes)).await
+    if let Err(error) = Box::pin(inject_faults(
+        plan,
+        &mut testbed,
+        &mut history,
+        &mut strikes,
+    ))
+    .await
     {
         println!("stopped: {error:#}");
         broken.push(format!("{error:#}"));
-    } else if let Err(error) = scene.work.until_covered(minimum, 0).await {
+    } else if let Err(error) = testbed.work.until_covered(minimum, 0).await {
         broken.push(format!("{error:#}"));
     }
-    let done = match Box::pin(timeout(DRAIN_TIMEOUT, end(scene, &strikes))).await {
+    let done = match Box::pin(timeout(DRAIN_TIMEOUT, end(testbed, &strikes))).await {
         Ok(Ok(done)) => Some(done),
         Ok(Err(error)) => {
             broken.push(format!("cannot drain the workload: {error:#}"));
@@ -114,25 +120,28 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence) -> anyhow::Result<Report
 /// Injects the faults one at a time.
 async fn inject_faults(
     plan: &Plan,
-    scene: &mut Testbed,
+    testbed: &mut Testbed,
     history: &mut History,
     strikes: &mut Vec<Strike>,
 ) -> anyhow::Result<()> {
     let begin = Instant::now();
-    scene.settled().await.context("before the first fault")?;
+    testbed
+        .wait_until_settled()
+        .await
+        .context("before the first fault")?;
     for (turn, fault) in plan.faults.iter().cycle().enumerate() {
-        let again = turn >= plan.faults.len();
-        if again && begin.elapsed() >= plan.time {
+        let is_repeat = turn >= plan.faults.len();
+        if is_repeat && begin.elapsed() >= plan.time {
             break;
         }
-        let hit = Box::pin(fault.inject(scene)).await?;
-        if !matches!(hit.hold, Hold::Skipped(_)) {
-            scene
-                .settled()
+        let injection = Box::pin(fault.inject(testbed)).await?;
+        if !matches!(injection.effect, Hold::Skipped(_)) {
+            testbed
+                .wait_until_settled()
                 .await
                 .with_context(|| format!("after {fault}"))?;
         }
-        let strike = Strike::new(*fault, hit);
+        let strike = Strike::new(*fault, injection);
         println!("{strike}");
         history.strike(&strike)?;
         strikes.push(strike);
@@ -140,12 +149,12 @@ async fn inject_faults(
     Ok(())
 }
 
-async fn end(scene: Testbed, strikes: &[Strike]) -> anyhow::Result<Done> {
-    let node = scene.first_node();
+async fn end(testbed: Testbed, strikes: &[Strike]) -> anyhow::Result<Done> {
+    let node = testbed.first_node();
     let exemptions = strikes.iter().flat_map(Strike::exemptions).collect();
-    scene
+    testbed
         .work
-        .finish(&scene.fleet, node, Vec::new(), exemptions)
+        .finish(&testbed.fleet, node, Vec::new(), exemptions)
         .await
 }
 
@@ -159,10 +168,10 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Environment, Fleet)> {
     // Fake clocks are slower to read, so they are used only when needed.
     let sets_clocks = plan.sets_clocks();
     let prepared = tokio::task::spawn_blocking(move || {
-        let mut ground = Environment::clear(&folder, tag)?;
-        ground.create_network(nodes)?;
+        let mut environment = Environment::clear(&folder, tag)?;
+        environment.create_network(nodes)?;
         let fleet = FleetPlan {
-            first_address: ground.first_address(),
+            first_address: environment.first_address(),
             partitions: PARTITIONS,
             events: &["twinChangeEvents"],
             limits: LIMITS,
@@ -179,20 +188,20 @@ async fn prepare(plan: &Plan) -> anyhow::Result<(Environment, Fleet)> {
             Vec::new()
         };
         let mut fleet = Fleet::prepare_with(fleet, pki_launcher)?;
-        ground.create_disks(nodes, disk)?;
+        environment.create_disks(nodes, disk)?;
         if sets_clocks {
             fleet.trim_at_once();
-            ground.create_clocks(nodes)?;
+            environment.create_clocks(nodes)?;
         }
-        for place in 1..=nodes {
-            fleet.place(place, ground.place(place, place));
+        for machine in 1..=nodes {
+            fleet.place(machine, environment.node_location(machine, machine));
         }
-        Ok((ground, fleet))
+        Ok((environment, fleet))
     });
     prepared.await?
 }
 
-async fn start(plan: &Plan, ground: Environment, mut fleet: Fleet) -> anyhow::Result<Testbed> {
+async fn start(plan: &Plan, environment: Environment, mut fleet: Fleet) -> anyhow::Result<Testbed> {
     for id in 1..=plan.nodes {
         fleet.start(id, 1..=plan.nodes)?;
     }
@@ -208,24 +217,29 @@ async fn start(plan: &Plan, ground: Environment, mut fleet: Fleet) -> anyhow::Re
     };
     let work = Work::start(&fleet, workload_size).await?;
     Ok(Testbed::new(
-        fleet, ground, work, plan.nodes, plan.hold, plan.seed,
+        fleet,
+        environment,
+        work,
+        plan.nodes,
+        plan.hold,
+        plan.seed,
     ))
 }
 
-/// The capabilities that this machine lacks, as text.
-fn limits(plan: &Plan, ground: &Environment) -> Vec<String> {
+/// The capabilities that this host lacks, as text.
+fn missing_capabilities(plan: &Plan, environment: &Environment) -> Vec<String> {
     let mut limits = Vec::new();
-    if let Err(why) = ground.network() {
+    if let Err(why) = environment.network() {
         limits.push(format!(
             "nodes are on loopback, so network faults are skipped: {why}"
         ));
     }
-    if let Err(why) = ground.disks() {
+    if let Err(why) = environment.disks() {
         limits.push(format!(
             "nodes share a disk, so disk faults are skipped: {why}"
         ));
     }
-    if let (true, Err(why)) = (plan.sets_clocks(), ground.clocks()) {
+    if let (true, Err(why)) = (plan.sets_clocks(), environment.clocks()) {
         limits.push(format!(
             "nodes share a clock, so clock faults are skipped: {why}"
         ));

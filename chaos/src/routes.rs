@@ -128,7 +128,7 @@ impl Scenario {
                 nodes.map(|id| (*id, fleet.mqtt_address(*id))),
                 16,
             );
-            publishers.push(publisher.sending(device.topic(&JSON), audit::body));
+            publishers.push(publisher.with_message(device.topic(&JSON), audit::body));
         }
         let load = Load::start(publishers, plan.rate);
         Ok(Self {

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_an_old_and_a_cut_file_are_found() {
+    fn missing_stale_and_truncated_files_are_reported() {
         let uploads = Uploads::default();
         for version in [Some(1), Some(5)] {
             uploads.begin("a", version);

@@ -11,9 +11,9 @@ use roost_chaos::publish;
 const MIN_ACKED: u64 = 10_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_come_and_go_while_devices_keep_sending() {
+async fn nodes_join_and_leave_while_devices_keep_sending() {
     let plan = Plan {
-        // Enough for every partition to have one, so that all logs grow and are purged.
+        // Enough devices for every partition to have one, so that all logs grow and are purged.
         devices: 36,
         window: 16,
         rate: 15,

@@ -9,7 +9,7 @@ use roost_chaos::nemesis::{self, Fault, Goals, Plan};
 use roost_chaos::publish;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_hub_keeps_its_promises_whatever_is_broken() {
+async fn the_invariants_hold_under_injected_faults() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     assert!(
         rustix::process::geteuid().is_root(),

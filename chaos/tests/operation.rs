@@ -74,7 +74,7 @@ async fn waiting_messages(node: &ServiceClient, devices: &[DeviceId]) -> anyhow:
     Ok(waiting)
 }
 
-/// Gives each node a wall clock of its own, and these variables.
+/// Gives each node its own wall clock, and sets the given environment variables.
 fn set_up_clocks(fleet: &mut Fleet, variables: &[&str]) -> anyhow::Result<Clocks> {
     let clocks = Clocks::create(fleet.folder(), NODES)?;
     for id in 1..=NODES {
@@ -120,7 +120,7 @@ async fn wait_for_peer_offset(fleet: &Fleet, at: u64, of: u64) -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clock_two_days_ahead_costs_no_event_and_no_message() -> anyhow::Result<()> {
+async fn a_clock_two_days_ahead_deletes_no_events_or_messages() -> anyhow::Result<()> {
     let mut fleet = prepare("wrong-clock")?;
     let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=2s"])?;
     fleet.trim_at_once();
@@ -190,8 +190,7 @@ async fn move_time(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_outlive_the_only_clock_or_all_clocks_jumping_ahead_and_back() -> anyhow::Result<()>
-{
+async fn events_survive_when_every_clock_of_a_cluster_jumps_ahead_and_back() -> anyhow::Result<()> {
     for nodes in [1, NODES] {
         let mut fleet = prepare("all-clocks")?;
         let clocks = set_up_clocks(&mut fleet, &["ROOST_SESSIONS__RETENTION_INTERVAL=100ms"])?;
@@ -271,7 +270,7 @@ async fn a_node_reports_the_loss_of_its_quorum() -> anyhow::Result<()> {
         even_leaders(&fleet, survivor).await?;
     }
 
-    // It warns before the majority is lost: one node may be stopped, but no second one.
+    // `--may-stop` warns before the majority is lost: it allows stopping one node, but not a second.
     let operator = fleet.operator(1);
     let may_stop = ["cluster", "status", "--may-stop", "2"];
     operator

@@ -10,7 +10,7 @@ use roost_chaos::routes::{self, Plan};
 const MIN_ACKED: u64 = 500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn routed_messages_outlive_leaders_and_endpoints() {
+async fn routed_messages_survive_killed_leaders_and_endpoints() {
     let plan = Plan {
         devices: 12,
         rate: 5,

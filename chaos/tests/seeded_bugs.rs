@@ -8,7 +8,7 @@ use roost_engine::SeededBug;
 /// Seeds that are tried before a bug counts as not found.
 const SEEDS: u64 = 100;
 
-/// Part of the violation of a cluster that does not serve again.
+/// A substring of the violation that is reported when a cluster does not recover.
 const NOT_HEALED: &str = "after every fault was removed";
 
 /// The violations that a run of this seed reports.
@@ -78,7 +78,7 @@ fn a_read_at_a_leader_that_no_longer_leads_is_found() {
 }
 
 #[test]
-fn a_log_that_is_cut_off_too_early_is_found() {
+fn a_log_that_is_truncated_too_early_is_found() {
     assert_found(SeededBug::LostPurgeBound, 2, NOT_HEALED);
 }
 

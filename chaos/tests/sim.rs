@@ -38,7 +38,7 @@ fn the_same_seed_gives_the_same_history_byte_for_byte() {
 }
 
 #[test]
-fn a_run_in_which_a_hub_is_deleted_and_created_again_is_the_same_twice() {
+fn a_run_that_deletes_and_recreates_a_hub_is_deterministic() {
     let mut runs = (20..120).map(|seed| (seed, simulate(seed, 3)));
     let (seed, one) = runs
         .find(|(_, run)| String::from_utf8_lossy(&run.stdout).contains("[hub 2] created"))

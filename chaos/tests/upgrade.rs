@@ -1,5 +1,5 @@
 //! A cluster is upgraded node by node from each earlier release, with real processes of both: nothing acknowledged is
-//! lost on the way there, back and there again, and replicas stay equal.
+//! lost during the upgrade, the rollback and the second upgrade, and replicas stay equal.
 //!
 //! The tests need the released binaries (see [`Release::released`]), so they run only with `--ignored`. `make test`
 //! selects `newest_release`, and `make chaos` selects `older_release`.

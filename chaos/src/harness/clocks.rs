@@ -20,17 +20,17 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// Creates a clock with a zero offset in `folder` for each place (a simulated machine, numbered from 1).
+    /// Creates a clock with a zero offset in `folder` for each simulated machine, numbered from 1.
     ///
     /// # Errors
     /// `libfaketime` is missing or has no effect.
-    pub fn create(folder: &Path, places: u64) -> anyhow::Result<Self> {
+    pub fn create(folder: &Path, machines: u64) -> anyhow::Result<Self> {
         let clocks = Self {
             folder: folder.to_owned(),
             preload: library().context("libfaketime is not installed")?,
         };
-        for place in 1..=places {
-            clocks.set(place, 0)?;
+        for machine in 1..=machines {
+            clocks.set(machine, 0)?;
         }
         clocks.verify()?;
         Ok(clocks)
@@ -41,9 +41,9 @@ impl Clocks {
         library().is_some()
     }
 
-    /// Returns the command prefix that runs a process with the clock of `place`.
-    pub fn launcher(&self, place: u64) -> Vec<String> {
-        let file = self.file(place);
+    /// Returns the command prefix that runs a process with the clock of `machine`.
+    pub fn launcher(&self, machine: u64) -> Vec<String> {
+        let file = self.file(machine);
         let mut args = preload_prefix(&self.preload);
         args.extend([
             format!("FAKETIME_TIMESTAMP_FILE={}", file.display()),
@@ -62,20 +62,20 @@ impl Clocks {
         args
     }
 
-    /// Sets the clock offset of `place` in seconds. Processes see it within two seconds.
+    /// Sets the clock offset of `machine` in seconds. Processes see it within two seconds.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn set(&self, place: u64, ahead: i32) -> anyhow::Result<()> {
+    pub fn set(&self, machine: u64, ahead: i32) -> anyhow::Result<()> {
         // Replace the file atomically, as it may be read at any moment.
-        let file = self.file(place);
-        let temporary = self.file(place).with_extension("new");
+        let file = self.file(machine);
+        let temporary = self.file(machine).with_extension("new");
         fs::write(&temporary, format!("{ahead:+}\n"))?;
         Ok(fs::rename(temporary, file)?)
     }
 
-    fn file(&self, place: u64) -> PathBuf {
-        self.folder.join(format!("clock-{place}"))
+    fn file(&self, machine: u64) -> PathBuf {
+        self.folder.join(format!("clock-{machine}"))
     }
 
     /// Verifies that a child process observes a clock offset.
@@ -141,6 +141,8 @@ pub(crate) fn sweep() {
 fn library() -> Option<PathBuf> {
     let root = Path::new("/usr/lib");
     let folders = fs::read_dir(root).ok()?.flatten().map(|entry| entry.path());
-    let places = std::iter::once(root.to_owned()).chain(folders);
-    places.map(|at| at.join(LIBRARY)).find(|file| file.exists())
+    let candidates = std::iter::once(root.to_owned()).chain(folders);
+    candidates
+        .map(|at| at.join(LIBRARY))
+        .find(|file| file.exists())
 }

@@ -12,7 +12,7 @@ pub struct ClusterStatus {
     /// The leader of the meta group, according to the responding node.
     #[serde(default)]
     pub meta_leader: Option<u64>,
-    /// The format version that all nodes support; the first release reports none.
+    /// The format version that all nodes support; release 0.1 reports none.
     #[serde(default)]
     pub level: Option<u8>,
     pub nodes: Vec<NodeStatus>,
@@ -105,10 +105,10 @@ impl ServiceClient {
     pub async fn until_led(
         &self,
         what: &str,
-        patience: Patience,
+        timeout: Patience,
         condition: impl Fn(&ClusterStatus) -> bool,
     ) -> anyhow::Result<ClusterStatus> {
-        until(what, patience, async || match self.cluster().await {
+        until(what, timeout, async || match self.cluster().await {
             Ok(status) if condition(&status) => Ok(status),
             Ok(status) => Err(format!("{:?}", status.leaders())),
             Err(error) => Err(format!("{error:#}")),

@@ -69,8 +69,8 @@ impl Probes {
     ///
     /// # Errors
     /// The wait times out.
-    pub async fn until_ready(&self, patience: Patience) -> anyhow::Result<()> {
-        until("node readiness", patience, async || {
+    pub async fn until_ready(&self, timeout: Patience) -> anyhow::Result<()> {
+        until("node readiness", timeout, async || {
             let reported = self.readiness().await.map_err(|error| error.to_string())?;
             if reported.ready {
                 Ok(())

@@ -31,14 +31,14 @@ impl Patience {
 /// The wait times out.
 pub async fn until<T, W, F>(
     what: &str,
-    patience: Patience,
+    timeout: Patience,
     mut poll: impl FnMut() -> F,
 ) -> anyhow::Result<T>
 where
     W: fmt::Display,
     F: Future<Output = Result<T, W>>,
 {
-    let deadline = Instant::now() + patience.limit;
+    let deadline = Instant::now() + timeout.limit;
     loop {
         let polled_at = Instant::now();
         let why_not_yet = match poll().await {
@@ -48,11 +48,11 @@ where
         if Instant::now() >= deadline {
             bail!(
                 "timed out after {:?} waiting for {what}: {why_not_yet}",
-                patience.limit
+                timeout.limit
             );
         }
         // An expensive poll, such as one that starts a process, must leave CPU time for the nodes.
         let backoff = polled_at.elapsed().min(MAX_POLL_BACKOFF);
-        tokio::time::sleep(patience.interval.max(backoff)).await;
+        tokio::time::sleep(timeout.interval.max(backoff)).await;
     }
 }

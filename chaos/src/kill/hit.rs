@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 /// The record of one round, in which a node (the victim) is killed and restarted.
 #[derive(Debug, Clone)]
-pub(super) struct Hit {
+pub(super) struct KillRecord {
     pub(super) victim: u64,
     /// The number of partitions that the killed node led.
     pub(super) led: usize,
@@ -17,14 +17,14 @@ pub(super) struct Hit {
     pub(super) end: Instant,
 }
 
-impl Hit {
+impl KillRecord {
     /// Returns the time from the restart to full recovery.
     pub(super) fn recovery(&self) -> Duration {
         self.end - self.restarted
     }
 }
 
-impl fmt::Display for Hit {
+impl fmt::Display for KillRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { victim, led, .. } = self;
         let elected = (self.elected - self.killed).as_millis();

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 use crate::harness::{ClusterStatus, DevCluster, Patience, ServiceClient};
 use crate::load::Load;
 
-use super::hit::Hit;
+use super::hit::KillRecord;
 
 /// How long the survivors may take to have a leader for every partition.
 const ELECTION_TIMEOUT: Patience = Patience::seconds(30);
@@ -24,7 +24,7 @@ impl Nemesis {
 
     /// Kills the node that leads the most partitions, waits until the others serve everything, starts
     /// it again, and waits until every device is served and every node has its share of the partitions.
-    pub(super) async fn round(&mut self, load: &Load) -> anyhow::Result<Hit> {
+    pub(super) async fn round(&mut self, load: &Load) -> anyhow::Result<KillRecord> {
         let client = self.service(0)?;
         let status = client
             .until_led("balanced leaders", RECOVERY_TIMEOUT, ClusterStatus::is_even)
@@ -56,7 +56,7 @@ impl Nemesis {
             .await?;
         load.wait_for_progress(RECOVERY_TIMEOUT, |_| true).await?;
         let end = Instant::now();
-        Ok(Hit {
+        Ok(KillRecord {
             victim,
             led,
             killed,

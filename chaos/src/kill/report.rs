@@ -4,7 +4,7 @@ use std::time::Duration;
 use crate::harness::Replicas;
 use crate::load::{Findings, Journal, Stalls};
 
-use super::hit::Hit;
+use super::hit::KillRecord;
 use super::round::Round;
 
 const HEADER: &str = "
@@ -25,12 +25,15 @@ pub struct Report {
 impl Report {
     pub(super) fn new(
         load: Duration,
-        hits: &[Hit],
+        records: &[KillRecord],
         journals: &[Journal],
         findings: Findings,
         replicas: Replicas,
     ) -> Self {
-        let rounds = hits.iter().map(|hit| Round::new(hit, journals)).collect();
+        let rounds = records
+            .iter()
+            .map(|record| Round::new(record, journals))
+            .collect();
         Self {
             load,
             rounds,

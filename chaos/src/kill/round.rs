@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use crate::load::{Journal, Stalls};
 
-use super::hit::Hit;
+use super::hit::KillRecord;
 
 /// The effect on devices of one round, in which a node (the victim) is killed and restarted.
 #[derive(Debug, Clone)]
@@ -21,19 +21,19 @@ pub struct Round {
 }
 
 impl Round {
-    pub(super) fn new(hit: &Hit, journals: &[Journal]) -> Self {
+    pub(super) fn new(record: &KillRecord, journals: &[Journal]) -> Self {
         let mut survivors: Vec<&Journal> = journals.iter().collect();
-        survivors.retain(|journal| journal.node_at(hit.killed) != Some(hit.victim));
+        survivors.retain(|journal| journal.node_at(record.killed) != Some(record.victim));
         let dropped = survivors
             .iter()
-            .flat_map(|journal| journal.dropped(Some(hit.victim), hit.killed, hit.end));
+            .flat_map(|journal| journal.dropped(Some(record.victim), record.killed, record.end));
         Self {
-            victim: hit.victim,
-            led: hit.led,
-            after_kill: Stalls::between(hit.killed, hit.restarted, &survivors),
-            after_restart: Stalls::between(hit.restarted, hit.end, &survivors),
+            victim: record.victim,
+            led: record.led,
+            after_kill: Stalls::between(record.killed, record.restarted, &survivors),
+            after_restart: Stalls::between(record.restarted, record.end, &survivors),
             dropped: dropped.collect(),
-            recovery: hit.recovery(),
+            recovery: record.recovery(),
         }
     }
 

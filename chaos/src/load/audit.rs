@@ -31,7 +31,7 @@ pub(crate) fn audit(journals: &[Journal], mut stored: Stored) -> Findings {
             *broken = format!("{device}: {broken}");
         }
     }
-    let unknown = stored.rest();
+    let unknown = stored.remaining_devices();
     let unknown = unknown.map(|device| format!("events of the unknown device {device}"));
     findings.broken.extend(unknown);
     findings.broken.extend(stored.unexpected);
@@ -110,11 +110,11 @@ mod tests {
         }
     }
 
-    /// Numbers and connections in the order of storage.
+    /// Builds ranges from pairs of message number and connection index, given in storage order.
     fn runs(stored: &[(u64, usize)]) -> Vec<Run> {
         let mut runs = Vec::new();
         for (number, connection) in stored {
-            Run::note(&mut runs, *connection, *number);
+            Run::record(&mut runs, *connection, *number);
         }
         runs
     }

@@ -54,7 +54,7 @@ impl Default for Flow {
 
 impl Flow {
     /// Records that another device awaits an acknowledgement.
-    pub(super) fn waits(&self, now: Instant) {
+    pub(super) fn record_wait(&self, now: Instant) {
         let mut state = self.state.lock();
         if state.waiting == 0 {
             state.since = now;
@@ -92,8 +92,8 @@ mod tests {
         let begin = Instant::now();
         let at = |millis| begin + Duration::from_millis(millis);
         let longest = |from, to| flow.longest_gap(at(from), at(to)).as_millis();
-        flow.waits(at(1000));
-        flow.waits(at(1010));
+        flow.record_wait(at(1000));
+        flow.record_wait(at(1010));
         for millis in [1040, 1080, 1120] {
             flow.acknowledged(at(millis), true);
         }
@@ -104,7 +104,7 @@ mod tests {
         );
         flow.acknowledged(at(1420), false);
         flow.acknowledged(at(1430), false);
-        flow.waits(at(5000));
+        flow.record_wait(at(5000));
         flow.acknowledged(at(5100), false);
         assert_eq!((longest(0, 2000), longest(2000, 6000)), (300, 100));
     }

@@ -76,14 +76,14 @@ impl Journal {
     }
 
     /// Records that the next message is being sent. Returns the message number and the connection index.
-    pub(crate) fn sends(&mut self) -> Option<(u64, usize)> {
+    pub(crate) fn record_send(&mut self) -> Option<(u64, usize)> {
         let number = self.connections.len().checked_sub(1)?;
         let connection = &mut self.connections[number];
         connection.sent += 1;
         let now = Instant::now();
         self.waits_since.get_or_insert(now);
         if !std::mem::replace(&mut self.awaits_ack, true) {
-            self.flow.waits(now);
+            self.flow.record_wait(now);
         }
         Some((connection.first + connection.sent - 1, number))
     }
@@ -158,14 +158,14 @@ mod tests {
     fn a_wait_starts_at_the_send_and_counts_in_the_period_where_it_ends() {
         let mut journal = Journal::new("d".parse().unwrap());
         journal.connected(1);
-        journal.sends();
+        journal.record_send();
         let zero = journal.waits_since.unwrap();
         let at = |millis| zero + Duration::from_millis(millis);
-        journal.sends();
+        journal.record_send();
         journal.acknowledged_at(at(10));
         // After this acknowledgement nothing is pending, so the idle time is not a wait.
         journal.acknowledged_at(at(400));
-        journal.sends();
+        journal.record_send();
         journal.waits_since = Some(at(1000));
         journal.acknowledged_at(at(1600));
         let longest = |begin, end| journal.longest_wait(at(begin), at(end)).as_millis();
@@ -183,12 +183,12 @@ mod tests {
     fn a_disconnected_device_waits_from_when_its_next_message_is_due() {
         let mut journal = Journal::new("d".parse().unwrap());
         journal.connected(1);
-        journal.sends();
+        journal.record_send();
         journal.acknowledged();
         let due = Instant::now() + Duration::from_secs(2);
         journal.record_disconnect("gone".to_owned(), due);
         journal.connected(2);
-        journal.sends();
+        journal.record_send();
         journal.acknowledged_at(due + Duration::from_secs(3));
         assert_eq!(journal.waits[0].length, Duration::from_secs(3));
     }

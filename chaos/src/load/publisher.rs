@@ -88,13 +88,13 @@ impl Publisher {
     }
 
     /// Shares `flow` with the other devices of the partition.
-    pub(crate) fn among(mut self, flow: &Arc<Flow>) -> Self {
+    pub(crate) fn with_flow(mut self, flow: &Arc<Flow>) -> Self {
         self.journal.flow = Arc::clone(flow);
         self
     }
 
     /// Overrides the topic and payload. A [`Reading`](super::Reading) cannot parse such messages.
-    pub(crate) fn sending(self, topic: String, payload: fn(u64, usize) -> String) -> Self {
+    pub(crate) fn with_message(self, topic: String, payload: fn(u64, usize) -> String) -> Self {
         Self {
             topic,
             payload,
@@ -184,7 +184,7 @@ impl Publisher {
                     self.acknowledged();
                 }
                 () = ticker.next(), if waiting.len() < ticker.window(self.window) => {
-                    if let Some((number, connection)) = self.journal.sends() {
+                    if let Some((number, connection)) = self.journal.record_send() {
                         let payload = (self.payload)(number, connection);
                         let ack = client.publish(&self.topic, payload.as_bytes(), QoS::AtLeastOnce);
                         waiting.push_back(ack.await?);

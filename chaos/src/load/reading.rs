@@ -11,7 +11,7 @@ use super::stored::Stored;
 use crate::harness::{Event, ServiceClient};
 
 /// The delay before the next page if the last one was not full.
-const PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A page of this size indicates a backlog.
 const BACKLOG_PAGE_SIZE: usize = 500;
 /// Timeout per page, after which another node is tried: a paused node never responds.
@@ -118,7 +118,7 @@ async fn read(
                 node_index += 1;
                 failures += u32::from(is_over);
                 ensure!(failures < MAX_ATTEMPTS, "partition {partition}: {error:#}");
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
         };
@@ -139,7 +139,7 @@ async fn read(
         }
         next = Some(page.next_sequence_number);
         if page.events.len() < BACKLOG_PAGE_SIZE && !is_over {
-            let _ = timeout(PAUSE, over.changed()).await;
+            let _ = timeout(POLL_INTERVAL, over.changed()).await;
         }
     }
 }

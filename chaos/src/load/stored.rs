@@ -34,7 +34,7 @@ impl Stored {
             self.devices.insert(event.device().to_owned(), Vec::new());
         }
         if let Some(runs) = self.devices.get_mut(event.device()) {
-            Run::note(runs, connection, number);
+            Run::record(runs, connection, number);
         }
     }
 
@@ -51,14 +51,14 @@ impl Stored {
     }
 
     /// Returns the devices that have not been removed.
-    pub(super) fn rest(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn remaining_devices(&self) -> impl Iterator<Item = &str> {
         self.devices.keys().map(String::as_str)
     }
 }
 
 impl Run {
     /// Adds the next stored message of a device.
-    pub(crate) fn note(runs: &mut Vec<Self>, connection: usize, number: u64) {
+    pub(crate) fn record(runs: &mut Vec<Self>, connection: usize, number: u64) {
         match runs.last_mut() {
             Some(run) if run.connection == connection && run.end == number => run.end += 1,
             _ => runs.push(Self {

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_settled_when_all_vote_and_lead_their_share() {
+    fn the_cluster_is_settled_when_all_replicas_vote_and_leaders_are_balanced() {
         let all = [1, 2, 3];
         let check_balanced = [1, 2, 3, 1].map(|leader| (leader, &all[..]));
         let check = |leaders: &[(u64, &[u64])]| {

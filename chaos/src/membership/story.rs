@@ -19,7 +19,7 @@ const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 const UNFORMED: &str = "waiting for the cluster to be formed";
 const NOT_JOINED: &str = "waiting for `roost cluster join";
 /// Exit status of a node that the cluster refuses.
-const REFUSED: Option<i32> = Some(1);
+const REFUSED_EXIT_CODE: Option<i32> = Some(1);
 /// The metric that counts the snapshots that a node's replicas installed.
 const SNAPSHOTS: &str = "roost_raft_snapshots_installed_total";
 
@@ -187,7 +187,7 @@ impl Scenario {
         let status = until("the removed node to exit", WAIT_TIMEOUT, poll).await??;
         let log = self.fleet.log(id);
         ensure!(
-            status.code() == REFUSED,
+            status.code() == REFUSED_EXIT_CODE,
             "node {id} ended with {status}:\n{log}"
         );
         let reason = format!("node {id} was removed from the cluster");

@@ -13,7 +13,7 @@ use crate::harness::ServiceClient;
 #[derive(Debug, Clone)]
 pub(super) struct BackEnd {
     nodes: Arc<[ServiceClient]>,
-    turn: usize,
+    node_index: usize,
 }
 
 /// A successful response.
@@ -27,9 +27,9 @@ pub(super) struct Reply {
 }
 
 impl BackEnd {
-    /// The first request goes to the node after index `turn`.
-    pub(super) fn new(nodes: Arc<[ServiceClient]>, turn: usize) -> Self {
-        Self { nodes, turn }
+    /// The first request goes to the node after index `node_index`.
+    pub(super) fn new(nodes: Arc<[ServiceClient]>, node_index: usize) -> Self {
+        Self { nodes, node_index }
     }
 
     /// Sends a request once, to the next node.
@@ -37,8 +37,8 @@ impl BackEnd {
         &mut self,
         request: impl FnOnce(&ServiceClient) -> RequestBuilder,
     ) -> Outcome<Reply> {
-        self.turn += 1;
-        let node = &self.nodes[self.turn % self.nodes.len()];
+        self.node_index += 1;
+        let node = &self.nodes[self.node_index % self.nodes.len()];
         match request(node).send().await {
             Ok(response) => outcome(response).await,
             Err(error) if error.is_connect() => Outcome::Refused(NOT_SENT.to_owned()),
@@ -90,7 +90,7 @@ impl<A> Outcome<A> {
 
 impl Reply {
     /// Returns the versions of the twin in the response body.
-    pub(super) fn seen(&self) -> TwinVersions {
+    pub(super) fn twin_versions(&self) -> TwinVersions {
         let number = |value: &Value| value.as_u64().unwrap_or_default();
         let properties = &self.body["properties"];
         TwinVersions {

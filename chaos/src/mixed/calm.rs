@@ -16,16 +16,16 @@ pub(crate) async fn settled(
     fleet: &Fleet,
     nodes: &[u64],
     work: &Work,
-    patience: Patience,
+    timeout: Patience,
 ) -> anyhow::Result<()> {
     for id in nodes {
-        let ready = fleet.probes(*id)?.until_ready(patience).await;
+        let ready = fleet.probes(*id)?.until_ready(timeout).await;
         ready.with_context(|| format!("node {id}"))?;
     }
     let baseline: OnceCell<BTreeMap<u16, u64>> = OnceCell::new();
     until(
         "three replicas that keep up and even leaders",
-        patience,
+        timeout,
         async || {
             let overview = overview(fleet, nodes).await;
             let overview = overview.map_err(|error| format!("{error:#}"))?;
@@ -34,7 +34,7 @@ pub(crate) async fn settled(
         },
     )
     .await?;
-    work.wait_for_progress(patience).await
+    work.wait_for_progress(timeout).await
 }
 
 async fn overview(fleet: &Fleet, nodes: &[u64]) -> anyhow::Result<Overview> {

@@ -64,7 +64,7 @@ impl Work {
             ..*minimum
         };
         until("enough operations", COVERAGE_TIMEOUT, async || {
-            let shortfalls = progress(&self.crew).shortfalls(&minimum);
+            let shortfalls = progress(&self.clients).shortfalls(&minimum);
             ensure!(shortfalls.is_empty(), "{}", shortfalls.join(", "));
             Ok(())
         })
@@ -74,13 +74,13 @@ impl Work {
 }
 
 /// Returns a lower bound on the operation counts that the final audit will find.
-fn progress(crew: &Clients) -> Evidence {
+fn progress(clients: &Clients) -> Evidence {
     let shared = Evidence {
-        jobs: crew.jobs.acked(),
-        uploads: crew.uploads.acknowledgements(),
+        jobs: clients.jobs.acked(),
+        uploads: clients.uploads.acknowledgements(),
         ..Evidence::default()
     };
-    let ledgers = crew.ledgers.iter().chain(&crew.sdk_ledgers);
+    let ledgers = clients.ledgers.iter().chain(&clients.sdk_ledgers);
     ledgers.fold(shared, |sum, ledger| sum.and(device_progress(ledger)))
 }
 

@@ -21,19 +21,19 @@ use crate::uploads::Uploads;
 
 /// The number of unconditional writers of desired properties per device, and also the number of conditional writers.
 const WRITERS: usize = 2;
-const REPORT: Duration = Duration::from_millis(100);
-const WRITE: Duration = Duration::from_millis(50);
-const SWAP: Duration = Duration::from_millis(150);
-const READ: Duration = Duration::from_millis(250);
-const SEND: Duration = Duration::from_millis(150);
-const CALL: Duration = Duration::from_millis(150);
-const FEEDBACK: Duration = Duration::from_millis(100);
-const ENTRY: Duration = Duration::from_millis(300);
-const TAKEOVER: Duration = Duration::from_secs(2);
-const ACCESS: Duration = Duration::from_secs(1);
-const UPLOAD: Duration = Duration::from_secs(1);
-const JOB: Duration = Duration::from_secs(2);
-const VISIT: Duration = Duration::from_millis(200);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
+const SWAP_INTERVAL: Duration = Duration::from_millis(150);
+const READ_INTERVAL: Duration = Duration::from_millis(250);
+const SEND_INTERVAL: Duration = Duration::from_millis(150);
+const CALL_INTERVAL: Duration = Duration::from_millis(150);
+const FEEDBACK_INTERVAL: Duration = Duration::from_millis(100);
+const ENTRY_INTERVAL: Duration = Duration::from_millis(300);
+const TAKEOVER_INTERVAL: Duration = Duration::from_secs(2);
+const ACCESS_INTERVAL: Duration = Duration::from_secs(1);
+const UPLOAD_INTERVAL: Duration = Duration::from_secs(1);
+const JOB_INTERVAL: Duration = Duration::from_secs(2);
+const GUEST_CONNECT_INTERVAL: Duration = Duration::from_millis(200);
 /// Connect timeout, after which the next node is tried: a paused node never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for draining. Lost feedback is redelivered only after its lock expires.
@@ -52,7 +52,7 @@ pub(super) struct Clients {
     stage: watch::Sender<Stage>,
     /// Tasks that stop at `Stage::Drain`.
     workers: JoinSet<()>,
-    /// Tasks that stop at `Stage::Over`.
+    /// Tasks that stop at `Stage::Disconnect`.
     devices: JoinSet<()>,
 }
 
@@ -68,7 +68,7 @@ impl Clients {
         sdk_devices: usize,
     ) -> anyhow::Result<Self> {
         let services: anyhow::Result<Vec<_>> = (1..=nodes).map(|id| fleet.service(id)).collect();
-        let mut crew = Self {
+        let mut clients = Self {
             ledgers: Vec::new(),
             sdk_ledgers: Vec::new(),
             feedback: Arc::default(),
@@ -80,34 +80,38 @@ impl Clients {
             devices: JoinSet::new(),
         };
         let trust = fleet.trust()?;
-        for turn in 0..devices {
-            let ledger = Ledger::new(format!("mixed-{turn:02}").parse()?, WRITERS);
-            let create = async |device: &str| crew.create(fleet, &trust, nodes, device).await;
+        for index in 0..devices {
+            let ledger = Ledger::new(format!("mixed-{index:02}").parse()?, WRITERS);
+            let create = async |device: &str| clients.create(fleet, &trust, nodes, device).await;
             let own = create(ledger.device.as_str()).await?;
             let others = [
-                create(&ledger.rival()).await?,
+                create(&ledger.takeover_device()).await?,
                 create(&ledger.guest()).await?,
             ];
-            crew.start_device(Arc::new(ledger), own, others, turn);
+            clients.start_device(Arc::new(ledger), own, others, index);
         }
-        let owner = &crew.nodes[0];
+        let owner = &clients.nodes[0];
         if let Some(sdk) = SdkDevices::start(fleet, owner, nodes, sdk_devices).await? {
-            crew.sdk_ledgers = sdk.ledgers();
-            crew.devices.spawn(sdk.run(crew.stage.subscribe()));
-            for (turn, ledger) in crew.sdk_ledgers.clone().iter().enumerate() {
-                crew.start_senders(ledger, turn);
+            clients.sdk_ledgers = sdk.ledgers();
+            clients.devices.spawn(sdk.run(clients.stage.subscribe()));
+            for (index, ledger) in clients.sdk_ledgers.clone().iter().enumerate() {
+                clients.start_senders(ledger, index);
             }
         }
         let reader = feedback::read(
-            Arc::clone(&crew.feedback),
-            crew.back_end(0),
-            crew.ticker(FEEDBACK),
+            Arc::clone(&clients.feedback),
+            clients.back_end(0),
+            clients.ticker(FEEDBACK_INTERVAL),
         );
-        crew.devices.spawn(reader);
-        job::create_targets(&crew.nodes[0]).await?;
-        let jobs = job::schedule(Arc::clone(&crew.jobs), crew.back_end(0), crew.ticker(JOB));
-        crew.workers.spawn(jobs);
-        Ok(crew)
+        clients.devices.spawn(reader);
+        job::create_targets(&clients.nodes[0]).await?;
+        let jobs = job::schedule(
+            Arc::clone(&clients.jobs),
+            clients.back_end(0),
+            clients.ticker(JOB_INTERVAL),
+        );
+        clients.workers.spawn(jobs);
+        Ok(clients)
     }
 
     async fn create(
@@ -133,24 +137,24 @@ impl Clients {
         ledger: Arc<Ledger>,
         (own, _): Connections,
         others: [Connections; 2],
-        turn: usize,
+        node_index: usize,
     ) {
-        let [(rival, rivals_topic), (guest, guests_topic)] = others;
-        let device = Device::new(Arc::clone(&ledger), own, turn);
-        let ticker = self.ticker(REPORT);
+        let [(takeover_routes, takeover_topic), (guest, guests_topic)] = others;
+        let device = Device::new(Arc::clone(&ledger), own, node_index);
+        let ticker = self.ticker(REPORT_INTERVAL);
         self.devices
             .spawn(device.run(ticker, self.stage.subscribe()));
         for writer in 0..WRITERS {
             let write = |pace| {
                 (
                     Arc::clone(&ledger),
-                    self.back_end(turn + writer),
+                    self.back_end(node_index + writer),
                     self.ticker(pace),
                 )
             };
-            let unconditional = write(WRITE);
-            let conditional = write(SWAP);
-            let of_entry = write(ENTRY);
+            let unconditional = write(WRITE_INTERVAL);
+            let conditional = write(SWAP_INTERVAL);
+            let of_entry = write(ENTRY_INTERVAL);
             self.workers.spawn(desired::write(
                 unconditional.0,
                 writer,
@@ -166,42 +170,59 @@ impl Clients {
             self.workers
                 .spawn(entry::write(of_entry.0, writer, of_entry.1, of_entry.2));
         }
-        let reads = read::read(Arc::clone(&ledger), self.back_end(turn), self.ticker(READ));
+        let reads = read::read(
+            Arc::clone(&ledger),
+            self.back_end(node_index),
+            self.ticker(READ_INTERVAL),
+        );
         self.workers.spawn(reads);
-        self.start_senders(&ledger, turn);
+        self.start_senders(&ledger, node_index);
         let uploads = Arc::clone(&self.uploads);
         let device = ledger.device.clone();
-        let back_end = self.back_end(turn);
-        let ticker = self.ticker(UPLOAD);
+        let back_end = self.back_end(node_index);
+        let ticker = self.ticker(UPLOAD_INTERVAL);
         self.workers
             .spawn(upload::write(uploads, device, back_end, ticker));
 
         let stage = self.stage.subscribe();
-        let ticker = self.ticker(TAKEOVER);
-        let contend = takeover::contend(Arc::clone(&ledger), rival, rivals_topic, ticker, stage);
-        self.devices.spawn(contend);
+        let ticker = self.ticker(TAKEOVER_INTERVAL);
+        let takeovers = takeover::take_over_repeatedly(
+            Arc::clone(&ledger),
+            takeover_routes,
+            takeover_topic,
+            ticker,
+            stage,
+        );
+        self.devices.spawn(takeovers);
         let stage = self.stage.subscribe();
-        let ticker = self.ticker(VISIT);
-        let visit = access::visit(Arc::clone(&ledger), guest, guests_topic, ticker, stage);
-        self.devices.spawn(visit);
-        let back_end = self.back_end(turn);
-        let ticker = self.ticker(ACCESS);
+        let ticker = self.ticker(GUEST_CONNECT_INTERVAL);
+        let guest_connections =
+            access::connect_repeatedly(Arc::clone(&ledger), guest, guests_topic, ticker, stage);
+        self.devices.spawn(guest_connections);
+        let back_end = self.back_end(node_index);
+        let ticker = self.ticker(ACCESS_INTERVAL);
         self.workers
-            .spawn(access::admit(Arc::clone(&ledger), back_end, ticker));
+            .spawn(access::toggle_status(Arc::clone(&ledger), back_end, ticker));
         self.ledgers.push(ledger);
     }
 
     /// Starts the back ends that send a device messages and call its methods.
-    fn start_senders(&mut self, ledger: &Arc<Ledger>, turn: usize) {
-        let arguments = |pace| (Arc::clone(ledger), self.back_end(turn), self.ticker(pace));
-        let sends = arguments(SEND);
-        let calls = arguments(CALL);
+    fn start_senders(&mut self, ledger: &Arc<Ledger>, node_index: usize) {
+        let arguments = |pace| {
+            (
+                Arc::clone(ledger),
+                self.back_end(node_index),
+                self.ticker(pace),
+            )
+        };
+        let sends = arguments(SEND_INTERVAL);
+        let calls = arguments(CALL_INTERVAL);
         self.workers.spawn(message::send(sends.0, sends.1, sends.2));
         self.workers.spawn(method::call(calls.0, calls.1, calls.2));
     }
 
-    fn back_end(&self, turn: usize) -> BackEnd {
-        BackEnd::new(Arc::clone(&self.nodes), turn)
+    fn back_end(&self, node_index: usize) -> BackEnd {
+        BackEnd::new(Arc::clone(&self.nodes), node_index)
     }
 
     fn ticker(&self, pace: Duration) -> Ticker {
@@ -212,7 +233,7 @@ impl Clients {
     ///
     /// # Errors
     /// The wait times out.
-    pub(super) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_progress(&self, timeout: Patience) -> anyhow::Result<()> {
         let each = || {
             let reported = (self.ledgers.iter()).map(|one| (&one.device, one.reports.acked()));
             let sent = (self.sdk_ledgers.iter()).map(|one| (&one.device, one.telemetry.acked()));
@@ -221,7 +242,7 @@ impl Clients {
         let wanted: Vec<u64> = each().map(|(_, acked)| acked + 2).collect();
         let devices = self.ledgers.len() as u64;
         let all = self.acked().map(|acked| acked + 2 * devices);
-        until("progress of every workload", patience, async || {
+        until("progress of every workload", timeout, async || {
             let stuck = each()
                 .zip(&wanted)
                 .filter(|((_, now), wanted)| now < wanted);
@@ -256,7 +277,7 @@ impl Clients {
                 self.check_twin_current(ledger).await?;
                 let open = ledger.takeover_sessions.open();
                 if open > 1 {
-                    return Err(format!("{} has {open} sessions", ledger.rival()));
+                    return Err(format!("{} has {open} sessions", ledger.takeover_device()));
                 }
             }
             for ledger in &self.sdk_ledgers {
@@ -267,7 +288,7 @@ impl Clients {
         if let Err(error) = quiet.await {
             broken.push(format!("{error:#}"));
         }
-        self.stage.send_replace(Stage::Over);
+        self.stage.send_replace(Stage::Disconnect);
         join(&mut self.devices, broken).await;
     }
 

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::journal::Outcome;
 use super::ledger::{Delivery, Ledger, TwinVersions};
-use super::stage::{Stage, Ticker, past};
+use super::stage::{Stage, Ticker, wait_until_after};
 use super::topic::Topic;
 
 const RESPONSES: &str = "$iothub/twin/res/#";
@@ -35,7 +35,7 @@ pub(super) struct Route {
 pub(super) struct Device {
     ledger: Arc<Ledger>,
     routes: Vec<Route>,
-    turn: usize,
+    node_index: usize,
     reports: u64,
     /// The number and start time of the unacknowledged report.
     pending_report: Option<(u64, Instant)>,
@@ -44,12 +44,12 @@ pub(super) struct Device {
 }
 
 impl Device {
-    /// Creates a device that first connects through the route at index `turn`.
-    pub(super) fn new(ledger: Arc<Ledger>, routes: Vec<Route>, turn: usize) -> Self {
+    /// Creates a device that first connects through the route at index `node_index`.
+    pub(super) fn new(ledger: Arc<Ledger>, routes: Vec<Route>, node_index: usize) -> Self {
         Self {
             ledger,
             routes,
-            turn,
+            node_index,
             reports: 0,
             pending_report: None,
             reading: None,
@@ -61,7 +61,7 @@ impl Device {
         loop {
             let connected = tokio::select! {
                 biased;
-                () = past(&mut stage, Stage::Drain) => return,
+                () = wait_until_after(&mut stage, Stage::Drain) => return,
                 connected = self.connect() => connected,
             };
             let (node, client) = connected;
@@ -84,16 +84,16 @@ impl Device {
             let broken = Some((Instant::now(), why));
             self.ledger.sent.lock().connections[connection].broken = broken;
             // Vary the next node, or all devices end up at one node.
-            self.turn += 1 + connection % (self.routes.len() - 1).max(1);
+            self.node_index += 1 + connection % (self.routes.len() - 1).max(1);
         }
     }
 
     async fn connect(&mut self) -> (u64, Client) {
         loop {
-            let route = &self.routes[self.turn % self.routes.len()];
+            let route = &self.routes[self.node_index % self.routes.len()];
             match Client::connect(route.options.clone()).await {
                 Ok(client) => return (route.node, client),
-                Err(_) => self.turn += 1,
+                Err(_) => self.node_index += 1,
             }
             sleep(RECONNECT_BACKOFF).await;
         }
@@ -121,7 +121,7 @@ impl Device {
             let working = *stage.borrow() == Stage::Work;
             tokio::select! {
                 biased;
-                () = past(stage, Stage::Drain) => return Ok(()),
+                () = wait_until_after(stage, Stage::Drain) => return Ok(()),
                 message = client.next_message() => match message {
                     Some(message) => self.handle_message(client, connection, &message).await.map_err(text)?,
                     None => return Err(client.closed().await.to_string()),
@@ -146,7 +146,7 @@ impl Device {
             let why = format!("no response within {RESPONSE_TIMEOUT:?}");
             self.ledger
                 .reports
-                .note(number, started_at, Outcome::Unknown(why));
+                .record(number, started_at, Outcome::Unknown(why));
         }
         self.reports += 1;
         let number = self.reports;
@@ -208,15 +208,17 @@ impl Device {
 
     fn record_twin(&mut self, connection: usize, twin: &Value) {
         let version = |section: &str| twin[section]["$version"].as_u64().unwrap_or_default();
-        let seen = TwinVersions {
+        let observed_versions = TwinVersions {
             desired: version("desired"),
             reported: version("reported"),
             ..TwinVersions::default()
         };
-        let read = Some((seen.desired, twin["desired"].clone()));
+        let read = Some((observed_versions.desired, twin["desired"].clone()));
         self.ledger.sent.lock().connections[connection].read = read;
         if let Some(started_at) = self.reading.take() {
-            self.ledger.reads.note((), started_at, Outcome::Acked(seen));
+            self.ledger
+                .reads
+                .record((), started_at, Outcome::Acked(observed_versions));
         }
     }
 
@@ -233,7 +235,7 @@ impl Device {
             (400..500, _) => Outcome::Refused(status.to_string()),
             _ => Outcome::Unknown(status.to_string()),
         };
-        self.ledger.reports.note(number, started_at, outcome);
+        self.ledger.reports.record(number, started_at, outcome);
     }
 
     /// Abandons pending requests, whose responses cannot arrive on another connection.
@@ -243,7 +245,7 @@ impl Device {
             let why = "the connection broke".to_owned();
             self.ledger
                 .reports
-                .note(number, started_at, Outcome::Unknown(why));
+                .record(number, started_at, Outcome::Unknown(why));
         }
     }
 }

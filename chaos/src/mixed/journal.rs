@@ -59,7 +59,7 @@ impl<Q, A> Default for Journal<Q, A> {
 
 impl<Q, A> Journal<Q, A> {
     /// Records an attempt that ends now.
-    pub(super) fn note(&self, request: Q, started_at: Instant, outcome: Outcome<A>) {
+    pub(super) fn record(&self, request: Q, started_at: Instant, outcome: Outcome<A>) {
         let acked = matches!(outcome, Outcome::Acked(_));
         let attempt = Attempt {
             request,

@@ -15,7 +15,7 @@ pub(super) struct Ledger {
     /// The device's writes of reported properties.
     pub(super) reports: Journal<u64, u64>,
     /// Unconditional writes of desired properties; one journal per writer.
-    pub(super) desired: Vec<Journal<Mark, TwinVersions>>,
+    pub(super) desired: Vec<Journal<WriteId, TwinVersions>>,
     /// Writes of desired properties with `If-Match`; one journal per writer.
     pub(super) swaps: Vec<Journal<Swap, TwinVersions>>,
     /// Reads of the whole twin, by a back end and by the device.
@@ -55,7 +55,7 @@ pub(super) enum Access {
 
 /// One write of desired properties.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Mark {
+pub(super) struct WriteId {
     /// The name of a property that only this writer sets.
     pub(super) key: String,
     /// Counts the writer's attempts from 1.
@@ -65,7 +65,7 @@ pub(super) struct Mark {
 /// One write that increments a shared property.
 #[derive(Debug, Clone)]
 pub(super) struct Swap {
-    pub(super) mark: Mark,
+    pub(super) write_id: WriteId,
     /// The ETag sent in `If-Match`.
     pub(super) etag: String,
 }
@@ -132,7 +132,7 @@ impl Ledger {
     }
 
     /// Returns the identity that tests session takeover.
-    pub(super) fn rival(&self) -> String {
+    pub(super) fn takeover_device(&self) -> String {
         format!("{}-rival", self.device)
     }
 

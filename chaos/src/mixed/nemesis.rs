@@ -16,22 +16,22 @@ const RECOVERY_TIMEOUT: Patience = Patience::seconds(180);
 pub(super) struct Nemesis {
     pub(super) fleet: Fleet,
     /// Whether to kill the next node before leaders are rebalanced.
-    hasty: bool,
+    skips_rebalancing: bool,
     /// The nodes killed so far, in order.
     victims: Vec<u64>,
 }
 
 impl Nemesis {
-    pub(super) fn new(fleet: Fleet, hasty: bool) -> Self {
+    pub(super) fn new(fleet: Fleet, skips_rebalancing: bool) -> Self {
         Self {
             fleet,
-            hasty,
+            skips_rebalancing,
             victims: Vec::new(),
         }
     }
 
     /// Kills the node that leads the most partitions, preferring the least recently killed on a tie. Restarts it once
-    /// all workloads resume, then waits for balanced leaders (unless `hasty`) and more progress.
+    /// all workloads resume, then waits for balanced leaders (unless `skips_rebalancing`) and more progress.
     pub(super) async fn round(&mut self, work: &Work) -> anyhow::Result<Hit> {
         let status = self.fleet.service(1)?;
         let status = status
@@ -53,7 +53,7 @@ impl Nemesis {
             .await?;
         let elected = Instant::now();
         tokio::try_join!(
-            work.crew.wait_for_progress(RECOVERY_TIMEOUT),
+            work.clients.wait_for_progress(RECOVERY_TIMEOUT),
             work.load
                 .wait_for_progress(RECOVERY_TIMEOUT, |home| home != victim)
         )?;
@@ -82,7 +82,7 @@ impl Nemesis {
 
     fn settled(&self, status: &ClusterStatus) -> bool {
         let led = status.partitions.iter().all(|one| one.leader.is_some());
-        led && (self.hasty || status.is_even())
+        led && (self.skips_rebalancing || status.is_even())
     }
 
     fn choose(&self, status: &ClusterStatus) -> Option<(u64, usize)> {

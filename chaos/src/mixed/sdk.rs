@@ -17,12 +17,12 @@ use tokio::time::Instant;
 
 use super::journal::Outcome;
 use super::ledger::{Delivery, Ledger};
-use super::stage::{Stage, past};
+use super::stage::{Stage, wait_until_after};
 use crate::harness::{Fleet, ServiceClient, python};
 
 const PROGRAM: &str = include_str!("sdk.py");
 /// The interval between messages of a device.
-const PAUSE: Duration = Duration::from_millis(100);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct SdkDevices {
@@ -77,7 +77,7 @@ impl SdkDevices {
         let mut process = Command::new(python)
             .args(["-c", PROGRAM])
             .arg(fleet.folder().join("ca.pem"))
-            .arg(PAUSE.as_secs_f64().to_string())
+            .arg(SEND_INTERVAL.as_secs_f64().to_string())
             .args(strings)
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .stdin(Stdio::piped())
@@ -108,15 +108,15 @@ impl SdkDevices {
         loop {
             tokio::select! {
                 line = self.stdout.next_line() => match line {
-                    Ok(Some(line)) => self.note(&line),
+                    Ok(Some(line)) => self.record(&line),
                     _ => break,
                 },
-                () = past(&mut working, Stage::Work), if !is_draining => {
+                () = wait_until_after(&mut working, Stage::Work), if !is_draining => {
                     // If the process has exited, EOF on its output ends the loop.
                     let _ = self.stdin.write_all(b"rest\n").await;
                     is_draining = true;
                 }
-                () = past(&mut stage, Stage::Drain) => break,
+                () = wait_until_after(&mut stage, Stage::Drain) => break,
             }
         }
         drop(self.stdin);
@@ -124,12 +124,12 @@ impl SdkDevices {
         for (device, (number, started_at)) in self.in_flight {
             let outcome = Outcome::Unknown("no response until the end".to_owned());
             if let Some(ledger) = self.ledgers.get(&device) {
-                ledger.telemetry.note(number, started_at, outcome);
+                ledger.telemetry.record(number, started_at, outcome);
             }
         }
     }
 
-    fn note(&mut self, line: &str) {
+    fn record(&mut self, line: &str) {
         let line = serde_json::from_str::<Line>(line);
         let Ok(line) = line else { return };
         let Some(ledger) = self.ledgers.get(&line.device) else {
@@ -145,7 +145,7 @@ impl SdkDevices {
             } else {
                 Outcome::Unknown(line.why)
             };
-            ledger.telemetry.note(number, started_at, outcome);
+            ledger.telemetry.record(number, started_at, outcome);
         } else if let Some(id) = line.message {
             // The SDK does not expose which connection delivered a message.
             let delivery = Delivery { id, connection: 0 };

@@ -7,7 +7,7 @@ use roost_mqtt::client::{Client, ClientError, QoS};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::stage::{Stage, Ticker, past};
+use super::stage::{Stage, Ticker, wait_until_after};
 
 /// The sessions of one identity, in the order in which the hub granted them.
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl Sessions {
             let published = tokio::select! {
                 published = publish(&client, topic, payload.as_bytes()) => published.is_ok(),
                 // A missing response is reported by the wait for the workload to drain.
-                () = past(&mut stage, Stage::Over) => false,
+                () = wait_until_after(&mut stage, Stage::Disconnect) => false,
             };
             if !published {
                 break;
@@ -73,7 +73,7 @@ impl Sessions {
         tokio::select! {
             biased;
             _ = client.closed() => {}
-            () = past(&mut stage, Stage::Drain) => client.disconnect().await,
+            () = wait_until_after(&mut stage, Stage::Drain) => client.disconnect().await,
         }
         self.all.lock()[index].ended_at = Some(Instant::now());
     }

@@ -11,11 +11,11 @@ pub(super) enum Stage {
     /// Pending operations finish, and no new ones start.
     Drain,
     /// Devices disconnect.
-    Over,
+    Disconnect,
 }
 
 /// Waits until the run has passed the stage `last`.
-pub(super) async fn past(stage: &mut watch::Receiver<Stage>, last: Stage) {
+pub(super) async fn wait_until_after(stage: &mut watch::Receiver<Stage>, last: Stage) {
     let _ = stage.wait_for(|stage| *stage > last).await;
 }
 
@@ -38,7 +38,7 @@ impl Ticker {
     pub(super) async fn next_until(&mut self, last: Stage) -> bool {
         tokio::select! {
             biased;
-            () = past(&mut self.stage, last) => false,
+            () = wait_until_after(&mut self.stage, last) => false,
             _ = self.ticks.tick() => true,
         }
     }

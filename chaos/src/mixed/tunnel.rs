@@ -20,7 +20,7 @@ const DEVICE: &str = "mixed-tunnel";
 const CONNECTION_INTERVAL: Duration = Duration::from_millis(100);
 /// Each connection sends this many numbers, with a pause after each, so that it is likely to be open when a node is
 /// killed.
-const NUMBERS: u64 = 20;
+const NUMBERS_PER_CONNECTION: u64 = 20;
 const NUMBER_INTERVAL: Duration = Duration::from_millis(10);
 /// The time after which a connection counts as hung. It exceeds the sum of both commands' timeouts.
 const HANG_TIMEOUT: Duration = Duration::from_secs(90);
@@ -84,10 +84,10 @@ impl Tunnels {
     }
 
     /// Waits until another connection has completed through each node.
-    pub(super) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_progress(&self, timeout: Patience) -> anyhow::Result<()> {
         for tally in &self.tallies {
             let before = tally.lock().complete;
-            until("a connection through a tunnel", patience, async || {
+            until("a connection through a tunnel", timeout, async || {
                 (tally.lock().complete > before)
                     .then_some(())
                     .ok_or("none is complete")
@@ -116,8 +116,9 @@ async fn echo(server: TcpListener) {
 }
 
 async fn connect_repeatedly(port: SocketAddr, tally: Arc<Mutex<Tally>>) {
-    for first in (u64::from(port.port()) << 32..).step_by(NUMBERS as usize) {
-        let sent = Vec::from_iter((first..first + NUMBERS).flat_map(u64::to_be_bytes));
+    for first in (u64::from(port.port()) << 32..).step_by(NUMBERS_PER_CONNECTION as usize) {
+        let sent =
+            Vec::from_iter((first..first + NUMBERS_PER_CONNECTION).flat_map(u64::to_be_bytes));
         let mut echoed = Vec::new();
         let ended = tokio::time::timeout(HANG_TIMEOUT, exchange(port, &sent, &mut echoed)).await;
         let fault = match ended {

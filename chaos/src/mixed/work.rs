@@ -41,7 +41,7 @@ pub(crate) struct WorkloadSize {
 /// A running workload.
 #[derive(Debug)]
 pub(crate) struct Work {
-    pub(super) crew: Clients,
+    pub(super) clients: Clients,
     pub(super) load: Load,
     reading: Reading,
     /// Peak throughput in acknowledged messages per second, if measured.
@@ -80,16 +80,16 @@ impl Work {
             Pace::HalfOfPeak => FIRST_RATE,
         };
         let load = Load::start(publishers(fleet, workload_size, pinned).await?, rate);
-        let crew = Clients::start(
+        let clients = Clients::start(
             fleet,
             workload_size.nodes,
             workload_size.devices,
             workload_size.sdk_devices,
         )
         .await?;
-        let reading = Reading::start(&crew.nodes, crew.nodes[0].partition_count().await?);
+        let reading = Reading::start(&clients.nodes, clients.nodes[0].partition_count().await?);
         let begin = Instant::now();
-        crew.wait_for_progress(WAIT_TIMEOUT).await?;
+        clients.wait_for_progress(WAIT_TIMEOUT).await?;
         load.wait_for_progress(WAIT_TIMEOUT, |_| true).await?;
         let peak = match workload_size.pace {
             Pace::Rate(_) => None,
@@ -99,7 +99,7 @@ impl Work {
             println!("{peak:.0} messages per second at the peak; continuing at half that rate");
         }
         Ok(Self {
-            crew,
+            clients,
             load,
             reading,
             peak,
@@ -111,10 +111,10 @@ impl Work {
     ///
     /// # Errors
     /// The wait times out.
-    pub(crate) async fn wait_for_progress(&self, patience: Patience) -> anyhow::Result<()> {
+    pub(crate) async fn wait_for_progress(&self, timeout: Patience) -> anyhow::Result<()> {
         tokio::try_join!(
-            self.crew.wait_for_progress(patience),
-            self.load.wait_for_progress(patience, |_| true)
+            self.clients.wait_for_progress(timeout),
+            self.load.wait_for_progress(timeout, |_| true)
         )?;
         Ok(())
     }
@@ -125,10 +125,10 @@ impl Work {
     /// The wait times out.
     pub(crate) async fn wait_for_progress_without(
         &self,
-        patience: Patience,
+        timeout: Patience,
         nodes: &[u64],
     ) -> anyhow::Result<()> {
-        self.load.wait_for_progress_without(patience, nodes).await
+        self.load.wait_for_progress_without(timeout, nodes).await
     }
 
     /// Drains the workload and checks all invariants. All nodes must be up. `exemptions` lists the permitted
@@ -145,8 +145,8 @@ impl Work {
     ) -> anyhow::Result<Done> {
         let duration = self.begin.elapsed();
         let mut broken = Vec::new();
-        self.crew.finish(&mut broken).await;
-        let jobs = job::audit(&self.crew.jobs, &self.crew.nodes[0], &mut broken).await?;
+        self.clients.finish(&mut broken).await;
+        let jobs = job::audit(&self.clients.jobs, &self.clients.nodes[0], &mut broken).await?;
         let journals = self.load.finish().await;
         let read = self.reading.finish().await?;
         let replicas = fleet.service(reporter)?.compare_replicas().await?;
@@ -156,9 +156,9 @@ impl Work {
         report.peak = self.peak;
         report.evidence.jobs = jobs;
         report.evidence.replicas = replicas.compared;
-        let read = self.crew.check_invariants(read, &mut report).await?;
+        let read = self.clients.check_invariants(read, &mut report).await?;
         report.audit(audit(&journals, read.telemetry));
-        let ledgers = self.crew.ledgers.iter().chain(&self.crew.sdk_ledgers);
+        let ledgers = self.clients.ledgers.iter().chain(&self.clients.sdk_ledgers);
         let mut operations: Vec<Operation> =
             ledgers.flat_map(|ledger| ledger.operations()).collect();
         operations.sort_by_key(|operation| operation.started_at);
@@ -181,7 +181,7 @@ impl Clients {
                 .await?;
             let hub_events = read.hub_events.remove(ledger.device.as_str());
             let history = History::of(&hub_events.unwrap_or_default());
-            let takeover_sessions = read.telemetry.remove(&ledger.rival());
+            let takeover_sessions = read.telemetry.remove(&ledger.takeover_device());
             let guest_sessions = read.telemetry.remove(&ledger.guest());
             let facts = Facts {
                 twins: &twins,
@@ -225,7 +225,7 @@ async fn publishers(
         let nodes = nodes.filter(|id| number >= pinned || *id == home);
         let nodes = nodes.map(|id| (id, fleet.mqtt_address(id)));
         let flow = &flows[usize::from(partition_of(&device, partitions).0)];
-        publishers.push(Publisher::new(&credential, &trust, nodes, WINDOW).among(flow));
+        publishers.push(Publisher::new(&credential, &trust, nodes, WINDOW).with_flow(flow));
     }
     Ok(publishers)
 }

@@ -37,7 +37,7 @@ impl Availability {
             .filter(|strike| !matches!(strike.hold, Hold::Skipped(_)));
         Self {
             glimpses: took_effect
-                .map(|strike| glimpse(strike, journals))
+                .map(|strike| measure_fault(strike, journals))
                 .collect(),
         }
     }
@@ -86,7 +86,7 @@ impl Availability {
     }
 }
 
-fn glimpse(strike: &Strike, journals: &[Journal]) -> Glimpse {
+fn measure_fault(strike: &Strike, journals: &[Journal]) -> Glimpse {
     let was_hit = |journal: &&Journal| {
         let at = journal.node_at(strike.started_at);
         at.is_some_and(|node| strike.places.contains(&node))

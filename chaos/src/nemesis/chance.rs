@@ -24,8 +24,8 @@ mod tests {
     #[test]
     fn the_same_seed_gives_the_same_numbers() {
         let draw = |seed| {
-            let mut chance = SplitMix::new(seed);
-            [chance.below(1000), chance.below(1000), chance.below(1000)]
+            let mut rng = SplitMix::new(seed);
+            [rng.below(1000), rng.below(1000), rng.below(1000)]
         };
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));

@@ -31,7 +31,7 @@ use std::str::FromStr;
 
 use anyhow::Context;
 
-use super::hit::Hit;
+use super::hit::Injection;
 use super::scene::Testbed;
 
 /// A kind of fault.
@@ -118,28 +118,28 @@ impl Fault {
     ///
     /// # Errors
     /// The cluster fails to make progress. The fault is reverted regardless.
-    pub(super) async fn inject(self, scene: &mut Testbed) -> anyhow::Result<Hit> {
+    pub(super) async fn inject(self, testbed: &mut Testbed) -> anyhow::Result<Injection> {
         let result = match self {
-            Self::Kill => kill::inject(scene).await,
-            Self::Pause => pause::inject(scene).await,
-            Self::Partition => partition::inject(scene).await,
-            Self::OneWay => one_way::inject(scene).await,
-            Self::IsolatedLeader => isolated_leader::inject(scene).await,
-            Self::Minority => minority::inject(scene).await,
-            Self::Delay => delay::inject(scene).await,
-            Self::Loss => loss::inject(scene).await,
-            Self::Bandwidth => bandwidth::inject(scene).await,
-            Self::DiskFull => disk_full::inject(scene).await,
-            Self::SlowDisk => slow_disk::inject(scene).await,
-            Self::FailingDisk => failing_disk::inject(scene).await,
-            Self::BitFlip => bit_flip::inject(scene).await,
-            Self::Truncation => truncation::inject(scene).await,
-            Self::TornPage => torn_page::inject(scene).await,
-            Self::Rollback => rollback::inject(scene).await,
-            Self::RollingRestart => rolling_restart::inject(scene).await,
-            Self::Replacement => replacement::inject(scene).await,
-            Self::ClockShift => clock_shift::inject(scene).await,
-            Self::WakeUp => wake_up::inject(scene).await,
+            Self::Kill => kill::inject(testbed).await,
+            Self::Pause => pause::inject(testbed).await,
+            Self::Partition => partition::inject(testbed).await,
+            Self::OneWay => one_way::inject(testbed).await,
+            Self::IsolatedLeader => isolated_leader::inject(testbed).await,
+            Self::Minority => minority::inject(testbed).await,
+            Self::Delay => delay::inject(testbed).await,
+            Self::Loss => loss::inject(testbed).await,
+            Self::Bandwidth => bandwidth::inject(testbed).await,
+            Self::DiskFull => disk_full::inject(testbed).await,
+            Self::SlowDisk => slow_disk::inject(testbed).await,
+            Self::FailingDisk => failing_disk::inject(testbed).await,
+            Self::BitFlip => bit_flip::inject(testbed).await,
+            Self::Truncation => truncation::inject(testbed).await,
+            Self::TornPage => torn_page::inject(testbed).await,
+            Self::Rollback => rollback::inject(testbed).await,
+            Self::RollingRestart => rolling_restart::inject(testbed).await,
+            Self::Replacement => replacement::inject(testbed).await,
+            Self::ClockShift => clock_shift::inject(testbed).await,
+            Self::WakeUp => wake_up::inject(testbed).await,
         };
         result.with_context(|| self.name())
     }
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_is_known_by_its_name() {
+    fn every_fault_parses_from_its_name() {
         for fault in Fault::ALL {
             assert_eq!(fault.name().parse(), Ok(fault));
         }

@@ -1,5 +1,5 @@
-//! The nodes' environment: networks, disks and clocks that can be broken, as far as this machine permits. Each node
-//! runs at a numbered *place*, a simulated machine that has one of each.
+//! The nodes' environment: networks, disks and clocks that can be broken, as far as this host permits. Each node
+//! runs on a numbered, simulated machine that has one of each.
 
 mod burden;
 mod disks;
@@ -61,45 +61,45 @@ impl Environment {
         })
     }
 
-    /// Makes a network for each of `places` places, if this machine permits it.
+    /// Makes a network for each simulated machine, if this host permits it.
     ///
     /// # Errors
-    /// Creation fails although the machine supports it.
-    pub(super) fn create_network(&mut self, places: u64) -> anyhow::Result<()> {
+    /// Creation fails although the host supports it.
+    pub(super) fn create_network(&mut self, machines: u64) -> anyhow::Result<()> {
         self.network = match trial::networks(self.tag) {
-            Ok(()) => Ok(Network::create(self.tag, places).context("networks")?),
+            Ok(()) => Ok(Network::create(self.tag, machines).context("networks")?),
             Err(why) => Err(format!("{why:#}")),
         };
         Ok(())
     }
 
-    /// Makes a disk of `size` bytes for each of `places` places, if this machine permits it. The run's folder must
+    /// Makes a disk of `size` bytes for each simulated machine, if this host permits it. The run's folder must
     /// exist.
     ///
     /// # Errors
-    /// Creation fails although the machine supports it.
-    pub(super) fn create_disks(&mut self, places: u64, size: u64) -> anyhow::Result<()> {
+    /// Creation fails although the host supports it.
+    pub(super) fn create_disks(&mut self, machines: u64, size: u64) -> anyhow::Result<()> {
         self.disks = match trial::disks() {
-            Ok(()) => Ok(Disks::create(&self.folder, places, size).context("disks")?),
+            Ok(()) => Ok(Disks::create(&self.folder, machines, size).context("disks")?),
             Err(why) => Err(format!("{why:#}")),
         };
         Ok(())
     }
 
-    /// Makes a clock for each of `places` places, if `libfaketime` is installed. The run's folder must exist.
+    /// Makes a clock for each simulated machine, if `libfaketime` is installed. The run's folder must exist.
     ///
     /// # Errors
     /// Creation fails although the library is installed.
-    pub(super) fn create_clocks(&mut self, places: u64) -> anyhow::Result<()> {
+    pub(super) fn create_clocks(&mut self, machines: u64) -> anyhow::Result<()> {
         self.clocks = if Clocks::are_permitted() {
-            Ok(Clocks::create(&self.folder, places).context("clocks")?)
+            Ok(Clocks::create(&self.folder, machines).context("clocks")?)
         } else {
             Err("libfaketime is not installed".to_owned())
         };
         Ok(())
     }
 
-    /// The address of the first place; the others have the addresses after it.
+    /// The address of the first machine; the others have the addresses after it.
     pub(super) fn first_address(&self) -> Ipv4Addr {
         match &self.network {
             Ok(network) => network.address(1),
@@ -107,23 +107,23 @@ impl Environment {
         }
     }
 
-    /// Returns the address, data folder and launcher of node `id` at `place`.
-    pub(super) fn place(&self, place: u64, id: u64) -> Place {
+    /// Returns the address, data folder and launcher of node `id` on `machine`.
+    pub(super) fn node_location(&self, machine: u64, id: u64) -> Place {
         let first = u32::from(self.first_address());
-        let offset = u32::try_from(place.saturating_sub(1)).unwrap_or(u32::MAX);
+        let offset = u32::try_from(machine.saturating_sub(1)).unwrap_or(u32::MAX);
         let disk = match &self.disks {
-            Ok(disks) => disks.folder(place),
+            Ok(disks) => disks.folder(machine),
             Err(_) => self.folder.clone(),
         };
         let network = self.network.as_ref().ok();
         let clocks = self.clocks.as_ref().ok();
-        let launcher = network.map(|network| network.launcher(place));
+        let launcher = network.map(|network| network.launcher(machine));
         // Frequent retention checks expose a wrong clock's effect within seconds.
         let retention = ["env", "ROOST_SESSIONS__RETENTION_INTERVAL=2s"].map(String::from);
         let launcher = launcher
             .into_iter()
             .chain(clocks.map(|_| retention.to_vec()))
-            .chain(clocks.map(|clocks| clocks.launcher(place)));
+            .chain(clocks.map(|clocks| clocks.launcher(machine)));
         Place {
             address: Ipv4Addr::from(first.saturating_add(offset)),
             data: disk.join(format!("node-{id}")),

@@ -7,43 +7,46 @@ use tokio::time::Instant;
 pub enum Hold {
     /// Its effect was observed.
     Installed,
-    /// Unsupported on this machine, for the given reason.
+    /// Unsupported on this host, for the given reason.
     Skipped(String),
     /// Injected, but no effect was observed.
     Indeterminate(String),
 }
 
-/// The effects of a fault, as its injector reports them.
+/// Whether a fault took effect. [`Hold`] is the released name of this type.
+pub(super) type Effect = Hold;
+
+/// The result of injecting one fault and reverting it.
 #[derive(Debug, Clone)]
-pub(super) struct Hit {
-    /// The affected nodes. Disruption at any other node counts as a violation.
-    pub(super) places: Vec<u64>,
+pub(super) struct Injection {
+    /// The numbers of the affected machines. Disruption at any other machine counts as a violation.
+    pub(super) machines: Vec<u64>,
     pub(super) started_at: Instant,
     /// When the fault was removed.
     pub(super) ended: Instant,
-    pub(super) hold: Hold,
+    pub(super) effect: Effect,
     /// The observations, as text.
     pub(super) note: String,
 }
 
-impl Hit {
-    /// Returns the result for a fault that this machine does not support.
+impl Injection {
+    /// Returns the result for a fault that this host does not support.
     pub(super) fn skipped(why: impl Into<String>) -> Self {
         let now = Instant::now();
         Self {
-            places: Vec::new(),
+            machines: Vec::new(),
             started_at: now,
             ended: now,
-            hold: Hold::Skipped(why.into()),
+            effect: Effect::Skipped(why.into()),
             note: String::new(),
         }
     }
 }
 
 impl Hold {
-    /// Returns `Installed` if `seen`, and `Indeterminate` otherwise.
-    pub(super) fn seen(seen: bool, otherwise: impl Into<String>) -> Self {
-        if seen {
+    /// Returns `Installed` if the fault's effect was observed, and otherwise `Indeterminate` with the given reason.
+    pub(super) fn installed_if(was_observed: bool, otherwise: impl Into<String>) -> Self {
+        if was_observed {
             Self::Installed
         } else {
             Self::Indeterminate(otherwise.into())

@@ -69,7 +69,7 @@ pub enum Step {
     CableBriefly,
     /// The holder is partitioned from the other nodes; clients still reach all.
     Split,
-    /// The meta leader is killed, and holds no address.
+    /// The meta leader, which holds no address, is killed.
     MetaLeader,
     /// The meta group loses its majority.
     NoMajority,

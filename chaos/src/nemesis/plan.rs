@@ -20,7 +20,7 @@ pub struct Plan {
     pub pace: Pace,
     /// Faults to inject, each at least once, repeated in order while time remains.
     pub faults: Vec<Fault>,
-    /// Fail the run unless these faults take effect, even if this machine does not support them.
+    /// Fail the run unless these faults take effect, even if this host does not support them.
     pub required: Vec<Fault>,
     /// Whether waits that exceed the goals fail the run or are only reported.
     pub goals: Goals,

@@ -22,7 +22,7 @@ pub struct Report {
     pub availability: Availability,
     /// The report of the mixed workload; `None` if it failed to drain.
     pub work: Option<mixed::Report>,
-    /// The capabilities that this machine lacks.
+    /// The capabilities that this host lacks.
     pub limits: Vec<String>,
     required: Vec<Fault>,
     goals: Goals,
@@ -129,7 +129,7 @@ impl fmt::Display for Report {
 mod tests {
     use std::time::Duration;
 
-    use super::super::hit::Hit;
+    use super::super::hit::Injection;
     use super::*;
     use crate::load::Stalls;
     use crate::nemesis::Glimpse;
@@ -140,11 +140,11 @@ mod tests {
             required: required.to_vec(),
             ..Plan::default()
         };
-        let hit = Hit {
-            hold,
-            ..Hit::skipped("")
+        let injection = Injection {
+            effect: hold,
+            ..Injection::skipped("")
         };
-        let strikes = vec![Strike::new(Fault::Kill, hit)];
+        let strikes = vec![Strike::new(Fault::Kill, injection)];
         Report::new(&plan, Instant::now(), strikes, Vec::new(), None, Vec::new())
     }
 

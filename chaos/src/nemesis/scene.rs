@@ -18,107 +18,111 @@ const TAKEOVER_TIMEOUT: Patience = Patience::seconds(90);
 /// Timeout for full recovery.
 const RECOVERY_TIMEOUT: Patience = Patience::seconds(180);
 
-/// The cluster, environment and workload that faults act on. A *place* stands for a machine: a network namespace, an
-/// address and a disk. A replacement node reuses the place under a new id.
+/// The cluster, environment and workload that faults act on. Each node runs on a numbered, simulated machine: a network
+/// namespace, an address and a disk. A replacement node reuses the machine under a new id.
 #[derive(Debug)]
 pub(super) struct Testbed {
     // Dropped first, so that nodes exit before their environment is removed.
     pub(super) fleet: Fleet,
-    pub(super) ground: Environment,
-    pub(super) chance: SplitMix,
+    pub(super) environment: Environment,
+    pub(super) rng: SplitMix,
     pub(super) work: Work,
-    /// The node id at each place.
+    /// The node id on each machine.
     nodes: BTreeMap<u64, u64>,
     next_id: u64,
-    hold: Duration,
+    fault_duration: Duration,
 }
 
 impl Testbed {
-    /// Creates a testbed for nodes 1 to `nodes`, where node `n` runs in place `n`.
+    /// Creates a testbed for nodes 1 to `nodes`, where node `n` runs on machine `n`.
     pub(super) fn new(
         fleet: Fleet,
-        ground: Environment,
+        environment: Environment,
         work: Work,
         nodes: u64,
-        hold: Duration,
+        fault_duration: Duration,
         seed: u64,
     ) -> Self {
         Self {
             fleet,
-            ground,
-            chance: SplitMix::new(seed),
+            environment,
+            rng: SplitMix::new(seed),
             work,
-            nodes: (1..=nodes).map(|place| (place, place)).collect(),
+            nodes: (1..=nodes).map(|machine| (machine, machine)).collect(),
             next_id: nodes + 1,
-            hold,
+            fault_duration,
         }
     }
 
-    /// Returns the id of the node in the first place.
+    /// Returns the id of the node on the first machine.
     pub(super) fn first_node(&self) -> u64 {
         self.nodes.values().next().copied().unwrap_or_default()
     }
 
-    pub(super) fn places(&self) -> Vec<u64> {
+    pub(super) fn machines(&self) -> Vec<u64> {
         self.nodes.keys().copied().collect()
     }
 
-    /// Returns the id of the node at `place`.
-    pub(super) fn id(&self, place: u64) -> anyhow::Result<u64> {
-        let id = self.nodes.get(&place).copied();
-        id.with_context(|| format!("no node at place {place}"))
+    /// Returns the id of the node on `machine`.
+    pub(super) fn id(&self, machine: u64) -> anyhow::Result<u64> {
+        let id = self.nodes.get(&machine).copied();
+        id.with_context(|| format!("no node at place {machine}"))
     }
 
-    /// Returns each place with the number of partitions that its node leads, in descending order of that number.
-    pub(super) async fn by_leaders(&mut self) -> anyhow::Result<Vec<(u64, usize)>> {
+    /// Returns each machine with the number of partitions that its node leads, in descending order of that number.
+    pub(super) async fn machines_by_leader_count(&mut self) -> anyhow::Result<Vec<(u64, usize)>> {
         let status = self.observer(&[])?.cluster().await?;
         let led: BTreeMap<u64, usize> = status.leaders().into_iter().collect();
-        let with_count = |(place, id): (&u64, &u64)| (*place, led.get(id).copied().unwrap_or(0));
-        let mut places: Vec<(u64, usize)> = self.nodes.iter().map(with_count).collect();
-        let turn = self.chance.below(places.len() as u64);
-        let count = places.len() as u64;
+        let with_count =
+            |(machine, id): (&u64, &u64)| (*machine, led.get(id).copied().unwrap_or(0));
+        let mut machines: Vec<(u64, usize)> = self.nodes.iter().map(with_count).collect();
+        let rotation = self.rng.below(machines.len() as u64);
+        let count = machines.len() as u64;
         // Break ties randomly.
-        places.sort_by_key(|(place, led)| (usize::MAX - led, (place + turn) % count));
-        Ok(places)
+        machines.sort_by_key(|(machine, led)| (usize::MAX - led, (machine + rotation) % count));
+        Ok(machines)
     }
 
-    /// Returns the place whose node leads the most partitions, and how many it leads.
+    /// Returns the machine whose node leads the most partitions, and how many it leads.
     pub(super) async fn busiest(&mut self) -> anyhow::Result<(u64, usize)> {
-        let places = self.by_leaders().await?;
-        places.first().copied().context("the cluster has no nodes")
+        let machines = self.machines_by_leader_count().await?;
+        machines
+            .first()
+            .copied()
+            .context("the cluster has no nodes")
     }
 
-    /// A client of a node that is in none of these places.
+    /// A client of a node that is on none of these machines.
     pub(super) fn observer(&self, without: &[u64]) -> anyhow::Result<ServiceClient> {
         let mut others = self.nodes.iter();
-        let found = others.find(|(place, _)| !without.contains(place));
+        let found = others.find(|(machine, _)| !without.contains(machine));
         let (_, id) = found.context("no other node")?;
         self.fleet.service(*id)
     }
 
-    /// Returns the ids of all nodes except the one at `place`.
-    pub(super) fn others(&self, place: u64) -> Vec<u64> {
-        let others = self.nodes.iter().filter(|(other, _)| **other != place);
+    /// Returns the ids of all nodes except the one on `machine`.
+    pub(super) fn others(&self, machine: u64) -> Vec<u64> {
+        let others = self.nodes.iter().filter(|(other, _)| **other != machine);
         others.map(|(_, id)| *id).collect()
     }
 
-    /// Sets the wall clock offset of `place` in seconds.
+    /// Sets the wall clock offset of `machine` in seconds.
     ///
     /// # Errors
     /// There are no clocks that can be set.
-    pub(super) fn set_clock(&self, place: u64, ahead: i32) -> anyhow::Result<()> {
-        let clocks = self.ground.clocks().map_err(anyhow::Error::msg)?;
-        clocks.set(place, ahead)
+    pub(super) fn set_clock(&self, machine: u64, ahead: i32) -> anyhow::Result<()> {
+        let clocks = self.environment.clocks().map_err(anyhow::Error::msg)?;
+        clocks.set(machine, ahead)
     }
 
     /// Waits until other nodes have taken over a node's partitions and their devices make progress.
-    pub(super) async fn wait_for_progress_without(&self, place: u64) -> anyhow::Result<()> {
-        let id = self.id(place)?;
+    pub(super) async fn wait_for_progress_without(&self, machine: u64) -> anyhow::Result<()> {
+        let id = self.id(machine)?;
         let led_by_others = |status: &ClusterStatus| status.is_led_without(id);
-        self.observer(&[place])?
+        self.observer(&[machine])?
             .until_led("leaders among the others", TAKEOVER_TIMEOUT, led_by_others)
             .await?;
-        self.wait_for_clients(&[place]).await
+        self.wait_for_clients(&[machine]).await
     }
 
     /// Waits for progress of the devices that are not connected to `without`.
@@ -128,22 +132,22 @@ impl Testbed {
             .await
     }
 
-    /// Sleeps for the hold duration.
-    pub(super) async fn hold(&self) {
-        tokio::time::sleep_until(Instant::now() + self.hold).await;
+    /// Sleeps for the time that a fault stays active after the other nodes have recovered.
+    pub(super) async fn keep_fault_active(&self) {
+        tokio::time::sleep_until(Instant::now() + self.fault_duration).await;
     }
 
     /// Returns how long a fault stays active after the other nodes have recovered.
-    pub(super) fn hold_duration(&self) -> Duration {
-        self.hold
+    pub(super) fn fault_duration(&self) -> Duration {
+        self.fault_duration
     }
 
-    /// Stops the node at `place` with SIGTERM, and waits for it to exit.
-    pub(super) async fn stop(&mut self, place: u64) -> anyhow::Result<()> {
-        let id = self.id(place)?;
+    /// Stops the node on `machine` with SIGTERM, and waits for it to exit.
+    pub(super) async fn stop(&mut self, machine: u64) -> anyhow::Result<()> {
+        let id = self.id(machine)?;
         self.fleet.signal(id, Signal::TERM)?;
         let fleet = &mut self.fleet;
-        let poll = || std::future::ready(ended(fleet, id));
+        let poll = || std::future::ready(poll_exit(fleet, id));
         let end = until("the node's exit after SIGTERM", TAKEOVER_TIMEOUT, poll).await??;
         let reason = self.exit_reason(id);
         anyhow::ensure!(
@@ -157,10 +161,10 @@ impl Testbed {
     ///
     /// # Errors
     /// The node keeps running although it cannot persist data. It is then killed.
-    pub(super) async fn wait_for_exit(&mut self, place: u64) -> anyhow::Result<String> {
-        let id = self.id(place)?;
+    pub(super) async fn wait_for_exit(&mut self, machine: u64) -> anyhow::Result<String> {
+        let id = self.id(machine)?;
         let fleet = &mut self.fleet;
-        let poll = || std::future::ready(ended(fleet, id));
+        let poll = || std::future::ready(poll_exit(fleet, id));
         let exit = until(
             "the node to exit after a write error",
             TAKEOVER_TIMEOUT,
@@ -175,9 +179,9 @@ impl Testbed {
         Ok(format!("it exited with {status}: {reason}"))
     }
 
-    /// Starts the node at `place` with its existing data.
-    pub(super) fn start(&mut self, place: u64) -> anyhow::Result<()> {
-        let id = self.id(place)?;
+    /// Starts the node on `machine` with its existing data.
+    pub(super) fn start(&mut self, machine: u64) -> anyhow::Result<()> {
+        let id = self.id(machine)?;
         let peers: Vec<u64> = self.nodes.values().copied().collect();
         self.fleet.start(id, peers)
     }
@@ -187,36 +191,36 @@ impl Testbed {
     ///
     /// # Errors
     /// The node neither becomes ready nor exits. It is replaced in that case too.
-    pub(super) async fn revive(&mut self, place: u64) -> anyhow::Result<String> {
-        let id = self.id(place)?;
-        self.start(place)?;
+    pub(super) async fn restart_or_replace(&mut self, machine: u64) -> anyhow::Result<String> {
+        let id = self.id(machine)?;
+        self.start(machine)?;
         let probes = self.fleet.probes(id)?;
         let fleet = &mut self.fleet;
         let poll = || {
-            let ended = ended(fleet, id);
+            let ended = poll_exit(fleet, id);
             let probes = probes.clone();
-            async move { serves(ended, &probes).await }
+            async move { ready_or_exited(ended, &probes).await }
         };
-        let serves = until("the node to become ready or exit", RECOVERY_TIMEOUT, poll);
-        let what = match serves.await {
+        let ready_or_exited = until("the node to become ready or exit", RECOVERY_TIMEOUT, poll);
+        let what = match ready_or_exited.await {
             Ok(Ok(true)) => return Ok("it serves again".to_owned()),
             Ok(Ok(false)) => format!("it refused: {}", self.exit_reason(id)),
             Ok(Err(error)) => return Err(error),
             Err(error) => {
                 self.fleet.kill(id)?;
-                self.replace(place).await?;
+                self.replace(machine).await?;
                 return Err(error);
             }
         };
-        let new = self.replace(place).await?;
+        let new = self.replace(machine).await?;
         Ok(format!("{what}; node {new} replaced it"))
     }
 
-    /// Lets the node at `place` run for a while, and then replaces it. Returns what happened, as text.
-    pub(super) async fn retire(&mut self, place: u64) -> anyhow::Result<String> {
-        self.wait_for_clients(&[place]).await?;
-        self.hold().await;
-        let id = self.id(place)?;
+    /// Lets the node on `machine` run for a while, and then replaces it. Returns what happened, as text.
+    pub(super) async fn observe_then_replace(&mut self, machine: u64) -> anyhow::Result<String> {
+        self.wait_for_clients(&[machine]).await?;
+        self.keep_fault_active().await;
+        let id = self.id(machine)?;
         let what = match self.fleet.ended(id)? {
             Some(status) => format!("it ended with {status}: {}", self.exit_reason(id)),
             None => {
@@ -224,18 +228,19 @@ impl Testbed {
                 "it kept running".to_owned()
             }
         };
-        self.wait_for_progress_without(place).await?;
-        let new = self.replace(place).await?;
+        self.wait_for_progress_without(machine).await?;
+        let new = self.replace(machine).await?;
         Ok(format!("{what}; node {new} replaced it"))
     }
 
-    /// Replaces the stopped node at `place` with a new, empty node, and returns the new id.
-    pub(super) async fn replace(&mut self, place: u64) -> anyhow::Result<u64> {
-        let old = self.id(place)?;
+    /// Replaces the stopped node on `machine` with a new, empty node, and returns the new id.
+    pub(super) async fn replace(&mut self, machine: u64) -> anyhow::Result<u64> {
+        let old = self.id(machine)?;
         let new = self.next_id;
         self.next_id += 1;
         self.fleet.erase(old)?;
-        self.fleet.place(new, self.ground.place(place, new));
+        self.fleet
+            .place(new, self.environment.node_location(machine, new));
         let others: Vec<u64> = self
             .nodes
             .values()
@@ -256,13 +261,13 @@ impl Testbed {
             remove().await.map_err(|error| format!("{error:#}"))
         })
         .await?;
-        self.nodes.insert(place, new);
+        self.nodes.insert(machine, new);
         Ok(new)
     }
 
     /// Waits for full recovery: all nodes are ready, all replicas are present and caught up, leaders are balanced, and
     /// all clients make progress.
-    pub(super) async fn settled(&self) -> anyhow::Result<()> {
+    pub(super) async fn wait_until_settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = self.nodes.values().copied().collect();
         settled(&self.fleet, &nodes, &self.work, RECOVERY_TIMEOUT).await
     }
@@ -279,7 +284,7 @@ impl Testbed {
 
 /// Returns `true` if the node is ready and `false` if it has exited. The outer `Err` means that neither has happened
 /// yet.
-async fn serves(
+async fn ready_or_exited(
     ended: Result<anyhow::Result<ExitStatus>, &'static str>,
     probes: &Probes,
 ) -> Result<anyhow::Result<bool>, String> {
@@ -294,7 +299,7 @@ async fn serves(
 }
 
 /// Returns a node's exit status. The outer `Err` means that the node is still running.
-fn ended(fleet: &mut Fleet, id: u64) -> Result<anyhow::Result<ExitStatus>, &'static str> {
+fn poll_exit(fleet: &mut Fleet, id: u64) -> Result<anyhow::Result<ExitStatus>, &'static str> {
     match fleet.ended(id) {
         Ok(Some(status)) => Ok(Ok(status)),
         Ok(None) => Err("still running"),

@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Fault;
-use super::hit::{Hit, Hold};
+use super::hit::{Hold, Injection};
 use crate::mixed::Exemption;
 
 /// A disconnect may lag its cause by this much.
@@ -14,26 +14,27 @@ const GRACE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub struct Strike {
     pub fault: Fault,
-    /// The numbers of the simulated machines (places) that the fault affected.
+    /// The numbers of the simulated machines that the fault affected.
     pub places: Vec<u64>,
     pub(super) started_at: Instant,
     pub(super) ended: Instant,
     /// When the cluster had recovered.
     pub(super) healed: Instant,
+    /// Whether the fault took effect.
     pub hold: Hold,
     pub note: String,
 }
 
 impl Strike {
-    pub(super) fn new(fault: Fault, hit: Hit) -> Self {
+    pub(super) fn new(fault: Fault, injection: Injection) -> Self {
         Self {
             fault,
-            places: hit.places,
-            started_at: hit.started_at,
-            ended: hit.ended,
+            places: injection.machines,
+            started_at: injection.started_at,
+            ended: injection.ended,
             healed: Instant::now(),
-            hold: hit.hold,
-            note: hit.note,
+            hold: injection.effect,
+            note: injection.note,
         }
     }
 

@@ -10,7 +10,7 @@ use crate::harness::{Arrival, Patience, Target};
 use crate::load::{Journal, Run, compare};
 
 /// Timeout for a broker to deliver its last messages to its subscriber.
-const LAST_MESSAGES: Patience = Patience::seconds(90);
+const DELIVERY_TIMEOUT: Patience = Patience::seconds(90);
 
 #[derive(Debug)]
 pub struct Report {
@@ -42,14 +42,14 @@ pub(crate) fn body(number: u64, connection: usize) -> String {
 impl Delivery {
     /// Reads the target until the audit passes or the timeout expires.
     pub(super) async fn settled(target: &mut Target, journals: &[Journal]) -> anyhow::Result<Self> {
-        let deadline = Instant::now() + LAST_MESSAGES.limit;
+        let deadline = Instant::now() + DELIVERY_TIMEOUT.limit;
         loop {
             let arrivals = target.read().await?;
             let delivery = Self::of(&target.name, target.facts.once, &arrivals, journals)?;
             if delivery.broken.is_empty() || Instant::now() > deadline {
                 return Ok(delivery);
             }
-            sleep(LAST_MESSAGES.interval).await;
+            sleep(DELIVERY_TIMEOUT.interval).await;
         }
     }
 
@@ -139,11 +139,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_a_swap_and_a_forbidden_repeat_are_found() {
+    fn missing_reordered_and_forbidden_duplicate_messages_are_reported() {
         let mut journal = Journal::new("d".parse().unwrap());
         journal.connected(1);
         for _ in 0..3 {
-            journal.sends();
+            journal.record_send();
             journal.acknowledged();
         }
         let journals = [journal];

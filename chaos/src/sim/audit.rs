@@ -96,9 +96,9 @@ async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
             for event in page.events {
                 let record = &event.record;
                 if record.source() == MessageSource::Telemetry {
-                    let place = (partition, event.sequence);
-                    let stored = StoredEvent::read(place, event.enqueued_at, before, record)?;
-                    audit.events.insert(place, stored);
+                    let position = (partition, event.sequence);
+                    let stored = StoredEvent::read(position, event.enqueued_at, before, record)?;
+                    audit.events.insert(position, stored);
                 }
                 before = event.enqueued_at;
             }

@@ -11,13 +11,13 @@ use roost_model::Timestamp;
 use super::random::Random;
 
 /// The arbitrary start time of every simulation, in milliseconds since the Unix epoch.
-const BEGINNING: u64 = 1_750_000_000_000;
+const START_MILLIS: u64 = 1_750_000_000_000;
 /// Maximum drift of the uptime clock, in parts per million.
 const LARGEST_DRIFT: u64 = 50;
 /// The maximum uptime of a machine at the start of a simulation, in milliseconds.
 const LONGEST_UPTIME: u64 = 100 * 24 * 60 * 60 * 1000;
 /// Milliseconds until NTP corrects the clock of a resumed virtual machine.
-const CORRECTION: u64 = 3_000;
+const NTP_DELAY_MILLIS: u64 = 3_000;
 
 /// The true simulated time, in milliseconds since the simulation began. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -37,7 +37,7 @@ struct Machine {
     ahead: i64,
     /// Milliseconds by which a paused virtual machine's wall clock is behind, and the simulated time at which it is
     /// corrected.
-    missed: (u64, u64),
+    lag: (u64, u64),
     /// The drift of the uptime clock in parts per million.
     drift: i64,
     /// A reference point: an uptime in milliseconds, excluding drift, and the simulated time at which it applied.
@@ -65,7 +65,7 @@ impl WorldTime {
 
 /// Converts milliseconds since the simulation began to a wall-clock timestamp.
 pub(super) fn date(moment: u64) -> Timestamp {
-    Timestamp(BEGINNING + moment)
+    Timestamp(START_MILLIS + moment)
 }
 
 // === impl NodeClock ===
@@ -75,7 +75,7 @@ impl NodeClock {
         let drift = random.between(0, 2 * LARGEST_DRIFT) as i64 - LARGEST_DRIFT as i64;
         let machine = Machine {
             ahead: 0,
-            missed: (0, 0),
+            lag: (0, 0),
             drift,
             up: (random.between(0, LONGEST_UPTIME), world.now()),
         };
@@ -96,14 +96,14 @@ impl NodeClock {
     }
 
     /// Returns the true wall-clock time, without any clock error.
-    pub(super) fn right(&self) -> Timestamp {
+    pub(super) fn true_time(&self) -> Timestamp {
         self.world.date()
     }
 
     /// Whether the machine was paused for more than `milliseconds`, and NTP has not corrected its clock yet.
-    pub(super) fn has_missed(&self, milliseconds: u64) -> bool {
-        let (missed, until) = self.machine.lock().missed;
-        missed > milliseconds && self.world.now() < until
+    pub(super) fn lags_more_than(&self, milliseconds: u64) -> bool {
+        let (lag, until) = self.machine.lock().lag;
+        lag > milliseconds && self.world.now() < until
     }
 
     /// Sets the uptime drift in parts per million. Call before the simulation starts.
@@ -118,12 +118,12 @@ impl NodeClock {
     }
 
     /// Records a pause of all the machine's clocks. The uptime is never corrected.
-    pub(super) fn miss(&self, milliseconds: u64) {
+    pub(super) fn record_pause(&self, milliseconds: u64) {
         let now = self.world.now();
         let mut machine = self.machine.lock();
         let (up, at) = machine.up;
         machine.up = (up, at + milliseconds);
-        machine.missed = (milliseconds, now + CORRECTION);
+        machine.lag = (milliseconds, now + NTP_DELAY_MILLIS);
     }
 }
 
@@ -146,9 +146,9 @@ impl Clock for NodeClock {
 
 impl Machine {
     fn ahead_at(&self, now: u64) -> i64 {
-        let (missed, until) = self.missed;
+        let (lag, until) = self.lag;
         if now < until {
-            self.ahead.saturating_sub_unsigned(missed)
+            self.ahead.saturating_sub_unsigned(lag)
         } else {
             self.ahead
         }
@@ -186,9 +186,9 @@ mod tests {
         let clock = NodeClock::new(world.clone(), Random::new(1, "clock"));
         let before = clock.uptime();
         advance_time(&world, 5_000);
-        clock.miss(5_000);
+        clock.record_pause(5_000);
         assert_eq!((clock.uptime(), clock.ahead()), (before, -5_000));
-        advance_time(&world, CORRECTION);
+        advance_time(&world, NTP_DELAY_MILLIS);
         assert_eq!(clock.ahead(), 0);
     }
 }

@@ -80,7 +80,7 @@ pub(super) enum Database {
 
 impl Loss {
     /// Whether a write was in progress when the process ended.
-    pub(super) fn is_amid_write(self) -> bool {
+    pub(super) fn interrupts_write(self) -> bool {
         matches!(self, Loss::TornWrite | Loss::MissingPages)
     }
 }
@@ -189,7 +189,7 @@ impl Disk {
     }
 
     /// Returns a random latency for disk operations other than log writes.
-    pub(super) fn pace(&mut self) -> Duration {
+    pub(super) fn random_latency(&mut self) -> Duration {
         match self.longest_sync {
             DEFAULT_SYNC_MILLIS => Duration::ZERO,
             longest => Duration::from_millis(self.random.between(0, longest)),
@@ -197,7 +197,7 @@ impl Disk {
     }
 
     /// Advances the disk by one millisecond.
-    pub(super) fn work(&mut self, now: u64, drive: &LogDrive, state: &StateStore) {
+    pub(super) fn step(&mut self, now: u64, drive: &LogDrive, state: &StateStore) {
         if self.failing == Some(Database::State) {
             self.failing = None;
             state.fail(REFUSED);
@@ -223,8 +223,8 @@ impl Disk {
         }
     }
 
-    /// Updates the log's synced length if an fsync has happened. Some fsyncs happen synchronously, outside `work`.
-    pub(super) fn note_syncs(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
+    /// Updates the log's synced length if an fsync has happened. Some fsyncs happen synchronously, outside `step`.
+    pub(super) fn record_syncs(&mut self, drive: &LogDrive) -> anyhow::Result<()> {
         if let Some(log) = &mut self.log
             && std::mem::replace(&mut log.syncs, drive.syncs()) != drive.syncs()
         {
@@ -252,7 +252,7 @@ impl Disk {
         let left = match loss {
             Loss::Nothing if !log.refused => length,
             Loss::MissingPages => {
-                self.empty_pages(&file, log.synced, length)?;
+                self.zero_pages(&file, log.synced, length)?;
                 length
             }
             Loss::Nothing | Loss::TornWrite => self.random.between(log.synced, length),
@@ -260,18 +260,18 @@ impl Disk {
         };
         file.set_len(left)?;
         if loss == Loss::FlippedBit && left > 0 {
-            let place = self.random.between(0, left - 1);
+            let offset = self.random.between(0, left - 1);
             let mut byte = [0];
-            file.read_exact_at(&mut byte, place)?;
+            file.read_exact_at(&mut byte, offset)?;
             byte[0] ^= 1 << self.random.between(0, 7);
-            file.write_all_at(&byte, place)?;
+            file.write_all_at(&byte, offset)?;
             self.damaged = true;
         }
         Ok(())
     }
 
     /// Zeroes random pages after offset `synced`.
-    fn empty_pages(&mut self, file: &File, synced: u64, length: u64) -> io::Result<()> {
+    fn zero_pages(&mut self, file: &File, synced: u64, length: u64) -> io::Result<()> {
         let mut begin = synced;
         while begin < length {
             let end = length.min((begin / PAGE + 1) * PAGE);

@@ -26,7 +26,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     let members: Vec<NodeId> = world.nodes.keys().copied().collect();
     let members: Vec<NodeId> = members
         .into_iter()
-        .filter(|node| world.stays(*node))
+        .filter(|node| world.is_staying(*node))
         .collect();
     let node = *random.pick(&members);
     let by = random.magnitude(MIN_SKEW, MAX_SKEW) as i64;
@@ -34,7 +34,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
     if !world.run_until(DETECTION_TIMEOUT, |world| all_report_offset(world, node, 0))? {
         violations.push("clocks are right, and not all nodes report it".to_owned());
     }
-    for (ahead, stays) in [(ahead, SKEW_DURATION), (0, Duration::ZERO)] {
+    for (ahead, duration) in [(ahead, SKEW_DURATION), (0, Duration::ZERO)] {
         world
             .history()
             .note(format_args!("drill: clock of n{node} off by {ahead} ms"));
@@ -48,7 +48,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
                 "the clock of node {node} is off by {ahead} ms, and not all nodes report it"
             ));
         }
-        world.run_until(stays, |_| false)?;
+        world.run_until(duration, |_| false)?;
     }
     Ok(violations)
 }
@@ -56,7 +56,12 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
 /// Returns whether every node measures an offset of `ahead` milliseconds for node `wrong`, and no offset for the
 /// others.
 fn all_report_offset(world: &World, wrong: NodeId, ahead: i64) -> bool {
-    let members = || world.nodes.values().filter(|node| world.stays(node.id()));
+    let members = || {
+        world
+            .nodes
+            .values()
+            .filter(|node| world.is_staying(node.id()))
+    };
     members().all(|node| {
         let Some(services) = node.services() else {
             return false;

@@ -25,11 +25,11 @@ pub(super) enum Behaviour {
     #[default]
     Works,
     /// The endpoint accepts invalid messages too.
-    TakesAll,
+    AcceptsAll,
     Down,
     Silent,
     /// The endpoint processes messages, but each connection breaks before the response.
-    LosesAnswers,
+    LosesResponses,
     /// The endpoint accepts only the first two messages of each batch.
     Throttles,
     RefusesAll,
@@ -46,7 +46,7 @@ pub(super) struct SimEndpoint {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Received {
     /// The accepted messages with their stream positions, in order of arrival and including duplicates.
-    pub(super) taken: Vec<(EventPosition, u64)>,
+    pub(super) accepted: Vec<(EventPosition, u64)>,
     /// The messages that were refused at least once.
     pub(super) refused: BTreeSet<u64>,
 }
@@ -72,7 +72,7 @@ impl SimEndpoint {
     }
 
     /// Decides whether to accept a message. `index` is its position in the batch.
-    fn judge(&self, behaviour: Behaviour, index: usize, message: &RoutedMessage) -> Verdict {
+    fn verdict_for(&self, behaviour: Behaviour, index: usize, message: &RoutedMessage) -> Verdict {
         let Some(number) = message.text().and_then(|text| text.parse().ok()) else {
             return Verdict::Unfit("the body is not a number".into());
         };
@@ -82,7 +82,7 @@ impl SimEndpoint {
                 return Verdict::Failed(Failure::new(FailureKind::Throttled, "busy"));
             }
             Behaviour::RefusesAll => true,
-            Behaviour::TakesAll => false,
+            Behaviour::AcceptsAll => false,
             _ => is_invalid(number),
         };
         let mut received = self.received.lock();
@@ -91,7 +91,7 @@ impl SimEndpoint {
             return Verdict::Refused("invalid".into());
         }
         received
-            .taken
+            .accepted
             .push(((message.partition, message.sequence), number));
         Verdict::Accepted
     }
@@ -124,10 +124,11 @@ impl Sink for SimEndpoint {
                 std::future::pending::<()>().await;
             }
             let messages = messages.iter().enumerate();
-            let verdicts = messages.map(|(index, message)| self.judge(behaviour, index, message));
+            let verdicts =
+                messages.map(|(index, message)| self.verdict_for(behaviour, index, message));
             let verdicts = verdicts.collect();
             match behaviour {
-                Behaviour::LosesAnswers => Err(broken()),
+                Behaviour::LosesResponses => Err(broken()),
                 _ => Ok(verdicts),
             }
         })

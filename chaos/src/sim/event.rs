@@ -8,35 +8,35 @@ pub(super) type EventPosition = (PartitionId, SequenceNumber);
 /// An event of the workload.
 #[derive(Debug, Clone)]
 pub(super) struct StoredEvent {
-    pub(super) place: EventPosition,
+    pub(super) position: EventPosition,
     pub(super) device: String,
     pub(super) epoch: ConnectionEpoch,
     pub(super) number: u64,
     /// The timestamp that the hub assigned.
     pub(super) enqueued_at: Timestamp,
     /// Whether `enqueued_at` equals the timestamp of the preceding event, which need not be telemetry.
-    pub(super) shares_date: bool,
+    pub(super) repeats_timestamp: bool,
     /// The simulated time at which the event was found to be deleted, in milliseconds.
-    pub(super) gone_at: Option<u64>,
+    pub(super) deleted_at: Option<u64>,
 }
 
 impl StoredEvent {
     /// Parses a telemetry record. All telemetry comes from the workload, so the body is always a number. `before` is
     /// the timestamp of the preceding event.
     pub(super) fn read(
-        place: EventPosition,
+        position: EventPosition,
         enqueued_at: Timestamp,
         before: Timestamp,
         record: &Record,
     ) -> anyhow::Result<StoredEvent> {
         Ok(StoredEvent {
-            place,
+            position,
             device: record.identity()?.device.as_str().to_owned(),
             epoch: record.epoch(),
             number: std::str::from_utf8(&record.event()?.body)?.parse()?,
             enqueued_at,
-            shares_date: enqueued_at == before,
-            gone_at: None,
+            repeats_timestamp: enqueued_at == before,
+            deleted_at: None,
         })
     }
 }

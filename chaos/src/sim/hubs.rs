@@ -24,7 +24,7 @@ use super::world::World;
 use super::{invariant, plan};
 
 /// Percentage of worlds that get a second hub.
-const WITH_SECOND_HUB: u64 = 20;
+const SECOND_HUB_PERCENT: u64 = 20;
 /// The interval between scans of the meta states, in milliseconds.
 const DISCOVER_EVERY: u64 = 10;
 /// The maximum time in milliseconds until the scheduled deletion of a hub that is created after the faults have ended.
@@ -48,13 +48,13 @@ pub(super) struct SimHubs {
     seed: u64,
     hubs: BTreeMap<UnitId, SimHub>,
     second: Option<(Schedule, NewUnit)>,
-    /// The world's time of the next creation.
+    /// The simulated time at which the second hub is next created.
     create_at: Option<u64>,
-    /// The world's time of the next deletion.
+    /// The simulated time of the next deletion, and the hub to delete.
     delete_at: Option<(u64, UnitId)>,
     goal: Arc<Mutex<Goal>>,
     /// The node processes in which an operator task has been started.
-    operated: BTreeMap<NodeId, Incarnation>,
+    operator_processes: BTreeMap<NodeId, Incarnation>,
     /// Violations that were found in meta states.
     pub(super) violations: BTreeSet<String>,
 }
@@ -77,7 +77,7 @@ impl Schedule {
     pub(super) fn draw(seed: u64, duration: Duration) -> Option<Schedule> {
         let mut random = Random::new(seed, "hubs");
         let duration = duration.as_millis() as u64;
-        random.chance(WITH_SECOND_HUB).then(|| {
+        random.chance(SECOND_HUB_PERCENT).then(|| {
             let created_after = if random.chance(40) {
                 0
             } else {
@@ -124,7 +124,7 @@ impl SimHubs {
             create_at: schedule.map(|schedule| world.time.now() + schedule.created_after),
             delete_at: None,
             goal: Arc::default(),
-            operated: BTreeMap::new(),
+            operator_processes: BTreeMap::new(),
             violations: BTreeSet::new(),
         })
     }
@@ -135,7 +135,7 @@ impl SimHubs {
     }
 
     /// The hubs that are not deleted.
-    pub(super) fn living(&self) -> impl Iterator<Item = &SimHub> {
+    pub(super) fn existing(&self) -> impl Iterator<Item = &SimHub> {
         self.all().filter(|hub| !hub.is_deleted())
     }
 
@@ -143,7 +143,7 @@ impl SimHubs {
     /// registered in every hub that can exist by now.
     pub(super) fn set_up(&mut self, world: &World) -> bool {
         self.follow_schedule(world);
-        let mut is_set_up = !self.goal.lock().create || world.upgrade.is_on();
+        let mut is_set_up = !self.goal.lock().create || world.upgrade.may_run_old_release();
         for hub in self.hubs.values_mut().filter(|hub| !hub.is_deleted()) {
             is_set_up &= hub.workload.set_up(world);
         }
@@ -172,7 +172,7 @@ impl SimHubs {
     pub(super) fn is_settled(&self) -> bool {
         let is_pending =
             self.create_at.is_some() || self.delete_at.is_some() || self.goal.lock().create;
-        !is_pending && self.living().all(|hub| hub.workload.is_set_up())
+        !is_pending && self.existing().all(|hub| hub.workload.is_set_up())
     }
 
     /// Returns the number of clients that are still running, across all hubs.
@@ -195,7 +195,7 @@ impl SimHubs {
     pub(super) fn leftovers(&self, world: &World) -> Vec<String> {
         let mut found = Vec::new();
         for hub in self.all().filter(|hub| hub.is_deleted()) {
-            for (id, node) in world.nodes.iter().filter(|(id, _)| world.stays(**id)) {
+            for (id, node) in world.nodes.iter().filter(|(id, _)| world.is_staying(**id)) {
                 let left = invariant::leftovers(node, hub.id).join(", ");
                 if !left.is_empty() {
                     found.push(format!(
@@ -213,7 +213,7 @@ impl SimHubs {
         let Some((_, unit)) = &self.second else {
             return;
         };
-        for (node, services) in new_processes(world, FIRST_UNIT, &mut self.operated) {
+        for (node, services) in new_processes(world, FIRST_UNIT, &mut self.operator_processes) {
             if node.level() >= Level::HUBS {
                 let goal = Arc::clone(&self.goal);
                 let history = world.history().clone();

@@ -67,7 +67,7 @@ impl SimLan {
         Arc::new(SimAddressDaemon {
             lan: self.clone(),
             node: node.id(),
-            process: node.process(),
+            process: node.process_number(),
         })
     }
 
@@ -78,7 +78,7 @@ impl SimLan {
         link.holdings.retain(|id, holding| {
             let Some(node) = nodes
                 .get(id)
-                .filter(|node| node.process() == holding.process)
+                .filter(|node| node.process_number() == holding.process)
             else {
                 return false;
             };

@@ -18,8 +18,8 @@ pub(super) use fault::Fault;
 const MIN_INTERVAL: u64 = 200;
 const MAX_INTERVAL: u64 = 3_000;
 /// How long a fault lasts, in milliseconds.
-const SHORTEST: u64 = 50;
-const LONGEST: u64 = 5_000;
+const MIN_FAULT_MILLIS: u64 = 50;
+const MAX_FAULT_MILLIS: u64 = 5_000;
 /// Maximum duration of a clock fault. It is longer than for other faults, because a wrong clock goes unnoticed.
 const MAX_SKEW_DURATION: u64 = 20_000;
 /// Maximum duration of a hung disk, chosen so that most hangs outlast the stall timeout.
@@ -51,7 +51,7 @@ impl Nemesis {
     }
 
     /// Injects and removes the faults that are due.
-    pub(super) fn act(&mut self, world: &mut World) -> anyhow::Result<()> {
+    pub(super) fn step(&mut self, world: &mut World) -> anyhow::Result<()> {
         let now = world.time.now();
         while let Some(due) = self.active.first_entry().filter(|due| *due.key() <= now) {
             for fault in due.remove() {
@@ -68,9 +68,9 @@ impl Nemesis {
                 let longest = match fault {
                     Fault::WrongClock { .. } => MAX_SKEW_DURATION,
                     Fault::HungDisk { .. } => LONGEST_HANG,
-                    _ => LONGEST,
+                    _ => MAX_FAULT_MILLIS,
                 };
-                let until = now + self.random.between(SHORTEST, longest);
+                let until = now + self.random.between(MIN_FAULT_MILLIS, longest);
                 world.history.note(format_args!("begin of {fault}"));
                 fault.install(world)?;
                 self.active.entry(until).or_default().push(fault);
@@ -116,7 +116,11 @@ impl Nemesis {
     fn draw_termination(&mut self, world: &World, node: NodeId) -> Option<Fault> {
         let runs = world.nodes.get(&node).is_some_and(|node| node.is_running());
         // Restart more often during an upgrade, because a node changes its release only when it restarts.
-        let restarts = if world.upgrade.is_on() { 20 } else { 5 };
+        let restarts = if world.upgrade.may_run_old_release() {
+            20
+        } else {
+            5
+        };
         let power_cut = [Loss::Unsynced, Loss::TornWrite, Loss::MissingPages];
         let fault = match self.random.between(0, 45 + restarts) {
             0..20 if runs => Fault::Crash {
@@ -190,8 +194,8 @@ impl Nemesis {
     }
 
     fn draw_wrong_clock(&mut self, world: &World, node: NodeId) -> Option<Fault> {
-        // While any node runs the first release, every node uses its own clock.
-        let largest = if world.upgrade.is_on() {
+        // While any node runs release 0.1, every node uses its own clock.
+        let largest = if world.upgrade.may_run_old_release() {
             MAX_SKEW_DURING_UPGRADE
         } else {
             MAX_SKEW

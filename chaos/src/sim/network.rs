@@ -130,7 +130,7 @@ impl SimNetwork {
     /// Resets both ends of the connections that `from` opened to `to`. Connections opened by `to` are unaffected.
     pub(super) fn reset_connection(&self, from: NodeId, to: NodeId) {
         let state = self.state.lock();
-        let wires = state.wires.iter().filter(|wire| wire.leads(from, to));
+        let wires = state.wires.iter().filter(|wire| wire.connects(from, to));
         wires.for_each(|wire| wire.reset_connection());
     }
 
@@ -138,7 +138,7 @@ impl SimNetwork {
     pub(super) fn leave(&self, node: NodeId, reset: bool) {
         let mut state = self.state.lock();
         state.listeners.remove(&node);
-        for wire in state.wires.iter().filter(|wire| wire.joins(node)) {
+        for wire in state.wires.iter().filter(|wire| wire.has_endpoint(node)) {
             if reset {
                 wire.reset_connection();
             } else {
@@ -154,7 +154,7 @@ impl SimNetwork {
         for dial in std::mem::take(&mut state.dials) {
             state.connect(dial);
         }
-        state.wires.retain(|wire| !Wire::is_over(wire));
+        state.wires.retain(|wire| !Wire::is_closed(wire));
         for wire in &state.wires {
             wire.deliver(now, &mut state.paths);
         }

@@ -39,8 +39,8 @@ const STEP: Duration = Duration::from_millis(1);
 pub(super) struct SimNode {
     id: NodeId,
     folder: PathBuf,
-    /// How often the folder was replaced after a crash.
-    copies: u32,
+    /// The number of the current data folder. Each crash or rollback moves the data to the next one.
+    folder_number: u32,
     clock: NodeClock,
     network: SimNetwork,
     plan: NodePlan,
@@ -50,7 +50,7 @@ pub(super) struct SimNode {
     /// Milliseconds for which the process has been paused.
     paused_for: u64,
     /// Milliseconds by which the process's timers jump forward after a pause.
-    missed: u64,
+    timer_jump: u64,
 }
 
 /// The kind of a pause of the node's process.
@@ -126,7 +126,7 @@ impl SimNode {
         SimNode {
             id: plan.config.me(),
             folder,
-            copies: 0,
+            folder_number: 0,
             clock,
             network,
             plan,
@@ -134,7 +134,7 @@ impl SimNode {
             running: None,
             pause: None,
             paused_for: 0,
-            missed: 0,
+            timer_jump: 0,
         }
     }
 
@@ -227,7 +227,7 @@ impl SimNode {
             }
         });
         self.pause = None;
-        self.missed = 0;
+        self.timer_jump = 0;
         self.running = Some(RunningProcess {
             runtime,
             services,
@@ -270,23 +270,23 @@ impl SimNode {
         }
         {
             let _entered = running.runtime.enter();
-            self.disk.work(now, &running.drive, running.storage.state());
-            self.disk.note_syncs(&running.drive)?;
+            self.disk.step(now, &running.drive, running.storage.state());
+            self.disk.record_syncs(&running.drive)?;
         }
-        blocking::set_pace(self.disk.pace());
-        let missed = Duration::from_millis(std::mem::take(&mut self.missed));
+        blocking::set_pace(self.disk.random_latency());
+        let timer_jump = Duration::from_millis(std::mem::take(&mut self.timer_jump));
         running.runtime.block_on(async {
-            if !missed.is_zero() {
-                tokio::time::advance(missed).await;
+            if !timer_jump.is_zero() {
+                tokio::time::advance(timer_jump).await;
             }
             tokio::time::sleep(STEP).await;
         });
-        self.disk.note_syncs(&running.drive)?;
+        self.disk.record_syncs(&running.drive)?;
         Ok(())
     }
 
     /// Pauses or resumes the process.
-    pub(super) fn hold(&mut self, pause: Option<PauseKind>) {
+    pub(super) fn set_pause(&mut self, pause: Option<PauseKind>) {
         let pause = pause.filter(|_| self.is_running());
         let before = std::mem::replace(&mut self.pause, pause);
         if before == pause {
@@ -295,14 +295,14 @@ impl SimNode {
         let paused_for = std::mem::take(&mut self.paused_for);
         match before {
             None | Some(PauseKind::Machine) => {}
-            Some(PauseKind::Process) => self.missed += paused_for,
-            Some(PauseKind::VirtualMachine) => self.clock.miss(paused_for),
+            Some(PauseKind::Process) => self.timer_jump += paused_for,
+            Some(PauseKind::VirtualMachine) => self.clock.record_pause(paused_for),
         }
     }
 
     /// Returns a number that distinguishes the current process from earlier ones.
-    pub(super) fn process(&self) -> u32 {
-        self.copies
+    pub(super) fn process_number(&self) -> u32 {
+        self.folder_number
     }
 
     /// Returns whether the entire machine is paused, not just the process.
@@ -319,7 +319,7 @@ impl SimNode {
     }
 
     /// Records when the process starts serving, and its release. The record ends when the process exits.
-    pub(super) fn note_service(&mut self, history: &History) {
+    pub(super) fn record_serving(&mut self, history: &History) {
         let call = Call::Serve {
             level: self.level(),
         };
@@ -344,7 +344,7 @@ impl SimNode {
     }
 
     /// Returns whether a graceful stop is in progress.
-    pub(super) fn is_ending(&self) -> bool {
+    pub(super) fn is_stopping(&self) -> bool {
         self.running
             .as_ref()
             .is_some_and(|running| running.ending.is_some())
@@ -365,7 +365,7 @@ impl SimNode {
 
     /// Ends the process at once. Its connections are reset unless the power was cut.
     pub(super) fn crash(&mut self, loss: Loss) -> anyhow::Result<()> {
-        self.hold(None);
+        self.set_pause(None);
         self.end_service();
         let Some(running) = self.running.take() else {
             return Ok(());
@@ -380,7 +380,7 @@ impl SimNode {
             service: _,
         } = running;
         self.network.leave(self.id, loss == Loss::Nothing);
-        if loss.is_amid_write() {
+        if loss.interrupts_write() {
             let _entered = runtime.enter();
             drive.step();
         }
@@ -388,7 +388,7 @@ impl SimNode {
             self.clock.restart();
         }
         let before = self.current_folder();
-        self.copies += 1;
+        self.folder_number += 1;
         let after = self.current_folder();
         storage.copy_files(&after)?;
         self.disk.crash(&after.join("log"), loss)?;
@@ -412,7 +412,7 @@ impl SimNode {
     /// Cuts the power, and replaces the disk's contents with the image.
     pub(super) fn roll_back(&mut self) -> anyhow::Result<()> {
         self.crash(Loss::Unsynced)?;
-        self.copies += 1;
+        self.folder_number += 1;
         Ok(fs::rename(self.folder.join(IMAGE), self.current_folder())?)
     }
 
@@ -425,7 +425,7 @@ impl SimNode {
 
     /// Returns the current folder of the node's databases.
     pub(super) fn current_folder(&self) -> PathBuf {
-        self.folder.join(self.copies.to_string())
+        self.folder.join(self.folder_number.to_string())
     }
 }
 

@@ -16,7 +16,7 @@ use super::plan::{self, NODES};
 use super::random::Random;
 
 /// A new node has this much time to get replicas before another one is removed.
-const OVERLAP: Duration = Duration::from_secs(2);
+const REMOVAL_DELAY: Duration = Duration::from_secs(2);
 /// The delay between attempts to finish an upgrade.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -43,7 +43,7 @@ pub(super) fn leave(at: &SimNode, old: NodeId) {
             |meta: &Arc<MetaState>| meta.retired.contains(&old) || meta.nodes.len() as u64 > NODES;
         // The wait fails only when the node stops, which also ends this task.
         let _ = cluster.meta().wait_for(can_remove).await;
-        tokio::time::sleep(OVERLAP).await;
+        tokio::time::sleep(REMOVAL_DELAY).await;
         let already_removed = RemovalError::Rejected(MetaRejection::UnknownNode(old));
         loop {
             match cluster.remove_node(old).await {

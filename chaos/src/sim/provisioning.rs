@@ -132,7 +132,7 @@ impl Scenario {
         };
         let mut hubs = SimHubs::new(1, &world, Some(schedule)).unwrap();
         assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
-        let second = hubs.living().nth(1).unwrap().id;
+        let second = hubs.existing().nth(1).unwrap().id;
         advance_time(&mut world, 10_000);
         let allocator = Arc::new(Allocator(Mutex::new(HUB)));
         let mut scenario = Scenario {
@@ -198,7 +198,7 @@ impl Scenario {
     fn versions(&self) -> Vec<(NodeId, (usize, Option<ETag>))> {
         let mut versions = Vec::new();
         for (id, node) in &self.world.nodes {
-            for (place, hub) in [FIRST_UNIT, self.second].into_iter().enumerate() {
+            for (hub_index, hub) in [FIRST_UNIT, self.second].into_iter().enumerate() {
                 let replicas = node.replicas(hub);
                 let home = partition_of(&device().device, replicas.len() as u16);
                 let reader = replicas
@@ -209,12 +209,12 @@ impl Scenario {
                 versions.push((
                     *id,
                     (
-                        place,
+                        hub_index,
                         reader.identity(&device()).unwrap().map(|one| one.etag),
                     ),
                 ));
                 if let Some(lock) = reader.entry(&MoveLock::key(&device().device)).unwrap() {
-                    versions.push((*id, (3 + place, Some(lock.etag))));
+                    versions.push((*id, (3 + hub_index, Some(lock.etag))));
                 }
                 if hub == FIRST_UNIT {
                     let row = reader
@@ -355,10 +355,10 @@ fn a_node_that_stalls_after_any_write_does_no_harm_when_the_device_has_moved_bac
             .nodes
             .get_mut(&late)
             .unwrap()
-            .hold(Some(PauseKind::Machine));
+            .set_pause(Some(PauseKind::Machine));
         scenario.assert_assigned(another(late), SECOND_HUB, true);
         scenario.move_to(another(late), HUB);
-        scenario.world.nodes.get_mut(&late).unwrap().hold(None);
+        scenario.world.nodes.get_mut(&late).unwrap().set_pause(None);
         advance_time(&mut scenario.world, 5_000);
         scenario.assert_assigned(another(late), HUB, true);
     }

@@ -46,7 +46,7 @@ impl Written {
 
 /// Returns whether the cluster has exactly three nodes, none of which is being removed.
 pub(super) fn is_possible(world: &World) -> bool {
-    world.nodes.len() as u64 == NODES && world.nodes.keys().all(|node| world.stays(*node))
+    world.nodes.len() as u64 == NODES && world.nodes.keys().all(|node| world.is_staying(*node))
 }
 
 /// Runs the rollback scenario and returns the violations.
@@ -94,7 +94,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) -> anyhow::Result<Vec<
                 )
             }));
         }
-        !world.stays(intact)
+        !world.is_staying(intact)
     })?;
     ensure!(
         has_left,
@@ -217,7 +217,7 @@ mod tests {
     use crate::sim::stories::{advance_time, formed};
 
     #[test]
-    fn a_node_is_flagged_only_if_it_serves_the_forgotten_entries() {
+    fn a_node_is_flagged_only_if_it_serves_rolled_back_entries() {
         let _in_place = InPlace::enter();
         let mut world = formed(1, "rollback-check");
         advance_time(&mut world, 10_000);

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// A file system in memory makes simulated disks fast, and leaves nothing behind after a reboot.
-const MEMORY: &str = "/dev/shm";
+const TMPFS: &str = "/dev/shm";
 const NAME: &str = "roost-sim-";
 const LOCK: &str = "lock";
 
@@ -25,7 +25,7 @@ impl Room {
     /// # Errors
     /// The folder cannot be created or locked.
     pub fn make(purpose: &str) -> io::Result<Room> {
-        let memory = Path::new(MEMORY);
+        let memory = Path::new(TMPFS);
         let parent = if memory.is_dir() {
             memory.to_owned()
         } else {
@@ -79,7 +79,7 @@ mod tests {
         let used = Room::make("used").unwrap();
         let left = Room::make("left").unwrap();
         let path = left.path().to_owned();
-        // As after a kill: the lock goes with the process, the folder stays.
+        // Simulate a killed process: its lock is released, but its folder remains.
         left._lock.unlock().unwrap();
         std::mem::forget(left);
         drop(Room::make("next").unwrap());

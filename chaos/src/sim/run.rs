@@ -95,7 +95,7 @@ fn run_phases(plan: &Plan, world: &mut World, violations: &mut Vec<String>) -> a
     violations.extend(inject_faults(plan, world, &mut hubs)?);
     prove_liveness(world, &mut hubs)?;
     violations.extend(stop_clients(world, &hubs)?);
-    if !world.run_until(RECOVERY_TIMEOUT, |world| world.is_upgraded())? {
+    if !world.run_until(RECOVERY_TIMEOUT, |world| world.is_at_newest_level())? {
         violations.push("the upgrade cannot be finished".to_owned());
     }
     let mut random = Random::new(plan.seed, "drill");
@@ -119,10 +119,10 @@ fn inject_faults(
     let compare_every = COMPARE_EVERY.as_millis() as u64;
     while world.time.now() < end {
         hubs.follow(world);
-        nemesis.act(world)?;
+        nemesis.step(world)?;
         world.step()?;
         if world.time.now().is_multiple_of(compare_every) {
-            for hub in hubs.living() {
+            for hub in hubs.existing() {
                 violations.extend(hub.label(invariant::check_replicas(world, hub.id, false)));
             }
         }
@@ -138,7 +138,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
     let serves = world.run_until(RECOVERY_TIMEOUT, |world| {
         hubs.follow(world);
         let mut serves = hubs.is_settled();
-        for hub in hubs.living().filter(|hub| hub.workload.is_set_up()) {
+        for hub in hubs.existing().filter(|hub| hub.workload.is_set_up()) {
             serves &= probes
                 .entry(hub.id)
                 .or_insert_with(|| hub.workload.probe())
@@ -148,7 +148,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
     })?;
     if !serves {
         let mut missing: Vec<String> = hubs
-            .living()
+            .existing()
             .flat_map(|hub| hub.label(probes.get(&hub.id).map(Probes::missing).unwrap_or_default()))
             .collect();
         if !hubs.is_settled() {
@@ -163,7 +163,7 @@ pub(super) fn prove_liveness(world: &mut World, hubs: &mut SimHubs) -> anyhow::R
 
 /// Stops the clients of living hubs; those of deleted hubs must end by themselves. Returns a violation if some do not.
 pub(super) fn stop_clients(world: &mut World, hubs: &SimHubs) -> anyhow::Result<Vec<String>> {
-    hubs.living().for_each(|hub| hub.workload.stop());
+    hubs.existing().for_each(|hub| hub.workload.stop());
     world.run_until(STOP_TIMEOUT, |_| hubs.clients() == 0)?;
     let stuck = hubs.all().filter(|hub| hub.workload.clients() > 0);
     Ok(stuck
@@ -207,8 +207,8 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
         let gone = world
             .streams
             .events(hub.id)
-            .filter(|event| hub.is_deleted() || event.gone_at.is_some());
-        let gone: Vec<_> = gone.map(|event| (event.place, event.clone())).collect();
+            .filter(|event| hub.is_deleted() || event.deleted_at.is_some());
+        let gone: Vec<_> = gone.map(|event| (event.position, event.clone())).collect();
         let count = gone.len();
         audit.events.extend(gone);
         hub.workload.history().note(format_args!(
@@ -232,7 +232,7 @@ fn audit_hub(world: &mut World, hub: &SimHub) -> anyhow::Result<Audit> {
         let node = world
             .nodes
             .values()
-            .find(|node| world.stays(node.id()) && !node.is_ending());
+            .find(|node| world.is_staying(node.id()) && !node.is_stopping());
         let node = node.context("there is no node")?;
         let pending = audit::begin(node, hub.id);
         hub.workload.read_all_feedback(node);

@@ -144,7 +144,7 @@ fn world_with_devices(seed: u64, name: &str) -> (World, Workload) {
 }
 
 #[test]
-fn a_node_whose_log_cannot_be_written_ends_and_serves_again() {
+fn a_node_whose_log_cannot_be_written_exits_and_serves_after_a_restart() {
     let _in_place = InPlace::enter();
     let (mut world, workload) = world_with_devices(1, "fsync");
     let (leader, edge) = leader_and_edge(&world);

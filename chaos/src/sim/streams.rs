@@ -99,16 +99,17 @@ impl Stream {
                     let before = std::mem::replace(&mut self.last_enqueued_at, header.enqueued_at);
                     let (sequence, record) = record?;
                     if record.source() == MessageSource::Telemetry {
-                        let place = (self.partition, sequence);
-                        let event = StoredEvent::read(place, header.enqueued_at, before, &record)?;
+                        let position = (self.partition, sequence);
+                        let event =
+                            StoredEvent::read(position, header.enqueued_at, before, &record)?;
                         self.events.push(event);
                     }
                 }
             }
         }
         let kept = self.events[self.expired..].iter_mut();
-        for event in kept.take_while(|event| event.place.1 < bounds.begin) {
-            event.gone_at = Some(now);
+        for event in kept.take_while(|event| event.position.1 < bounds.begin) {
+            event.deleted_at = Some(now);
             self.expired += 1;
         }
         Ok(())

@@ -178,7 +178,7 @@ impl Timekeeping {
             _ if now < self.no_source_until => Some(Exemption::Behind(
                 "a clock was wrong while no time source was reachable",
             )),
-            _ if nodes().any(|node| node.clock().has_missed(MAX_SKEW_MILLIS)) => {
+            _ if nodes().any(|node| node.clock().lags_more_than(MAX_SKEW_MILLIS)) => {
                 Some(Exemption::Behind("a virtual machine was paused"))
             }
             _ => None,
@@ -209,7 +209,10 @@ impl Exemption {
 fn ahead(node: &SimNode) -> Option<(NodeId, i64)> {
     let services = node.services().filter(|services| has_time(services))?;
     let time = services.system.cluster().clock().now().as_millis() as i64;
-    Some((node.id(), time - node.clock().right().as_millis() as i64))
+    Some((
+        node.id(),
+        time - node.clock().true_time().as_millis() as i64,
+    ))
 }
 
 fn has_time(services: &Services) -> bool {

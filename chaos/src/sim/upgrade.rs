@@ -17,7 +17,7 @@ pub(super) struct Upgrade {
     /// The level of the previous release.
     old: Level,
     /// The previous release is still installed somewhere, or may be again.
-    is_on: bool,
+    is_in_progress: bool,
     /// Whether restarts may change a node's release yet.
     has_begun: bool,
     /// The highest level that the cluster has been seen to use.
@@ -32,15 +32,15 @@ impl Upgrade {
         Upgrade {
             random,
             old,
-            is_on: old < Level::NEWEST,
+            is_in_progress: old < Level::NEWEST,
             has_begun: false,
             reached: Level::FIRST,
         }
     }
 
     /// Whether nodes may run the previous release.
-    pub(super) fn is_on(&self) -> bool {
-        self.is_on && self.reached < Level::NEWEST
+    pub(super) fn may_run_old_release(&self) -> bool {
+        self.is_in_progress && self.reached < Level::NEWEST
     }
 
     /// From now on nodes are upgraded when they start.
@@ -50,23 +50,23 @@ impl Upgrade {
 
     /// From now on every node that starts runs the new release.
     pub(super) fn end(&mut self) {
-        self.is_on = false;
+        self.is_in_progress = false;
     }
 
     /// Records the cluster level that a node reports. No node rolls back below it.
-    pub(super) fn reach(&mut self, level: Level) {
+    pub(super) fn record_level(&mut self, level: Level) {
         self.reached = self.reached.max(level);
     }
 
     /// Chooses the level of a newly added node.
-    pub(super) fn first(&mut self) -> Level {
-        let is_old = self.is_on() && (!self.has_begun || self.random.chance(50));
+    pub(super) fn level_for_new_node(&mut self) -> Level {
+        let is_old = self.may_run_old_release() && (!self.has_begun || self.random.chance(50));
         if is_old { self.old } else { Level::NEWEST }
     }
 
     /// Chooses the level of a restarting node whose previous process had level `before`.
-    pub(super) fn next(&mut self, before: Level) -> Level {
-        if !self.is_on() {
+    pub(super) fn level_after_restart(&mut self, before: Level) -> Level {
+        if !self.may_run_old_release() {
             return Level::NEWEST;
         }
         let (chance, other) = if before == self.old {
@@ -87,20 +87,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_go_forward_and_back_until_the_cluster_has_reached_the_new_level() {
+    fn nodes_upgrade_and_roll_back_until_the_cluster_reaches_the_new_level() {
         let mut upgrade = Upgrade::new(Random::new(1, "upgrade"), Level::FIRST);
-        assert_eq!(upgrade.next(upgrade.reached), Level::FIRST);
+        assert_eq!(upgrade.level_after_restart(upgrade.reached), Level::FIRST);
         upgrade.begin();
         let mut level = Level::FIRST;
         let mut changes = 0;
         for _ in 0..50 {
-            let next = upgrade.next(level);
+            let next = upgrade.level_after_restart(level);
             changes += usize::from(next != level);
             level = next;
         }
         assert!(changes > 5);
-        upgrade.reach(Level::NEWEST);
-        assert_eq!(upgrade.next(Level::FIRST), Level::NEWEST);
-        assert_eq!(upgrade.next(Level::NEWEST), Level::NEWEST);
+        upgrade.record_level(Level::NEWEST);
+        assert_eq!(upgrade.level_after_restart(Level::FIRST), Level::NEWEST);
+        assert_eq!(upgrade.level_after_restart(Level::NEWEST), Level::NEWEST);
     }
 }

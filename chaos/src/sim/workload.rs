@@ -59,7 +59,7 @@ const FAR_FUTURE: Timestamp = Timestamp::from_secs(4_000_000_000);
 pub(super) struct Workload {
     shared: Arc<Shared>,
     /// The processes that have clients.
-    followed: BTreeMap<NodeId, Incarnation>,
+    client_processes: BTreeMap<NodeId, Incarnation>,
     /// The processes that were asked to register the devices.
     registering: BTreeMap<NodeId, Incarnation>,
     /// Whether the cluster has, or will have, other hubs.
@@ -121,7 +121,7 @@ impl Workload {
         };
         Workload {
             shared: Arc::new(shared),
-            followed: BTreeMap::new(),
+            client_processes: BTreeMap::new(),
             registering: BTreeMap::new(),
             has_neighbours,
         }
@@ -195,7 +195,9 @@ impl Workload {
     /// Registers the devices, and then starts the clients of every process that has none yet.
     pub(super) fn follow(&mut self, world: &World) {
         if self.set_up(world) {
-            for (node, services) in new_processes(world, self.shared.hub, &mut self.followed) {
+            for (node, services) in
+                new_processes(world, self.shared.hub, &mut self.client_processes)
+            {
                 self.start_clients(node, &services);
                 node.spawn(jobs::run(
                     self.client(&services),

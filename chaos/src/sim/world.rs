@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use roost_model::{Level, NodeId};
 
-use self::roster::Order;
+use self::roster::IssuedCommand;
 use super::clock::{NodeClock, WorldTime};
 use super::disk::Loss;
 use super::endpoint::SimEndpoint;
@@ -57,7 +57,7 @@ pub(super) struct World {
     /// Nodes that have been or will be removed permanently.
     leaving: BTreeSet<NodeId>,
     /// The operator commands already started in each process.
-    orders: BTreeSet<Order>,
+    issued_commands: BTreeSet<IssuedCommand>,
     pub(super) conditions: Conditions,
     pub(super) upgrade: Upgrade,
     pub(super) timekeeping: Timekeeping,
@@ -97,7 +97,7 @@ impl World {
             scheduled_crashes: Vec::new(),
             newcomers: BTreeSet::new(),
             leaving: BTreeSet::new(),
-            orders: BTreeSet::new(),
+            issued_commands: BTreeSet::new(),
             upgrade: Upgrade::new(Random::new(seed, "upgrade"), conditions.initial_level),
             conditions,
             timekeeping: Timekeeping::default(),
@@ -114,7 +114,7 @@ impl World {
         let mut plan = plan::draw(self.seed, id, &self.founders)?;
         plan.unit.settings.configuration.retention.age = self.conditions.retention;
         plan.connector = Some(Arc::new(self.endpoint.clone()));
-        plan.config.newest_level = self.upgrade.first();
+        plan.config.newest_level = self.upgrade.level_for_new_node();
         if self.conditions.zones {
             plan.zone = Some(format!("zone-{}", id.div_ceil(2)).parse()?);
         }
@@ -146,7 +146,7 @@ impl World {
     /// The node fails to open undamaged databases.
     pub(super) fn start(&mut self, id: NodeId) -> anyhow::Result<()> {
         self.ended.remove(&id);
-        let stays = self.stays(id);
+        let is_staying = self.is_staying(id);
         let Some(node) = self.nodes.get_mut(&id).filter(|node| !node.is_running()) else {
             return Ok(());
         };
@@ -154,10 +154,10 @@ impl World {
             self.ended.insert(id, self.time.now() + RESTART_AFTER);
             return Ok(());
         }
-        if node.disk().is_damaged() && !stays {
+        if node.disk().is_damaged() && !is_staying {
             return Ok(());
         }
-        let level = self.upgrade.next(node.level());
+        let level = self.upgrade.level_after_restart(node.level());
         node.install(level);
         self.history.note(format_args!("n{id} starts"));
         match node.start() {
@@ -211,7 +211,7 @@ impl World {
         self.is_moving.store(false, Ordering::Relaxed);
         self.scheduled_crashes.clear();
         for node in self.nodes.values_mut() {
-            node.hold(None);
+            node.set_pause(None);
             node.disk().heal();
             node.clock().set_ahead(0);
             if node.level() < Level::NEWEST {
@@ -225,11 +225,11 @@ impl World {
     fn supervise(&mut self, now: u64) -> anyhow::Result<()> {
         for node in self.nodes.values_mut() {
             if !self.leaving.contains(&node.id()) {
-                node.note_service(&self.history);
+                node.record_serving(&self.history);
             }
             if let Some(services) = node.services() {
                 let meta = services.system.cluster().meta();
-                self.upgrade.reach(meta.borrow().level);
+                self.upgrade.record_level(meta.borrow().level);
             }
             if let Some(reason) = node.exit_reason() {
                 self.history
@@ -238,8 +238,8 @@ impl World {
                 self.ended.insert(node.id(), now + RESTART_AFTER);
             }
         }
-        self.retire();
-        self.operate();
+        self.drop_removed_nodes();
+        self.issue_commands();
         let due = self.ended.iter().filter(|(_, at)| **at <= now);
         let due: Vec<NodeId> = due.map(|(node, _)| *node).collect();
         due.into_iter().try_for_each(|node| self.start(node))
@@ -274,7 +274,10 @@ impl World {
 
     /// Whether no move is in progress, and only the assigned node answers for the floating IP, if there is one.
     pub(super) fn is_move_complete(&self) -> bool {
-        let nodes = self.nodes.values().filter(|node| self.stays(node.id()));
+        let nodes = self
+            .nodes
+            .values()
+            .filter(|node| self.is_staying(node.id()));
         nodes.filter_map(SimNode::services).all(|services| {
             let meta = services.system.cluster().meta();
             let meta = meta.borrow();
@@ -284,8 +287,11 @@ impl World {
     }
 
     /// Returns whether every node that is not being removed reports the newest level (format version).
-    pub(super) fn is_upgraded(&self) -> bool {
-        let mut nodes = self.nodes.values().filter(|node| self.stays(node.id()));
+    pub(super) fn is_at_newest_level(&self) -> bool {
+        let mut nodes = self
+            .nodes
+            .values()
+            .filter(|node| self.is_staying(node.id()));
         nodes.all(|node| {
             let services = node.services();
             services.is_some_and(|services| {
@@ -302,7 +308,7 @@ impl World {
     /// The node's files cannot be copied.
     pub(super) fn crash(&mut self, node: NodeId, loss: Loss) -> anyhow::Result<()> {
         match self.nodes.get_mut(&node) {
-            Some(target) if loss.is_amid_write() && target.is_running() => {
+            Some(target) if loss.interrupts_write() && target.is_running() => {
                 target.disk().hang();
                 self.scheduled_crashes
                     .push((self.time.now() + MID_WRITE_DELAY, node, loss));

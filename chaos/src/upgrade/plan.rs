@@ -11,7 +11,7 @@ pub(super) const WAIT_TIMEOUT: Patience = Patience::seconds(180);
 /// The initial release and the size of the load.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The release that all nodes run at first.
+    /// The release that all nodes run initially.
     pub earlier: Release,
     /// Devices, spread evenly over the nodes. Each has back ends of its own.
     pub devices: usize,

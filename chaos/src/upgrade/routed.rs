@@ -63,7 +63,7 @@ impl Routed {
             let nodes = (0..NODES).map(|turn| (number + turn) % NODES + 1);
             let nodes = nodes.map(|id| (id, fleet.mqtt_address(id)));
             let publisher = Publisher::new(&device, &trust, nodes, 16);
-            publishers.push(publisher.sending(device.topic(&JSON), audit::body));
+            publishers.push(publisher.with_message(device.topic(&JSON), audit::body));
         }
         let load = Load::start(publishers, RATE);
         Ok(Self {

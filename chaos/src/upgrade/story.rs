@@ -19,7 +19,7 @@ const RATE: u32 = 20;
 /// A disconnect may lag its cause by this much.
 const GRACE: Duration = Duration::from_secs(2);
 /// The hub's error for a partition that changes too fast to be compared.
-const BUSY: &str = "were never at the same entry";
+const TOO_BUSY_ERROR: &str = "were never at the same entry";
 /// The metric that counts snapshots sent by a node.
 const SNAPSHOTS_SENT: &str = "roost_raft_snapshots_sent_total";
 /// The maximum number of times that a node is killed to make it receive snapshots from the intended node.
@@ -360,7 +360,9 @@ impl Scenario {
             "replicas at the same entry",
             WAIT_TIMEOUT,
             async || match operator.verify().await.map(drop) {
-                Err(error) if error.to_string().contains(BUSY) => Err(format!("{error:#}")),
+                Err(error) if error.to_string().contains(TOO_BUSY_ERROR) => {
+                    Err(format!("{error:#}"))
+                }
                 verified => Ok(verified),
             },
         )
@@ -384,11 +386,11 @@ impl Scenario {
         self.work.wait_for_progress(WAIT_TIMEOUT).await
     }
 
-    /// Runs the checks and records the step. Connections to the nodes in `hit` are allowed to have broken.
+    /// Runs the checks and records the step. Connections to the nodes in `affected` are allowed to have broken.
     async fn finish_step(
         &mut self,
         what: String,
-        hit: &[u64],
+        affected: &[u64],
         begin: Instant,
     ) -> anyhow::Result<()> {
         let recovered = match self.checks {
@@ -403,11 +405,12 @@ impl Scenario {
                 .with_context(|| what.clone())?;
         }
         let to = Instant::now() + GRACE;
-        self.exemptions.extend(hit.iter().map(|node| Exemption {
-            node: *node,
-            from: begin,
-            to,
-        }));
+        self.exemptions
+            .extend(affected.iter().map(|node| Exemption {
+                node: *node,
+                from: begin,
+                to,
+            }));
         if self.checks == Checks::Thorough {
             let equal = self.replicas_are_equal().await;
             equal.with_context(|| what.clone())?;

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::hub::{Hub, PARTITIONS, WAIT_TIMEOUT, device, get};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nodes()
+async fn a_lost_hub_is_restored_from_its_backup_on_a_different_number_of_nodes()
 -> anyhow::Result<()> {
-    // Of five nodes none has every partition.
+    // With five nodes, no single node has a replica of every partition.
     let mut hub = Hub::new("restored", 5).await?;
     let file = hub.file("hub.backup");
     let key = hub.file("backup.key");
@@ -32,7 +32,7 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
         .await?;
     assert!(output.contains("events        48"), "{output}");
 
-    // A reader gets further than the backup, and then everything is lost.
+    // A reader advances past the end of the backup, and then all nodes lose their data.
     hub.send(1, b"lost").await?;
     let ahead = hub.fleet.service(1)?.end_of(0).await?;
     for id in 1..=5 {
@@ -65,7 +65,8 @@ async fn a_hub_that_was_lost_comes_back_from_its_backup_on_another_number_of_nod
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow::Result<()> {
+async fn two_hubs_are_restored_in_a_different_order_under_a_new_cluster_key() -> anyhow::Result<()>
+{
     let mut hub = Hub::new("two-hubs", 1).await?;
     let [first, second, config] =
         ["first.backup", "second.backup", "node-1.toml"].map(|name| hub.file(name));
@@ -114,7 +115,7 @@ async fn two_hubs_come_back_in_another_order_under_a_new_cluster_key() -> anyhow
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_resumes_after_its_node_is_killed() -> anyhow::Result<()> {
     let mut hub = Hub::new("resumed", 1).await?;
-    // More than sockets hold, so that the kill truncates a response.
+    // Send more data than the socket buffers hold, so that the kill truncates a response.
     for round in 0..8 {
         hub.send(1, &vec![round; 200_000]).await?;
     }
@@ -186,7 +187,7 @@ async fn a_restored_hub_has_its_configurations_and_its_unfinished_jobs_paused() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_device_comes_back_alone() -> anyhow::Result<()> {
+async fn a_single_deleted_device_is_restored_from_a_backup() -> anyhow::Result<()> {
     let hub = Hub::new("one-device", 1).await?;
     let file = hub.file("hub.backup");
     let operator = hub.fleet.operator(1);

@@ -32,7 +32,8 @@ pub(crate) async fn until_blocks(folder: &Path, expected: usize) -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn files_move_with_their_hub_and_come_back_to_a_folder_that_is_wiped() -> anyhow::Result<()> {
+async fn files_move_with_their_hub_and_are_replicated_again_to_a_wiped_folder() -> anyhow::Result<()>
+{
     let hub = Hub::new("moved-files", 4).await?;
     let before = hub.contents(1).await?;
     let operator = hub.fleet.operator(2);

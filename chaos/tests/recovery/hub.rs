@@ -21,14 +21,14 @@ const DEVICES: usize = 24;
 
 pub(crate) struct Hub {
     pub(crate) fleet: Fleet,
-    /// `lamp-0` and on.
+    /// The devices `lamp-0`, `lamp-1` and so on.
     pub(crate) devices: Vec<DeviceCredential>,
     /// The connection string of the cluster key, once there is one.
     pub(crate) cluster_key: Option<String>,
 }
 
 impl Hub {
-    /// A filled hub on the nodes 1 to `nodes`.
+    /// Starts a hub on nodes 1 to `nodes`, and fills it with test data.
     pub(crate) async fn new(name: &str, nodes: u64) -> anyhow::Result<Hub> {
         let fleet = Fleet::prepare(FleetPlan {
             most: 9,
@@ -47,7 +47,7 @@ impl Hub {
         Ok(hub)
     }
 
-    /// Starts nodes that list each other, the first one first, and waits until all have their replicas.
+    /// Starts `nodes` in order as each other's peers, and waits until all have their replicas.
     pub(crate) async fn start(&mut self, nodes: RangeInclusive<u64>) -> anyhow::Result<()> {
         self.fleet.start_all(nodes.clone()).await?;
         self.wait_until_healthy(nodes).await
@@ -86,7 +86,7 @@ impl Hub {
         Ok(owner.context("no connection string")?.to_owned())
     }
 
-    /// Where a node runs, without a launcher.
+    /// Returns a node's address and data folder, with no command prefix.
     pub(crate) fn place(&self, id: u64) -> Place {
         Place {
             address: self.fleet.address(id),
@@ -201,7 +201,7 @@ impl Hub {
                 .await?
                 .error_for_status()?;
         }
-        // The next sweep makes it a dead letter, with feedback.
+        // This message has already expired, so the next sweep dead-letters it and generates feedback.
         let expired = [
             ("iothub-messageid", "too-late"),
             ("iothub-ack", "full"),
@@ -250,10 +250,10 @@ impl Hub {
         Ok(())
     }
 
-    /// Everything that a node shows and a recovery must keep, by its path.
+    /// Reads through `node` all data that a recovery must preserve, keyed by API path.
     pub(crate) async fn contents(&self, node: u64) -> anyhow::Result<Contents> {
         let owner = self.fleet.service(node)?;
-        // First: the expired message is a dead letter only when its feedback is there.
+        // Wait for feedback first: it shows that the expired message has been dead-lettered.
         let feedback = until("feedback", WAIT_TIMEOUT, || peek_feedback(&owner)).await?;
         let mut contents = BTreeMap::from([(FEEDBACK.to_owned(), feedback)]);
         for path in [
@@ -280,8 +280,8 @@ impl Hub {
         }
         for partition in 0..PARTITIONS {
             for event in owner.events(partition, 0).await? {
-                let place = format!("event {} of {partition}", event.sequence_number);
-                contents.insert(place, format!("{event:?}").into());
+                let key = format!("event {} of {partition}", event.sequence_number);
+                contents.insert(key, format!("{event:?}").into());
             }
         }
         let query = json!({"query": "SELECT deviceId FROM devices WHERE tags.floor = 1"});
@@ -322,7 +322,7 @@ fn file_path(number: usize) -> String {
     format!("/admin/files/lamp-{number}/tür.log")
 }
 
-/// One is empty, and one has several chunks.
+/// Returns the content of test file `number`. One file is empty, and one spans several chunks.
 fn file_bytes(number: usize) -> Vec<u8> {
     let lines = if number == 1 { 30_000 } else { number };
     let line = |line| format!("{number}: {line}\n").into_bytes();
@@ -339,7 +339,7 @@ async fn peek_feedback(owner: &ServiceClient) -> anyhow::Result<Value> {
     Ok(batch.json().await?)
 }
 
-/// Keys, tags and desired properties of a lamp, and the keys of its module.
+/// Returns the keys, tags and desired properties of device `lamp-{number}`, and the keys of its module.
 pub(crate) async fn device(owner: &ServiceClient, number: usize) -> anyhow::Result<Value> {
     let record = get(owner, &format!("/devices/lamp-{number}")).await?;
     let module = get(owner, &format!("/devices/lamp-{number}/modules/dimmer")).await?;

@@ -1,4 +1,4 @@
-//! Real nodes that lose their majority or everything, and the commands that bring their hub back.
+//! Tests the rescue and restore commands on real clusters that have lost their quorum or all their data.
 
 mod aged_backup;
 mod backup;

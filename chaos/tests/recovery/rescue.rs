@@ -19,7 +19,8 @@ pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyho
     Ok(())
 }
 
-/// Tries the folder of the stopped node 3 as that of node 2, and with a clock from before the certificates.
+/// Checks two startup errors: node 2 with the data folder of the stopped node 3, and node 3 with a clock set to before
+/// its certificates became valid.
 async fn check_misconfiguration_errors(hub: &mut Hub) -> anyhow::Result<()> {
     let second = hub.place(2);
     let third = hub.place(3);
@@ -77,7 +78,7 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
     hub.assert_fails(&rescue, "node 2 runs at").await?;
     hub.fleet.kill(2)?;
 
-    // No refusal harms the folder: all that is shown later comes from it.
+    // A refused command must not damage the data folder: the later checks read all their data from it.
     check_misconfiguration_errors(&mut hub).await?;
     let output = hub.roost(&inspect).await?;
     assert!(
@@ -129,8 +130,9 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_several_survivors_the_longest_copy_of_each_partition_is_taken() -> anyhow::Result<()> {
-    // Each partition lacks one of four nodes, so that any two of them have all.
+async fn a_rescue_from_several_survivors_uses_the_newest_replica_of_each_partition()
+-> anyhow::Result<()> {
+    // Each partition has replicas on three of the four nodes, so any two nodes together hold every partition.
     let mut hub = Hub::new("gathered", 4).await?;
     let [config, third, fourth] = ["node-1.toml", "node-3", "node-4"].map(|name| hub.file(name));
     hub.fleet.kill(1)?;

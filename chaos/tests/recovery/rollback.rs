@@ -1,4 +1,5 @@
-//! One machine is rolled back while the only node with the newer entries is down.
+//! Node 3 is rolled back to an old disk image while node 1, the only other node with the newer log entries, is down.
+//! Nodes 2 and 3 then write a different log, from which node 1 has diverged.
 
 use std::process::Command;
 
@@ -8,22 +9,22 @@ use rustix::process::Signal;
 use crate::hub::{Hub, PARTITIONS, WAIT_TIMEOUT};
 use crate::rescue::fails_to_start;
 
-/// How many events with this body a node shows.
-async fn count(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize> {
+/// Returns the number of events with this body, as read through `node`.
+async fn count_events(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize> {
     let owner = hub.fleet.service(node)?;
     let mut count = 0;
     for partition in 0..PARTITIONS {
         let events = owner.events(partition, 0).await?;
         count += events
             .iter()
-            .filter(|event| event.body().is_ok_and(|own| own == body))
+            .filter(|event| event.body().is_ok_and(|stored| stored == body))
             .count();
     }
     Ok(count)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> anyhow::Result<()> {
+async fn a_node_with_a_diverged_log_exits_and_newer_writes_survive() -> anyhow::Result<()> {
     let mut hub = Hub::new("rolled-back", 3).await?;
     let data = hub.fleet.data(3);
     let image = hub.file("image");
@@ -51,7 +52,7 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     hub.fleet.until_ready(2).await?;
     hub.send(2, b"of the second history").await?;
 
-    // The second start relies on the marker that the first one stored.
+    // The first start records the divergence on disk; the second fails on that record.
     for _ in 0..2 {
         fails_to_start(&mut hub, 1, "has diverged from the cluster's").await?;
         assert!(hub.fleet.log(1).contains("roost cluster remove --id 1"));
@@ -59,11 +60,11 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     hub.send(3, b"afterwards").await?;
     for node in [2, 3] {
         for body in [&b"of the second history"[..], b"afterwards"] {
-            assert_eq!(count(&hub, node, body).await?, hub.devices.len());
+            assert_eq!(count_events(&hub, node, body).await?, hub.devices.len());
         }
     }
 
-    // The folder still has what the others have lost.
+    // Node 1's data folder still has the events that the other nodes lost, so a rescue from it recovers them.
     for id in [2, 3] {
         hub.fleet.kill(id)?;
     }
@@ -80,6 +81,6 @@ async fn a_node_with_the_replaced_history_exits_and_nothing_later_is_lost() -> a
     .await?;
     hub.fleet.start(1, 1..=3)?;
     hub.fleet.until_ready(1).await?;
-    assert!(count(&hub, 1, b"only at nodes 1 and 3").await? >= hub.devices.len());
+    assert!(count_events(&hub, 1, b"only at nodes 1 and 3").await? >= hub.devices.len());
     Ok(())
 }

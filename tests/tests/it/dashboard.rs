@@ -1,5 +1,5 @@
 //! The dashboard in Chromium. The scenarios are in `tests/tests/browser/stories.js`; they start a cluster of their own
-//! at 127.0.84.1, because they kill a node. Those of `single_sign_on.js` have theirs at 127.0.84.11.
+//! at 127.0.84.1, because they kill a node. The scenarios of `single_sign_on.js` use a cluster at 127.0.84.11.
 
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +38,7 @@ fn run_scenarios(script: &str, folder: &str, arguments: &[String], last: &str) {
 }
 
 #[test]
-fn people_run_a_fleet_from_the_browser() {
+fn the_dashboard_scenarios_pass_in_a_browser() {
     run_scenarios("stories.js", "it-dashboard", &[], "a failover is seen");
 }
 

@@ -119,7 +119,7 @@ async fn an_import_completes_despite_a_failover() {
     );
 
     let output = import.await.unwrap().unwrap();
-    // A note that the lines have no keys follows in the output.
+    // Compare only the start: the output goes on to warn that the imported lines had no keys.
     assert!(
         output.starts_with(&format!("imported {LINES} lines;")),
         "{output}"

@@ -25,7 +25,7 @@ async fn probe(index: usize, path: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn every_node_is_healthy_ready_and_measured() {
+async fn every_node_serves_health_readiness_and_metrics() {
     for index in 0..3 {
         assert_eq!(probe(index, "/healthz").await.0, 200);
         assert_eq!(probe(index, "/readyz").await.0, 200);

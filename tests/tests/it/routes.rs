@@ -68,7 +68,7 @@ fn numbered(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
         .collect()
 }
 
-/// The `n` of everything that has arrived, in the target's order.
+/// Returns the field `n` of every message that the target has received, in its storage order.
 async fn numbers_at(target: &mut Target) -> Vec<u64> {
     let arrivals = target.read().await.unwrap();
     let bodies = arrivals

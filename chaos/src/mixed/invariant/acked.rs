@@ -3,10 +3,10 @@ use std::collections::BTreeMap;
 use super::{Facts, Findings};
 use crate::mixed::history::Section;
 use crate::mixed::journal::Journal;
-use crate::mixed::ledger::{Mark, Swap};
+use crate::mixed::ledger::{Swap, WriteId};
 
 /// The versions that each write led to.
-type WrittenVersions = BTreeMap<Mark, Vec<u64>>;
+type WrittenVersions = BTreeMap<WriteId, Vec<u64>>;
 
 /// Checks that each acknowledged write created the version named in its acknowledgement, that no write was applied
 /// twice, and that no refused write was applied.
@@ -17,24 +17,24 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     for journal in &ledger.desired {
         compare(
             journal,
-            Mark::clone,
-            |seen| seen.desired,
+            WriteId::clone,
+            |twin| twin.desired,
             &desired,
             findings,
         );
     }
     for journal in &ledger.swaps {
-        let mark = |swap: &Swap| swap.mark.clone();
-        compare(journal, mark, |seen| seen.desired, &desired, findings);
+        let write_id = |swap: &Swap| swap.write_id.clone();
+        compare(journal, write_id, |twin| twin.desired, &desired, findings);
     }
     let reported = written_versions(history.reported());
-    let mark = |number: &u64| Mark {
+    let write_id = |number: &u64| WriteId {
         key: "count".to_owned(),
         number: *number,
     };
     compare(
         &ledger.reports,
-        mark,
+        write_id,
         |version| *version,
         &reported,
         findings,
@@ -49,12 +49,12 @@ fn written_versions<'a>(sections: impl Iterator<Item = &'a Section>) -> WrittenV
             let Some(number) = number.as_u64() else {
                 continue;
             };
-            let mark = Mark {
+            let write_id = WriteId {
                 key: key.clone(),
                 number,
             };
             written_versions
-                .entry(mark)
+                .entry(write_id)
                 .or_default()
                 .push(section.version);
         }
@@ -64,29 +64,29 @@ fn written_versions<'a>(sections: impl Iterator<Item = &'a Section>) -> WrittenV
 
 fn compare<Q, A>(
     journal: &Journal<Q, A>,
-    mark: impl Fn(&Q) -> Mark,
+    write_id: impl Fn(&Q) -> WriteId,
     version: impl Fn(&A) -> u64,
     written_versions: &WrittenVersions,
     findings: &mut Findings,
 ) {
     for attempt in journal.attempts().iter() {
-        let mark = mark(&attempt.request);
+        let write_id = write_id(&attempt.request);
         let written_versions = written_versions
-            .get(&mark)
+            .get(&write_id)
             .map(Vec::as_slice)
             .unwrap_or_default();
         if written_versions.len() > 1 {
             let what =
-                format!("{mark:?} was written more than once: versions {written_versions:?}");
+                format!("{write_id:?} was written more than once: versions {written_versions:?}");
             findings.broken.push(what);
         }
         if attempt.is_refused() && !written_versions.is_empty() {
-            let what = format!("{mark:?} was refused ({:?}) and written", attempt.why());
+            let what = format!("{write_id:?} was refused ({:?}) and written", attempt.why());
             findings.broken.push(what);
         }
         match attempt.acked().map(&version) {
             Some(acked) if !written_versions.contains(&acked) => findings.broken.push(format!(
-                "{mark:?} was acknowledged as version {acked}, but made {written_versions:?}"
+                "{write_id:?} was acknowledged as version {acked}, but made {written_versions:?}"
             )),
             Some(_) => findings.evidence.writes += 1,
             None if attempt.why().is_some() && !written_versions.is_empty() => {

@@ -14,13 +14,13 @@ use crate::mixed::session::Session;
 const WRITERS: usize = 2;
 
 /// A test fixture with one device's records. Times are given in milliseconds since its creation.
-pub(super) struct Case {
+pub(super) struct Fixture {
     pub(super) ledger: Ledger,
     history: History,
     zero: Instant,
 }
 
-impl Default for Case {
+impl Default for Fixture {
     fn default() -> Self {
         Self {
             ledger: Ledger::new("d".parse().unwrap(), WRITERS),
@@ -30,7 +30,7 @@ impl Default for Case {
     }
 }
 
-impl Case {
+impl Fixture {
     pub(super) fn at(&self, millis: u64) -> Instant {
         self.zero + Duration::from_millis(millis)
     }
@@ -74,7 +74,7 @@ impl Case {
 pub(super) fn runs(stored: &[(u64, usize)]) -> Vec<Run> {
     let mut runs = Vec::new();
     for (number, connection) in stored {
-        Run::note(&mut runs, *connection, *number);
+        Run::record(&mut runs, *connection, *number);
     }
     runs
 }

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_was_settled_twice_has_two_ends() {
+    fn a_message_that_was_settled_twice_has_two_feedback_records() {
         let twice = [batch(&[("a", "1")], true), batch(&[("a", "2")], true)];
         let records = feedback_by_message("d", &twice, &mut Vec::new());
         assert_eq!(records["a"], [record("a", "1"), record("a", "2")]);

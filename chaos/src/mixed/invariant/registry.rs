@@ -59,25 +59,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::mixed::invariant::case::Case;
+    use crate::mixed::invariant::case::Fixture;
     use crate::mixed::journal::{Attempt, Outcome};
 
     /// Checks sequential calls by two alternating writers. `ends` holds each node's final count.
     fn broken(calls: &[(EntryCall, Outcome<u64>)], ends: &[u64]) -> Vec<String> {
-        let case = Case::default();
+        let fixture = Fixture::default();
         for (turn, (request, outcome)) in (0u64..).zip(calls) {
-            let journal = &case.ledger.entries[usize::from(turn % 2 == 1)];
+            let journal = &fixture.ledger.entries[usize::from(turn % 2 == 1)];
             journal.attempts().push(Attempt {
                 request: request.clone(),
-                started_at: case.at(turn * 1000),
-                ended: case.at(turn * 1000 + 500),
+                started_at: fixture.at(turn * 1000),
+                ended: fixture.at(turn * 1000 + 500),
                 outcome: outcome.clone(),
             });
         }
         let ends = ends.iter();
         let ends = ends.map(|end| json!({"statusReason": end.to_string()}));
         let ends: Vec<_> = ends.collect();
-        case.check(check, |facts| facts.entries = &ends)
+        fixture.check(check, |facts| facts.entries = &ends)
     }
 
     fn write(etag: &str, outcome: Outcome<u64>) -> (EntryCall, Outcome<u64>) {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_of_unknown_outcome_may_have_counted_or_not() {
+    fn a_write_of_unknown_outcome_may_or_may_not_increment_the_counter() {
         let unknown = Outcome::Unknown("no response".to_owned());
         let calls = [
             write("a", Outcome::Acked(1)),

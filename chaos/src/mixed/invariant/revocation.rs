@@ -11,12 +11,12 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let access = ledger.access.attempts();
     let guest_sessions = ledger.guest_sessions.all();
-    for (index, visit) in guest_sessions.iter().enumerate() {
-        if is_disabled(&access, visit.requested_at, visit.since) {
+    for (index, session) in guest_sessions.iter().enumerate() {
+        if is_disabled(&access, session.requested_at, session.since) {
             let what = format!("session {index} was granted to a device that is disabled");
             findings.broken.push(what);
         }
-        let mut acked = visit
+        let mut acked = session
             .messages
             .iter()
             .filter_map(|(sent, acked)| Some((*sent, (*acked)?)));
@@ -33,8 +33,8 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             .filter(|one| one.since < disabled.started_at);
         // The device has one session at a time, so only the last one can still be open.
         let last = before.next_back();
-        if let Some(visit) = last.filter(|visit| facts.outlives(visit, disabled.ended)) {
-            let what = format!("a session at node {} was not closed", visit.node);
+        if let Some(session) = last.filter(|session| facts.outlives(session, disabled.ended)) {
+            let what = format!("a session at node {} was not closed", session.node);
             findings
                 .broken
                 .push(format!("{what} when its device was disabled"));
@@ -68,27 +68,27 @@ fn is_disabled(access: &[Attempt<Access, ()>], started_at: Instant, ended: Insta
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mixed::invariant::case::{Case, runs};
+    use crate::mixed::invariant::case::{Fixture, runs};
     use crate::mixed::journal::Outcome;
 
     /// Disabled from 1 s on, enabled at 2 s with the outcome `enabled`; one session with one message.
     fn broken(since: u64, sent: u64, ended_at: u64, enabled: Outcome<()>) -> Vec<String> {
-        let case = Case::default();
-        let access = &case.ledger.access;
-        let note = |request, at, outcome| {
+        let fixture = Fixture::default();
+        let access = &fixture.ledger.access;
+        let record = |request, at, outcome| {
             access.attempts().push(Attempt {
                 request,
-                started_at: case.at(at),
-                ended: case.at(at + 10),
+                started_at: fixture.at(at),
+                ended: fixture.at(at + 10),
                 outcome,
             })
         };
-        note(Access::Disabled, 1000, Outcome::Acked(()));
-        note(Access::Granted, 2000, enabled);
+        record(Access::Disabled, 1000, Outcome::Acked(()));
+        record(Access::Granted, 2000, enabled);
         let message = [(sent, Some(sent + 5))];
-        *case.ledger.guest_sessions.all() = vec![case.session(since, &message, ended_at)];
+        *fixture.ledger.guest_sessions.all() = vec![fixture.session(since, &message, ended_at)];
         let runs = runs(&[(0, 0)]);
-        case.check(check, |facts| facts.guest_sessions = &runs)
+        fixture.check(check, |facts| facts.guest_sessions = &runs)
     }
 
     #[test]

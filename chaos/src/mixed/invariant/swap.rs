@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::{Facts, Findings};
-use crate::mixed::workload::swap::SHARED;
+use crate::mixed::workload::swap::SHARED_COUNTER;
 
 /// Checks that at most one twin write succeeds per ETag: each write increments the shared property by one, and no
 /// increment is lost or unaccounted for.
@@ -25,7 +25,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         }
     }
     let counts = facts.history.desired();
-    let counts = counts.filter_map(|section| section.patch.get(SHARED)?.as_u64());
+    let counts = counts.filter_map(|section| section.patch.get(SHARED_COUNTER)?.as_u64());
     let counts: Vec<u64> = counts.collect();
     if let Some((expected, found)) = (1..)
         .zip(&counts)

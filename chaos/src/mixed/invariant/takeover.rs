@@ -62,21 +62,21 @@ pub(super) fn stored(what: &str, sessions: &[Session], runs: &[Run], broken: &mu
 mod tests {
     use super::*;
     use crate::mixed::Exemption;
-    use crate::mixed::invariant::case::{Case, runs};
+    use crate::mixed::invariant::case::{Fixture, runs};
 
-    /// Two sessions, the second one granted after a second.
+    /// Returns the violations for two sessions, of which the later is granted after one second.
     fn broken(first: &[(u64, Option<u64>)], ended_at: u64, stored: &[(u64, usize)]) -> Vec<String> {
-        let case = Case::default();
-        *case.ledger.takeover_sessions.all() = vec![
-            case.session(0, first, ended_at),
-            case.session(1000, &[(1100, Some(1110))], 90_000),
+        let fixture = Fixture::default();
+        *fixture.ledger.takeover_sessions.all() = vec![
+            fixture.session(0, first, ended_at),
+            fixture.session(1000, &[(1100, Some(1110))], 90_000),
         ];
         let runs = runs(stored);
-        case.check(check, |facts| facts.takeover_sessions = &runs)
+        fixture.check(check, |facts| facts.takeover_sessions = &runs)
     }
 
     #[test]
-    fn an_older_session_may_end_a_moment_later_and_without_its_last_answer() {
+    fn a_replaced_session_may_close_late_and_without_its_last_acknowledgement() {
         let first = [(100, Some(110)), (900, Some(1100)), (1050, None)];
         let stored = [(0, 0), (1, 0), (0, 1)];
         assert_eq!(broken(&first, 1200, &stored), [""; 0]);
@@ -94,17 +94,17 @@ mod tests {
 
     #[test]
     fn a_session_at_a_faulty_node_is_exempt() {
-        let case = Case::default();
-        *case.ledger.takeover_sessions.all() = vec![
-            case.session(0, &[], 60_000),
-            case.session(1000, &[], 90_000),
+        let fixture = Fixture::default();
+        *fixture.ledger.takeover_sessions.all() = vec![
+            fixture.session(0, &[], 60_000),
+            fixture.session(1000, &[], 90_000),
         ];
         let exemption = |node| Exemption {
             node,
-            from: case.at(500),
-            to: case.at(59_000),
+            from: fixture.at(500),
+            to: fixture.at(59_000),
         };
-        let exempt = |node| case.check(check, |facts| facts.exemptions = vec![exemption(node)]);
+        let exempt = |node| fixture.check(check, |facts| facts.exemptions = vec![exemption(node)]);
         assert_eq!(exempt(1), [""; 0]);
         assert_eq!(exempt(2).len(), 1);
     }

@@ -21,7 +21,7 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let mut desired = Vec::new();
     let mut reported = Vec::new();
     let mut whole = Vec::new();
-    let mut add = |attempt: (Instant, Instant), seen: &TwinVersions, write: bool| {
+    let mut add = |attempt: (Instant, Instant), twin: &TwinVersions, write: bool| {
         let (started_at, ended) = attempt;
         let observed = |version, write| Observation {
             started_at,
@@ -29,13 +29,13 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
             version,
             write,
         };
-        desired.push(observed(seen.desired, write));
-        reported.push(observed(seen.reported, false));
-        whole.extend(seen.version.map(|version| observed(version, write)));
+        desired.push(observed(twin.desired, write));
+        reported.push(observed(twin.reported, false));
+        whole.extend(twin.version.map(|version| observed(version, write)));
     };
     for attempt in ledger.reads.attempts().iter() {
-        if let Some((when, seen)) = acked(attempt) {
-            add(when, seen, false);
+        if let Some((when, twin)) = acked(attempt) {
+            add(when, twin, false);
         }
     }
     for journal in &ledger.desired {
@@ -43,14 +43,14 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         attempts
             .iter()
             .filter_map(acked)
-            .for_each(|(when, seen)| add(when, seen, true));
+            .for_each(|(when, twin)| add(when, twin, true));
     }
     for journal in &ledger.swaps {
         let attempts = journal.attempts();
         attempts
             .iter()
             .filter_map(acked)
-            .for_each(|(when, seen)| add(when, seen, true));
+            .for_each(|(when, twin)| add(when, twin, true));
     }
     for attempt in ledger.reports.attempts().iter() {
         if let Some(((started_at, ended), version)) = acked(attempt) {

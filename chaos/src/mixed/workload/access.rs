@@ -14,11 +14,11 @@ use crate::mixed::ledger::{Access, Ledger};
 use crate::mixed::stage::{Stage, Ticker};
 
 /// The interval between messages from the guest, a device that is alternately disabled and enabled.
-const SEND: Duration = Duration::from_millis(50);
+const SEND_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Alternately disables and enables a guest. Each write is conditional, so one whose response was lost cannot apply
 /// after the next.
-pub(in crate::mixed) async fn admit(
+pub(in crate::mixed) async fn toggle_status(
     ledger: Arc<Ledger>,
     mut back_end: BackEnd,
     mut ticker: Ticker,
@@ -42,12 +42,12 @@ pub(in crate::mixed) async fn admit(
             if_match(node, Method::PUT, &path, &wanted["etag"]).json(&wanted)
         };
         let response = back_end.send_request(request).await;
-        ledger.access.note(access, started_at, response.map(drop));
+        ledger.access.record(access, started_at, response.map(drop));
     }
 }
 
 /// Keeps reconnecting the guest, and sends until the hub closes each session.
-pub(in crate::mixed) async fn visit(
+pub(in crate::mixed) async fn connect_repeatedly(
     ledger: Arc<Ledger>,
     routes: Vec<Route>,
     topic: String,
@@ -65,7 +65,7 @@ pub(in crate::mixed) async fn visit(
         };
         let guest_sessions = &ledger.guest_sessions;
         let index = guest_sessions.begin(route.node, requested_at);
-        let sends = Ticker::every(SEND, stage.clone());
+        let sends = Ticker::every(SEND_INTERVAL, stage.clone());
         guest_sessions
             .send(index, client, &topic, sends, stage.clone())
             .await;

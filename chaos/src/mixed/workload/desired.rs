@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::mixed::back_end::{BackEnd, twin_path};
-use crate::mixed::ledger::{Ledger, Mark};
+use crate::mixed::ledger::{Ledger, WriteId};
 use crate::mixed::stage::Ticker;
 
 /// The number of properties that each writer alternately sets and removes.
@@ -24,7 +24,7 @@ pub(in crate::mixed) async fn write(
     while ticker.next().await {
         number += 1;
         let body = json!({"properties": {"desired": patch(writer, &key, number)}});
-        let mark = Mark {
+        let write_id = WriteId {
             key: key.clone(),
             number,
         };
@@ -32,8 +32,8 @@ pub(in crate::mixed) async fn write(
         let response = back_end
             .send_request(|node| node.authorized(Method::PATCH, &path).json(&body))
             .await;
-        let seen = response.map(|response| response.seen());
-        ledger.desired[writer].note(mark, started_at, seen);
+        let versions = response.map(|response| response.twin_versions());
+        ledger.desired[writer].record(write_id, started_at, versions);
     }
 }
 

@@ -35,7 +35,7 @@ pub(in crate::mixed) async fn write(
             Outcome::Acked(count) => Some(*count),
             _ => None,
         };
-        journal.note(EntryCall::Read, started_at, read);
+        journal.record(EntryCall::Read, started_at, read);
         let Some(known) = known else { continue };
         entry["statusReason"] = (known + 1).to_string().into();
         let etag = entry["etag"].as_str().unwrap_or_default().to_owned();
@@ -44,7 +44,7 @@ pub(in crate::mixed) async fn write(
             |node: &ServiceClient| if_match(node, Method::PUT, &path, &entry["etag"]).json(&entry);
         let response = back_end.send_request(request).await;
         let written = response.map(|response| count(&response.body));
-        journal.note(EntryCall::Write { etag }, started_at, written);
+        journal.record(EntryCall::Write { etag }, started_at, written);
     }
 }
 

@@ -13,7 +13,7 @@ use crate::mixed::stage::{Stage, Ticker};
 
 const PATH: &str = "/messages/serviceBound/feedback";
 /// The maximum number of attempts to complete a batch, so that a dead node is not asked forever.
-const TRIES: usize = 20;
+const MAX_ATTEMPTS: usize = 20;
 
 /// A batch that was received.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ impl Feedback {
         self.batches.lock().0.clone()
     }
 
-    fn note(&self, batch: Batch) {
+    fn record(&self, batch: Batch) {
         let mut batches = self.batches.lock();
         let messages = batch.records.iter().map(|record| record.message.clone());
         batches.1.extend(messages);
@@ -78,7 +78,7 @@ pub(in crate::mixed) async fn read(
             .as_array()
             .map(Vec::as_slice)
             .unwrap_or_default();
-        feedback.note(Batch {
+        feedback.record(Batch {
             records: records.iter().map(Record::read).collect(),
             completed,
         });
@@ -88,7 +88,7 @@ pub(in crate::mixed) async fn read(
 /// Completes a batch. Returns whether the hub has acknowledged it.
 async fn complete(back_end: &mut BackEnd, lock: &str, ticker: &mut Ticker) -> bool {
     let path = format!("{PATH}/{lock}");
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let response = back_end
             .send_request(|node| node.authorized(Method::DELETE, &path))
             .await;

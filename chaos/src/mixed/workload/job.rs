@@ -42,7 +42,7 @@ pub(in crate::mixed) async fn schedule(
         let outcome = back_end
             .send_request(|node| node.authorized(Method::PUT, &path).json(&job))
             .await;
-        jobs.note(path, started_at, outcome.map(drop));
+        jobs.record(path, started_at, outcome.map(drop));
     }
 }
 

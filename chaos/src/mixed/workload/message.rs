@@ -24,6 +24,6 @@ pub(in crate::mixed) async fn send(ledger: Arc<Ledger>, mut back_end: BackEnd, m
         let response = back_end.send_request(request).await;
         let sequence =
             response.map(|response| response.body["sequenceNumber"].as_u64().unwrap_or_default());
-        ledger.messages.note(id, started_at, sequence);
+        ledger.messages.record(id, started_at, sequence);
     }
 }

@@ -28,6 +28,6 @@ pub(in crate::mixed) async fn call(ledger: Arc<Ledger>, mut back_end: BackEnd, m
             .send_request(|node| node.authorized(Method::POST, &path).json(&body))
             .await;
         let payload = response.map(|response| response.body["payload"].clone());
-        ledger.methods.note(id, started_at, payload);
+        ledger.methods.record(id, started_at, payload);
     }
 }

@@ -15,7 +15,7 @@ pub(in crate::mixed) async fn read(ledger: Arc<Ledger>, mut back_end: BackEnd, m
         let response = back_end
             .send_request(|node| node.authorized(Method::GET, &path))
             .await;
-        let seen = response.map(|response| response.seen());
-        ledger.reads.note((), started_at, seen);
+        let versions = response.map(|response| response.twin_versions());
+        ledger.reads.record((), started_at, versions);
     }
 }

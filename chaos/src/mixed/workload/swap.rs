@@ -6,11 +6,11 @@ use tokio::time::Instant;
 
 use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::journal::Outcome;
-use crate::mixed::ledger::{Ledger, Mark, Swap};
+use crate::mixed::ledger::{Ledger, Swap, WriteId};
 use crate::mixed::stage::Ticker;
 
 /// The counter that all conditional writers increment.
-pub(in crate::mixed) const SHARED: &str = "shared";
+pub(in crate::mixed) const SHARED_COUNTER: &str = "shared";
 
 /// Increments the twin's shared property with compare-and-set.
 pub(in crate::mixed) async fn write(
@@ -30,12 +30,12 @@ pub(in crate::mixed) async fn write(
             continue;
         };
         number += 1;
-        let shared = twin.body["properties"]["desired"][SHARED]
+        let shared = twin.body["properties"]["desired"][SHARED_COUNTER]
             .as_u64()
             .unwrap_or_default();
-        let patch = json!({"properties": {"desired": {SHARED: shared + 1, &key: number}}});
+        let patch = json!({"properties": {"desired": {SHARED_COUNTER: shared + 1, &key: number}}});
         let swap = Swap {
-            mark: Mark {
+            write_id: WriteId {
                 key: key.clone(),
                 number,
             },
@@ -48,7 +48,7 @@ pub(in crate::mixed) async fn write(
             request.header("If-Match", tag).json(&patch)
         };
         let response = back_end.send_request(request).await;
-        let seen = response.map(|response| response.seen());
-        ledger.swaps[writer].note(swap, started_at, seen);
+        let versions = response.map(|response| response.twin_versions());
+        ledger.swaps[writer].record(swap, started_at, versions);
     }
 }

@@ -11,11 +11,11 @@ use crate::mixed::ledger::Ledger;
 use crate::mixed::stage::{Stage, Ticker};
 
 /// The interval between messages of a session.
-const SEND: Duration = Duration::from_millis(100);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Connects one identity repeatedly, to one node after the other, while it is still connected. Each
 /// connection sends for as long as the hub lets it.
-pub(in crate::mixed) async fn contend(
+pub(in crate::mixed) async fn take_over_repeatedly(
     ledger: Arc<Ledger>,
     routes: Vec<Route>,
     topic: String,
@@ -37,7 +37,7 @@ pub(in crate::mixed) async fn contend(
         let ledger = Arc::clone(&ledger);
         let topic = topic.clone();
         let stage = stage.clone();
-        let ticker = Ticker::every(SEND, stage.clone());
+        let ticker = Ticker::every(SEND_INTERVAL, stage.clone());
         sessions.spawn(async move {
             let takeover_sessions = &ledger.takeover_sessions;
             takeover_sessions

@@ -3,19 +3,19 @@ use std::path::Path;
 
 use super::damage;
 use crate::nemesis::chance::SplitMix;
-use crate::nemesis::hit::Hit;
+use crate::nemesis::hit::Injection;
 use crate::nemesis::scene::Testbed;
 
 /// Kills a node, flips one bit of its data, and restarts it.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    damage::inject(scene, flip).await
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    damage::inject(testbed, flip).await
 }
 
-fn flip(file: &Path, chance: &mut SplitMix) -> anyhow::Result<(String, bool)> {
+fn flip(file: &Path, rng: &mut SplitMix) -> anyhow::Result<(String, bool)> {
     let mut bytes = fs::read(file)?;
     let before = bytes.clone();
-    let at = usize::try_from(chance.below(bytes.len() as u64))?;
-    let bit = chance.below(8);
+    let at = usize::try_from(rng.below(bytes.len() as u64))?;
+    let bit = rng.below(8);
     if let Some(byte) = bytes.get_mut(at) {
         *byte ^= 1 << bit;
     }

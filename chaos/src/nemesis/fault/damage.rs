@@ -7,7 +7,7 @@ use anyhow::Context;
 use tokio::time::Instant;
 
 use crate::nemesis::chance::SplitMix;
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// The subfolders of a node's data folder that hold its two databases.
@@ -17,47 +17,50 @@ const DATABASES: [&str; 2] = ["log", "state"];
 /// file changed. The node is always replaced: at once if it detects the damage and exits, and otherwise after a while,
 /// because it might still detect the damage later.
 pub(super) async fn inject(
-    scene: &mut Testbed,
+    testbed: &mut Testbed,
     damage: impl FnOnce(&Path, &mut SplitMix) -> anyhow::Result<(String, bool)>,
-) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let id = scene.id(place)?;
+) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let id = testbed.id(machine)?;
     let started_at = Instant::now();
-    scene.fleet.kill(id)?;
-    let progress = scene.wait_for_progress_without(place).await;
-    let data = scene.fleet.data(id);
-    let done = choose(&data, &mut scene.chance).and_then(|file| {
-        let (what, changed) = damage(&file, &mut scene.chance)?;
+    testbed.fleet.kill(id)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
+    let data = testbed.fleet.data(id);
+    let done = pick_data_file(&data, &mut testbed.rng).and_then(|file| {
+        let (what, changed) = damage(&file, &mut testbed.rng)?;
         let name = file.strip_prefix(&data).unwrap_or(&file);
         Ok((what, changed, name.display().to_string()))
     });
-    let mut recovery = scene.revive(place).await?;
+    let mut recovery = testbed.restart_or_replace(machine).await?;
     progress?;
     let (what, changed, name) = done?;
-    if scene.id(place)? == id {
-        recovery = format!("{recovery}; {}", scene.retire(place).await?);
+    if testbed.id(machine)? == id {
+        recovery = format!(
+            "{recovery}; {}",
+            testbed.observe_then_replace(machine).await?
+        );
     }
     let ended = Instant::now();
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::seen(changed, format!("{name} is unchanged")),
+        effect: Effect::installed_if(changed, format!("{name} is unchanged")),
         note: format!("{what} of {name}; {recovery}"),
     })
 }
 
 /// Picks a data file of the log or state database.
-fn choose(data: &Path, chance: &mut SplitMix) -> anyhow::Result<PathBuf> {
+fn pick_data_file(data: &Path, rng: &mut SplitMix) -> anyhow::Result<PathBuf> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
     // Directory order is not deterministic.
     files.sort_unstable();
     // Pick the database first: the log is only a file or two among hundreds, but receives acknowledged writes first.
-    let database = DATABASES[usize::try_from(chance.below(2))?];
+    let database = DATABASES[usize::try_from(rng.below(2))?];
     files.retain(|file| file.starts_with(data.join(database)));
-    let turn = usize::try_from(chance.below(files.len() as u64))?;
-    files.get(turn).cloned().context("the node has no data")
+    let index = usize::try_from(rng.below(files.len() as u64))?;
+    files.get(index).cloned().context("the node has no data")
 }
 
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {

@@ -6,47 +6,53 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::nemesis::ground::Disks;
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Callbacks that inject, verify and repair a disk failure.
 pub(super) struct DiskFailure {
-    /// Injects the failure, or returns why this machine does not support it.
-    pub(super) kill: fn(&Disks, u64) -> anyhow::Result<Option<String>>,
+    /// Injects the failure, or returns why this host does not support it.
+    pub(super) cause: fn(&Disks, u64) -> anyhow::Result<Option<String>>,
     /// Returns whether the failure took effect, given a probe write's result and the node's exit message.
-    pub(super) seen: fn(&io::Result<Duration>, &str) -> bool,
+    pub(super) took_effect: fn(&io::Result<Duration>, &str) -> bool,
     pub(super) restore: fn(&Disks, u64) -> anyhow::Result<()>,
 }
 
 /// Fails the busiest leader's disk and expects the node to exit, then repairs the disk and restarts the node.
-pub(super) async fn inject(scene: &mut Testbed, failure: DiskFailure) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let disks = match scene.ground.disks() {
+pub(super) async fn inject(
+    testbed: &mut Testbed,
+    failure: DiskFailure,
+) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let disks = match testbed.environment.disks() {
         Ok(disks) => disks,
-        Err(why) => return Ok(Hit::skipped(why)),
+        Err(why) => return Ok(Injection::skipped(why)),
     };
     let started_at = Instant::now();
-    if let Some(why) = (failure.kill)(disks, place)? {
-        return Ok(Hit::skipped(why));
+    if let Some(why) = (failure.cause)(disks, machine)? {
+        return Ok(Injection::skipped(why));
     }
-    let progress = scene.wait_for_progress_without(place).await;
+    let progress = testbed.wait_for_progress_without(machine).await;
     let after = started_at.elapsed().as_millis();
     if progress.is_ok() {
-        scene.hold().await;
+        testbed.keep_fault_active().await;
     }
-    let probe = Disks::probe(&disks.folder(place));
-    let end = scene.wait_for_exit(place).await;
+    let probe = Disks::probe(&disks.folder(machine));
+    let end = testbed.wait_for_exit(machine).await;
     let ended = Instant::now();
-    (failure.restore)(scene.ground.disks().map_err(anyhow::Error::msg)?, place)?;
-    let recovery = scene.revive(place).await?;
+    (failure.restore)(
+        testbed.environment.disks().map_err(anyhow::Error::msg)?,
+        machine,
+    )?;
+    let recovery = testbed.restart_or_replace(machine).await?;
     progress?;
     let end = end?;
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::seen(
-            (failure.seen)(&probe, &end),
+        effect: Effect::installed_if(
+            (failure.took_effect)(&probe, &end),
             format!("probe write: {probe:?}"),
         ),
         note: format!("the others resumed after {after} ms; {end}; {recovery}"),

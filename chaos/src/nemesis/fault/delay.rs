@@ -2,7 +2,7 @@ use tokio::time::Instant;
 
 use crate::harness::{Patience, until};
 use crate::nemesis::ground::Impairment;
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// The latency that proves that the delay took effect.
@@ -11,37 +11,37 @@ const MIN_LATENCY_MILLIS: u128 = 40;
 const RESPONSE_TIMEOUT: Patience = Patience::seconds(20);
 
 /// Adds delay and jitter to a node's outgoing packets.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let network = match scene.ground.network() {
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let network = match testbed.environment.network() {
         Ok(network) => network,
-        Err(why) => return Ok(Hit::skipped(why)),
+        Err(why) => return Ok(Injection::skipped(why)),
     };
     let started_at = Instant::now();
-    let guard = network.burden(place, Impairment::Delay)?;
-    let progress = scene.wait_for_clients(&[place]).await;
-    scene.hold().await;
-    let took = probe_latency(scene, place).await;
-    let by = guard.by();
+    let guard = network.impair(machine, Impairment::Delay)?;
+    let progress = testbed.wait_for_clients(&[machine]).await;
+    testbed.keep_fault_active().await;
+    let took = probe_latency(testbed, machine).await;
+    let mechanism = guard.mechanism();
     drop(guard);
     let ended = Instant::now();
     progress?;
     let took = took?;
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::seen(
+        effect: Effect::installed_if(
             took >= MIN_LATENCY_MILLIS,
             format!("a response came after {took} ms"),
         ),
-        note: format!("60 ± 20 ms, by {by}; a response took {took} ms"),
+        note: format!("60 ± 20 ms, by {mechanism}; a response took {took} ms"),
     })
 }
 
 /// Returns the latency of a readiness probe in milliseconds, retrying on failure.
-async fn probe_latency(scene: &Testbed, place: u64) -> anyhow::Result<u128> {
-    let probes = scene.fleet.probes(scene.id(place)?)?;
+async fn probe_latency(testbed: &Testbed, machine: u64) -> anyhow::Result<u128> {
+    let probes = testbed.fleet.probes(testbed.id(machine)?)?;
     until("a response", RESPONSE_TIMEOUT, async || {
         let sent_at = Instant::now();
         let reported = probes.readiness().await;

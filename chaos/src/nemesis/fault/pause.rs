@@ -3,30 +3,30 @@ use std::fs;
 use rustix::process::{Pid, Signal};
 use tokio::time::Instant;
 
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Pauses the busiest leader with SIGSTOP, leaving its connections open, then resumes it.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, led) = scene.busiest().await?;
-    let id = scene.id(place)?;
-    let process = scene.fleet.pid(id)?;
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, led) = testbed.busiest().await?;
+    let id = testbed.id(machine)?;
+    let process = testbed.fleet.pid(id)?;
     let started_at = Instant::now();
-    scene.fleet.signal(id, Signal::STOP)?;
-    let progress = scene.wait_for_progress_without(place).await;
+    testbed.fleet.signal(id, Signal::STOP)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
     let elected = started_at.elapsed().as_millis();
     if progress.is_ok() {
-        scene.hold().await;
+        testbed.keep_fault_active().await;
     }
     let state = state(process);
     let ended = Instant::now();
-    scene.fleet.signal(id, Signal::CONT)?;
+    testbed.fleet.signal(id, Signal::CONT)?;
     progress?;
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::seen(state == Some('T'), format!("its state was {state:?}")),
+        effect: Effect::installed_if(state == Some('T'), format!("its state was {state:?}")),
         note: format!("it led {led} partitions; the others resumed after {elected} ms"),
     })
 }

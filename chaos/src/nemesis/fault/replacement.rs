@@ -1,23 +1,23 @@
 use tokio::time::Instant;
 
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Kills a node, erases its data, and replaces it with a new node.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, led) = scene.busiest().await?;
-    let old = scene.id(place)?;
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, led) = testbed.busiest().await?;
+    let old = testbed.id(machine)?;
     let started_at = Instant::now();
-    scene.fleet.kill(old)?;
-    let progress = scene.wait_for_progress_without(place).await;
+    testbed.fleet.kill(old)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
     let ended = Instant::now();
-    let new = scene.replace(place).await?;
+    let new = testbed.replace(machine).await?;
     progress?;
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::Installed,
+        effect: Effect::Installed,
         note: format!("it led {led} partitions; node {new} took the place of node {old}"),
     })
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use anyhow::Context;
 use tokio::time::Instant;
 
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 use crate::nemesis::shell::run;
 
@@ -13,41 +13,41 @@ const STARTS: usize = 3;
 
 /// Simulates a machine that is rolled back to a snapshot: copies a node's data, lets the node run for a while, and then
 /// restarts it from the outdated copy. The node must refuse to start every time.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let id = scene.id(place)?;
-    let data = scene.fleet.data(id);
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let id = testbed.id(machine)?;
+    let data = testbed.fleet.data(id);
     let copy = data.with_extension("copy");
     let started_at = Instant::now();
-    scene.fleet.kill(id)?;
-    let progress = scene.wait_for_progress_without(place).await;
+    testbed.fleet.kill(id)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
     let copied = run(&["cp", "-a", &text(&data), &text(&copy)]);
-    scene.start(place)?;
+    testbed.start(machine)?;
     progress?;
     copied?;
-    scene.settled().await?;
+    testbed.wait_until_settled().await?;
 
-    scene.fleet.kill(id)?;
-    let progress = scene.wait_for_progress_without(place).await;
+    testbed.fleet.kill(id)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
     let restored = fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data));
     let ended = Instant::now();
     restored.context("cannot restore the copy")?;
     for _ in 1..STARTS {
-        scene.start(place)?;
-        let reason = scene.wait_for_exit(place).await?;
+        testbed.start(machine)?;
+        let reason = testbed.wait_for_exit(machine).await?;
         anyhow::ensure!(reason.contains("older copy"), "{reason}");
     }
-    let recovery = scene.revive(place).await?;
+    let recovery = testbed.restart_or_replace(machine).await?;
     progress?;
     anyhow::ensure!(
-        scene.id(place)? != id,
+        testbed.id(machine)? != id,
         "a node started from an older copy of its data, and served"
     );
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::Installed,
+        effect: Effect::Installed,
         note: recovery,
     })
 }

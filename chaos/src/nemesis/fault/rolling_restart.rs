@@ -1,22 +1,22 @@
 use tokio::time::Instant;
 
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Restarts each node gracefully, waiting for recovery in between, as in a rolling upgrade.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let places = scene.places();
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let machines = testbed.machines();
     let started_at = Instant::now();
-    for place in &places {
-        scene.stop(*place).await?;
-        scene.start(*place)?;
-        scene.settled().await?;
+    for machine in &machines {
+        testbed.stop(*machine).await?;
+        testbed.start(*machine)?;
+        testbed.wait_until_settled().await?;
     }
-    Ok(Hit {
-        note: format!("{} nodes exited gracefully", places.len()),
-        places,
+    Ok(Injection {
+        note: format!("{} nodes exited gracefully", machines.len()),
+        machines,
         started_at,
         ended: Instant::now(),
-        hold: Hold::Installed,
+        effect: Effect::Installed,
     })
 }

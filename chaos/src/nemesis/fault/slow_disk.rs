@@ -4,7 +4,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, interval, sleep};
 
 use crate::nemesis::ground::Disks;
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Duration of each freeze.
@@ -13,20 +13,20 @@ const FREEZE_DURATION: Duration = Duration::from_millis(200);
 const FREEZE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Freezes the busiest leader's disk briefly many times, and then until the other nodes have taken over.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let disks = match scene.ground.disks() {
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let disks = match testbed.environment.disks() {
         Ok(disks) => disks,
-        Err(why) => return Ok(Hit::skipped(why)),
+        Err(why) => return Ok(Injection::skipped(why)),
     };
-    let folder = disks.folder(place);
+    let folder = disks.folder(machine);
     let mut slowest = Duration::ZERO;
     let mut times = 0;
     let mut ticks = interval(FREEZE_INTERVAL);
     let started_at = Instant::now();
-    while started_at.elapsed() < scene.hold_duration() {
+    while started_at.elapsed() < testbed.fault_duration() {
         ticks.tick().await;
-        let frozen = disks.freeze(place)?;
+        let frozen = disks.freeze(machine)?;
         times += 1;
         let folder = folder.clone();
         let probe = spawn_blocking(move || Disks::probe(&folder));
@@ -34,21 +34,25 @@ pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
         drop(frozen);
         slowest = slowest.max(probe.await??);
     }
-    scene.wait_for_clients(&[]).await?;
+    testbed.wait_for_clients(&[]).await?;
 
-    let frozen = disks.freeze(place)?;
+    let frozen = disks.freeze(machine)?;
     let hang = Instant::now();
-    scene.wait_for_progress_without(place).await?;
+    testbed.wait_for_progress_without(machine).await?;
     let takeover = hang.elapsed().as_millis();
-    let readiness = scene.fleet.probes(scene.id(place)?)?.readiness().await?;
+    let readiness = testbed
+        .fleet
+        .probes(testbed.id(machine)?)?
+        .readiness()
+        .await?;
     anyhow::ensure!(!readiness.ready, "a node whose disk hangs is ready");
     drop(frozen);
     let ended = Instant::now();
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::seen(slowest >= FREEZE_DURATION / 2, "no write was held up"),
+        effect: Effect::installed_if(slowest >= FREEZE_DURATION / 2, "no write was held up"),
         note: format!(
             "frozen {times} times for {FREEZE_DURATION:?}; a probe write took {} ms; then it hung, and the \
              others took over after {takeover} ms",

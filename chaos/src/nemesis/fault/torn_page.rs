@@ -9,47 +9,47 @@ use anyhow::{Context, ensure};
 use tokio::time::Instant;
 
 use crate::nemesis::chance::SplitMix;
-use crate::nemesis::hit::{Hit, Hold};
+use crate::nemesis::hit::{Effect, Injection};
 use crate::nemesis::scene::Testbed;
 
 /// Bytes that a disk writes atomically.
 const PAGE: usize = 4096;
 /// The size in bytes of the simulated write that the power failure interrupts.
-const UNFINISHED: usize = 3 * PAGE;
+const INTERRUPTED_WRITE_BYTES: usize = 3 * PAGE;
 
 /// Simulates a power failure at the busiest leader: its last log or manifest write lacks pages. The other nodes have
 /// its data, and it must recover without being replaced.
-pub(super) async fn inject(scene: &mut Testbed) -> anyhow::Result<Hit> {
-    let (place, _) = scene.busiest().await?;
-    let id = scene.id(place)?;
-    let data = scene.fleet.data(id);
+pub(super) async fn inject(testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    let (machine, _) = testbed.busiest().await?;
+    let id = testbed.id(machine)?;
+    let data = testbed.fleet.data(id);
     let started_at = Instant::now();
-    scene.fleet.kill(id)?;
-    let progress = scene.wait_for_progress_without(place).await;
-    let torn = match scene.chance.below(4) {
-        0 => tear_manifest(&data, "state", &mut scene.chance),
-        1 => tear_manifest(&data, "log", &mut scene.chance),
-        _ => tear_log(&data, "log", &mut scene.chance),
+    testbed.fleet.kill(id)?;
+    let progress = testbed.wait_for_progress_without(machine).await;
+    let torn = match testbed.rng.below(4) {
+        0 => tear_manifest(&data, "state", &mut testbed.rng),
+        1 => tear_manifest(&data, "log", &mut testbed.rng),
+        _ => tear_log(&data, "log", &mut testbed.rng),
     };
     let ended = Instant::now();
-    let recovery = scene.revive(place).await?;
+    let recovery = testbed.restart_or_replace(machine).await?;
     progress?;
     let torn = torn?;
     ensure!(
-        scene.id(place)? == id,
+        testbed.id(machine)? == id,
         "a node did not come back after a power cut that left it without {torn}: {recovery}"
     );
-    Ok(Hit {
-        places: vec![place],
+    Ok(Injection {
+        machines: vec![machine],
         started_at,
         ended,
-        hold: Hold::Installed,
+        effect: Effect::Installed,
         note: format!("without {torn}; {recovery}"),
     })
 }
 
 /// Zeroes pages of the last write in a database's write-ahead log. Returns a description.
-fn tear_log(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Result<String> {
+fn tear_log(data: &Path, database: &str, rng: &mut SplitMix) -> anyhow::Result<String> {
     let log = newest_log(&data.join(database))?;
     let mut bytes = fs::read(&log)?;
     let mut writes = records::writes(&bytes);
@@ -63,7 +63,7 @@ fn tear_log(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Resul
         None => begin_write(&mut bytes),
     };
     bytes.truncate(last.end);
-    let what = tear(&mut bytes, &last, chance);
+    let what = tear(&mut bytes, &last, rng);
     replace(&log, &bytes)?;
     let discarded = all - writes.len();
     let name = log.strip_prefix(data).unwrap_or(&log).display();
@@ -73,12 +73,12 @@ fn tear_log(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Resul
 }
 
 /// Leaves a partly written edit in a database's manifest. Returns a description.
-fn tear_manifest(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::Result<String> {
+fn tear_manifest(data: &Path, database: &str, rng: &mut SplitMix) -> anyhow::Result<String> {
     let current = fs::read_to_string(data.join(database).join("CURRENT"))?;
     let name = Path::new(database).join(current.trim());
     let mut bytes = fs::read(data.join(&name))?;
     let edit = begin_write(&mut bytes);
-    let what = tear(&mut bytes, &edit, chance);
+    let what = tear(&mut bytes, &edit, rng);
     replace(&data.join(&name), &bytes)?;
     Ok(format!("{what} of {}", name.display()))
 }
@@ -86,18 +86,18 @@ fn tear_manifest(data: &Path, database: &str, chance: &mut SplitMix) -> anyhow::
 /// Appends an unacknowledged write.
 fn begin_write(bytes: &mut Vec<u8>) -> Range<usize> {
     let begin = bytes.len();
-    bytes.extend(records::write_at(begin, UNFINISHED));
+    bytes.extend(records::write_at(begin, INTERRUPTED_WRITE_BYTES));
     begin..bytes.len()
 }
 
 /// Zeroes some pages of a write, including at least one full page, as if they never reached the disk.
-fn tear(bytes: &mut [u8], write: &Range<usize>, chance: &mut SplitMix) -> String {
+fn tear(bytes: &mut [u8], write: &Range<usize>, rng: &mut SplitMix) -> String {
     let pages = pages(write);
     // The first page also holds data from before the write.
-    let one = 1 + usize::try_from(chance.below(pages.len() as u64 - 1)).unwrap_or(0);
+    let one = 1 + usize::try_from(rng.below(pages.len() as u64 - 1)).unwrap_or(0);
     let mut torn = Vec::new();
     for (number, page) in pages.iter().enumerate() {
-        if number == one || chance.below(3) == 0 {
+        if number == one || rng.below(3) == 0 {
             bytes[page.clone()].fill(0);
             torn.push((number + 1).to_string());
         }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_torn_write_lacks_a_whole_page_and_nothing_in_front_of_it() {
+    fn tearing_a_write_zeroes_a_whole_page_and_keeps_earlier_data() {
         let write = PAGE - 100..3 * PAGE + 50;
         for seed in 0..50 {
             let mut bytes = vec![7; write.end];
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_lies_in_the_pages_that_it_touches() {
+    fn a_write_is_split_at_page_boundaries() {
         assert_eq!(pages(&(10..20)), std::slice::from_ref(&(10..20)));
         assert_eq!(pages(&(10..PAGE)), std::slice::from_ref(&(10..PAGE)));
         assert_eq!(pages(&(10..PAGE + 1)), [10..PAGE, PAGE..PAGE + 1]);

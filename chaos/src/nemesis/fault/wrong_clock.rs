@@ -13,15 +13,15 @@ const TOLERANCE_SECONDS: i32 = 3;
 /// Timeout for an offset to appear in a node's responses and its peers' metrics.
 const OFFSET_TIMEOUT: Patience = Patience::seconds(90);
 /// Maximum difference between event timestamps and the host's clock.
-const DATED_WITHIN: Duration = Duration::from_secs(2);
+const TIMESTAMP_TOLERANCE: Duration = Duration::from_secs(2);
 /// The metric that counts dead-lettered messages.
 const DEAD_LETTERS: &str = "roost_partition_messages_dead_lettered_total";
 
 /// The hub's contents before a clock went wrong, as read from the other nodes.
 #[derive(Debug)]
 pub(super) struct Stored {
-    /// The number of the simulated machine (place) whose clock is wrong.
-    place: u64,
+    /// The number of the simulated machine whose clock is wrong.
+    machine: u64,
     /// The next sequence number of each non-empty partition.
     ends: BTreeMap<u16, u64>,
     /// Messages that each other node has dead-lettered since it started.
@@ -29,8 +29,8 @@ pub(super) struct Stored {
 }
 
 impl Stored {
-    pub(super) async fn before(scene: &Testbed, place: u64) -> anyhow::Result<Self> {
-        let observer = scene.observer(&[place])?;
+    pub(super) async fn before(testbed: &Testbed, machine: u64) -> anyhow::Result<Self> {
+        let observer = testbed.observer(&[machine])?;
         let mut ends = BTreeMap::new();
         for partition in 0..observer.partition_count().await? {
             if observer
@@ -42,9 +42,9 @@ impl Stored {
             }
         }
         Ok(Self {
-            place,
+            machine,
             ends,
-            dead_letters: dead_letters(scene, place).await?,
+            dead_letters: dead_letters(testbed, machine).await?,
         })
     }
 
@@ -52,8 +52,8 @@ impl Stored {
     ///
     /// # Errors
     /// Data has been deleted, or an event has a wrong timestamp.
-    pub(super) async fn check_unchanged(&self, scene: &Testbed) -> anyhow::Result<()> {
-        let observer = scene.observer(&[self.place])?;
+    pub(super) async fn check_unchanged(&self, testbed: &Testbed) -> anyhow::Result<()> {
+        let observer = testbed.observer(&[self.machine])?;
         for (partition, end) in &self.ends {
             // At least one earlier event must remain. Size-based retention keeps the newest events, whereas a clock
             // that is days ahead would expire all of them.
@@ -64,24 +64,24 @@ impl Stored {
                 "a wrong clock deleted events: partition {partition} ended with {end} before, and begins with {first:?}"
             );
         }
-        let dead_letters = dead_letters(scene, self.place).await?;
+        let dead_letters = dead_letters(testbed, self.machine).await?;
         ensure!(
             dead_letters == self.dead_letters,
             "a wrong clock deleted messages: dead letters by node {:?}, then {dead_letters:?}",
             self.dead_letters
         );
-        self.check_timestamps(scene).await
+        self.check_timestamps(testbed).await
     }
 
-    async fn check_timestamps(&self, scene: &Testbed) -> anyhow::Result<()> {
-        let observer = scene.observer(&[self.place])?;
+    async fn check_timestamps(&self, testbed: &Testbed) -> anyhow::Result<()> {
+        let observer = testbed.observer(&[self.machine])?;
         // Read the time before the first query, since events arrive while the remaining queries run.
         let begin = now();
         let mut ends = BTreeMap::new();
         for partition in self.ends.keys() {
             ends.insert(*partition, observer.end_of(*partition).await?);
         }
-        scene.wait_for_clients(&[]).await?;
+        testbed.wait_for_clients(&[]).await?;
         let mut seen = 0;
         for (partition, end) in ends {
             let from = format!("from=sequence&value={end}");
@@ -91,7 +91,8 @@ impl Stored {
             };
             let dated = event.enqueued_at()?;
             let end = now();
-            let allowed = begin.saturating_sub(DATED_WITHIN)..=end.saturating_add(DATED_WITHIN);
+            let allowed =
+                begin.saturating_sub(TIMESTAMP_TOLERANCE)..=end.saturating_add(TIMESTAMP_TOLERANCE);
             ensure!(
                 allowed.contains(&dated),
                 "partition {partition} timestamped an event {}, but stored it between {begin:?} and {end:?}",
@@ -107,9 +108,13 @@ impl Stored {
     }
 }
 
-/// Waits until the responses of the node at `place` show that its clock is off by this many seconds.
-pub(super) async fn wait_for_offset(scene: &Testbed, place: u64, ahead: i32) -> anyhow::Result<()> {
-    let probes = scene.fleet.probes(scene.id(place)?)?;
+/// Waits until the responses of the node on `machine` show that its clock is off by this many seconds.
+pub(super) async fn wait_for_offset(
+    testbed: &Testbed,
+    machine: u64,
+    ahead: i32,
+) -> anyhow::Result<()> {
+    let probes = testbed.fleet.probes(testbed.id(machine)?)?;
     until("a node's clock", OFFSET_TIMEOUT, async || {
         let reported = probes.clock_ahead().await;
         let reported = reported.map_err(|error| format!("{error:#}"))?;
@@ -122,18 +127,18 @@ pub(super) async fn wait_for_offset(scene: &Testbed, place: u64, ahead: i32) -> 
     .await
 }
 
-/// Waits until all other nodes report that the clock of the node at `place` is off by `ahead` seconds.
+/// Waits until all other nodes report that the clock of the node on `machine` is off by `ahead` seconds.
 pub(super) async fn wait_for_peer_offset(
-    scene: &Testbed,
-    place: u64,
+    testbed: &Testbed,
+    machine: u64,
     ahead: i32,
 ) -> anyhow::Result<()> {
     let metric = format!(
         "roost_clock_offset_seconds{{peer=\"{}\"}}",
-        scene.id(place)?
+        testbed.id(machine)?
     );
-    for id in scene.others(place) {
-        let probes = scene.fleet.probes(id)?;
+    for id in testbed.others(machine) {
+        let probes = testbed.fleet.probes(id)?;
         until(
             "the peer's clock offset metric",
             OFFSET_TIMEOUT,
@@ -153,10 +158,10 @@ pub(super) async fn wait_for_peer_offset(
     Ok(())
 }
 
-async fn dead_letters(scene: &Testbed, place: u64) -> anyhow::Result<BTreeMap<u64, f64>> {
+async fn dead_letters(testbed: &Testbed, machine: u64) -> anyhow::Result<BTreeMap<u64, f64>> {
     let mut counts = BTreeMap::new();
-    for id in scene.others(place) {
-        counts.insert(id, scene.fleet.probes(id)?.metric(DEAD_LETTERS).await?);
+    for id in testbed.others(machine) {
+        counts.insert(id, testbed.fleet.probes(id)?.metric(DEAD_LETTERS).await?);
     }
     Ok(counts)
 }

@@ -1,5 +1,5 @@
 use super::network::Network;
-use super::wire::Wire;
+use super::wire::Relay;
 
 /// An impairment of all packets that a node sends.
 #[derive(Debug, Clone, Copy)]
@@ -14,14 +14,14 @@ pub(in crate::nemesis) enum Impairment {
 #[derive(Debug)]
 pub(in crate::nemesis) struct ImpairmentGuard<'a> {
     network: &'a Network,
-    place: u64,
-    by: Mechanism,
+    machine: u64,
+    mechanism: Mechanism,
 }
 
 #[derive(Debug)]
 enum Mechanism {
     Kernel,
-    Program(Wire),
+    Program(Relay),
 }
 
 impl Impairment {
@@ -47,53 +47,57 @@ impl Network {
     ///
     /// # Errors
     /// Both `tc` and the user-space relay fail.
-    pub(in crate::nemesis) fn burden(
+    pub(in crate::nemesis) fn impair(
         &self,
-        place: u64,
-        burden: Impairment,
+        machine: u64,
+        impairment: Impairment,
     ) -> anyhow::Result<ImpairmentGuard<'_>> {
-        ImpairmentGuard::new(self, place, burden)
+        ImpairmentGuard::new(self, machine, impairment)
     }
 }
 
 impl<'a> ImpairmentGuard<'a> {
     pub(super) fn new(
         network: &'a Network,
-        place: u64,
-        burden: Impairment,
+        machine: u64,
+        impairment: Impairment,
     ) -> anyhow::Result<Self> {
-        let by = match network.shape(place, burden.queue()) {
+        let mechanism = match network.shape(machine, impairment.queue()) {
             Ok(()) => Mechanism::Kernel,
             // The kernel lacks this queueing discipline, so fall back to the user-space relay.
-            Err(_) => Mechanism::Program(network.wire(place, burden.args())?),
+            Err(_) => Mechanism::Program(network.relay(machine, impairment.args())?),
         };
-        Ok(Self { network, place, by })
+        Ok(Self {
+            network,
+            machine,
+            mechanism,
+        })
     }
 
     /// The mechanism that impairs the packets.
-    pub(in crate::nemesis) fn by(&self) -> &'static str {
-        match self.by {
+    pub(in crate::nemesis) fn mechanism(&self) -> &'static str {
+        match self.mechanism {
             Mechanism::Kernel => "the kernel",
             Mechanism::Program(_) => "a program between the node and the bridge",
         }
     }
 
     /// Removes the impairment and returns the number of packets that had to queue.
-    pub(in crate::nemesis) fn lift(mut self) -> u64 {
-        match &mut self.by {
+    pub(in crate::nemesis) fn remove(mut self) -> u64 {
+        match &mut self.mechanism {
             Mechanism::Kernel => {
-                let queue = self.network.queue(self.place).unwrap_or_default();
+                let queue = self.network.queue(self.machine).unwrap_or_default();
                 first_number(queue.split("overlimits ").nth(1).unwrap_or_default())
             }
-            Mechanism::Program(wire) => first_number(&wire.end()),
+            Mechanism::Program(relay) => first_number(&relay.end()),
         }
     }
 }
 
 impl Drop for ImpairmentGuard<'_> {
     fn drop(&mut self) {
-        if matches!(self.by, Mechanism::Kernel) {
-            self.network.unshape(self.place);
+        if matches!(self.mechanism, Mechanism::Kernel) {
+            self.network.unshape(self.machine);
         }
     }
 }

@@ -10,11 +10,11 @@ use crate::nemesis::shell::run;
 const FILLER: &str = "filler";
 const PROBE: &str = "probe";
 
-/// A file-backed ext4 file system of limited size for each place (a simulated machine).
+/// A file-backed ext4 file system of limited size for each simulated machine.
 #[derive(Debug)]
 pub(in crate::nemesis) struct Disks {
     folder: PathBuf,
-    places: u64,
+    machines: u64,
 }
 
 /// A guard that thaws a frozen file system when dropped.
@@ -25,35 +25,35 @@ impl Disks {
     /// Creates sparse images of `size` bytes in `folder` and mounts them.
     ///
     /// # Errors
-    /// This machine or its kernel does not permit it.
-    pub(super) fn create(folder: &Path, places: u64, size: u64) -> anyhow::Result<Self> {
+    /// This host or its kernel does not permit it.
+    pub(super) fn create(folder: &Path, machines: u64, size: u64) -> anyhow::Result<Self> {
         // From here on, `Drop` cleans up after any failure.
         let disks = Self {
             folder: folder.to_owned(),
-            places,
+            machines,
         };
-        for place in 1..=places {
-            let image = disks.image(place);
+        for machine in 1..=machines {
+            let image = disks.image(machine);
             File::create(&image)?.set_len(size)?;
-            fs::create_dir_all(disks.folder(place))?;
+            fs::create_dir_all(disks.folder(machine))?;
             run(&["mkfs.ext4", "-q", "-F", "-m", "0", &text(&image)])?;
-            disks.mount(place)?;
+            disks.mount(machine)?;
         }
         Ok(disks)
     }
 
-    /// Where the file system of a place is mounted.
-    pub(in crate::nemesis) fn folder(&self, place: u64) -> PathBuf {
-        self.folder.join(format!("disk-{place}"))
+    /// Where the file system of a machine is mounted.
+    pub(in crate::nemesis) fn folder(&self, machine: u64) -> PathBuf {
+        self.folder.join(format!("disk-{machine}"))
     }
 
     /// Fills the disk.
     ///
     /// # Errors
     /// The space cannot be queried or allocated.
-    pub(in crate::nemesis) fn fill(&self, place: u64) -> anyhow::Result<()> {
-        let folder = text(&self.folder(place));
-        let filler = text(&self.folder(place).join(FILLER));
+    pub(in crate::nemesis) fn fill(&self, machine: u64) -> anyhow::Result<()> {
+        let folder = text(&self.folder(machine));
+        let filler = text(&self.folder(machine).join(FILLER));
         // Allocate twice, to also use up any space that is freed during the first pass.
         for _ in 0..2 {
             let free = run(&["df", "--output=avail", "-B1", &folder])?;
@@ -73,8 +73,8 @@ impl Disks {
     ///
     /// # Errors
     /// The disk was not filled.
-    pub(in crate::nemesis) fn free(&self, place: u64) -> anyhow::Result<()> {
-        Ok(fs::remove_file(self.folder(place).join(FILLER))?)
+    pub(in crate::nemesis) fn free(&self, machine: u64) -> anyhow::Result<()> {
+        Ok(fs::remove_file(self.folder(machine).join(FILLER))?)
     }
 
     /// Writes a block beside a node's data and waits until it is on the disk. Returns how long that took. Blocks the
@@ -94,63 +94,63 @@ impl Disks {
     ///
     /// # Errors
     /// The file system cannot be frozen.
-    pub(in crate::nemesis) fn freeze(&self, place: u64) -> anyhow::Result<Frozen> {
-        let folder = text(&self.folder(place));
+    pub(in crate::nemesis) fn freeze(&self, machine: u64) -> anyhow::Result<Frozen> {
+        let folder = text(&self.folder(machine));
         run(&["fsfreeze", "--freeze", &folder])?;
         Ok(Frozen(folder))
     }
 
-    /// Opens the sysfs file that injects an error into the file system of `place`. After a write to that file, every
+    /// Opens the sysfs file that injects an error into the file system of `machine`. After a write to that file, every
     /// write and fsync on the file system fails.
     ///
     /// # Errors
     /// The trigger file is missing or not writable.
-    pub(in crate::nemesis) fn trigger(&self, place: u64) -> anyhow::Result<File> {
-        let device = self.device(place)?;
+    pub(in crate::nemesis) fn trigger(&self, machine: u64) -> anyhow::Result<File> {
+        let device = self.device(machine)?;
         let device = device.trim_start_matches("/dev/");
         let trigger = format!("/sys/fs/ext4/{device}/trigger_fs_error");
         let opened = File::options().write(true).open(&trigger);
         opened.with_context(|| trigger)
     }
 
-    /// Repairs the file system of `place` and mounts it again. No node may be running there.
+    /// Repairs the file system of `machine` and mounts it again. No node may be running there.
     ///
     /// # Errors
     /// The file system cannot be unmounted or mounted.
-    pub(in crate::nemesis) fn repair(&self, place: u64) -> anyhow::Result<()> {
-        run(&["umount", &text(&self.folder(place))])?;
+    pub(in crate::nemesis) fn repair(&self, machine: u64) -> anyhow::Result<()> {
+        run(&["umount", &text(&self.folder(machine))])?;
         // A non-zero exit status reports that errors were corrected.
-        let _ = run(&["e2fsck", "-f", "-y", &text(&self.image(place))]);
-        self.mount(place)
+        let _ = run(&["e2fsck", "-f", "-y", &text(&self.image(machine))]);
+        self.mount(machine)
     }
 
-    fn mount(&self, place: u64) -> anyhow::Result<()> {
-        let image = text(&self.image(place));
-        let folder = text(&self.folder(place));
+    fn mount(&self, machine: u64) -> anyhow::Result<()> {
+        let image = text(&self.image(machine));
+        let folder = text(&self.folder(machine));
         let options = "loop,errors=remount-ro";
         run(&["mount", "-t", "ext4", "-o", options, &image, &folder])?;
         // Bypass the host's page cache where supported. Otherwise an fsync of one file waits for writes to all others.
-        let _ = run(&["losetup", "--direct-io=on", &self.device(place)?]);
+        let _ = run(&["losetup", "--direct-io=on", &self.device(machine)?]);
         Ok(())
     }
 
-    /// Returns the loop device that holds the file system of `place`.
-    fn device(&self, place: u64) -> anyhow::Result<String> {
-        let folder = text(&self.folder(place));
+    /// Returns the loop device that holds the file system of `machine`.
+    fn device(&self, machine: u64) -> anyhow::Result<String> {
+        let folder = text(&self.folder(machine));
         let device = run(&["findmnt", "-n", "-o", "SOURCE", &folder])?;
         Ok(device.trim().to_owned())
     }
 
-    fn image(&self, place: u64) -> PathBuf {
-        self.folder.join(format!("disk-{place}.img"))
+    fn image(&self, machine: u64) -> PathBuf {
+        self.folder.join(format!("disk-{machine}.img"))
     }
 }
 
 impl Drop for Disks {
     fn drop(&mut self) {
-        for place in 1..=self.places {
-            let _ = run(&["umount", &text(&self.folder(place))]);
-            let _ = fs::remove_file(self.image(place));
+        for machine in 1..=self.machines {
+            let _ = run(&["umount", &text(&self.folder(machine))]);
+            let _ = fs::remove_file(self.image(machine));
         }
     }
 }

@@ -6,13 +6,13 @@ use super::network::Network;
 #[derive(Debug)]
 pub(in crate::nemesis) struct PacketFilter<'a> {
     network: &'a Network,
-    /// The simulated machines (places) whose incoming packets are dropped.
-    places: BTreeSet<u64>,
+    /// The simulated machines whose incoming packets are dropped.
+    machines: BTreeSet<u64>,
 }
 
 impl Network {
     /// Returns a guard for cutting links.
-    pub(in crate::nemesis) fn tear(&self) -> PacketFilter<'_> {
+    pub(in crate::nemesis) fn packet_filter(&self) -> PacketFilter<'_> {
         PacketFilter::new(self)
     }
 }
@@ -21,7 +21,7 @@ impl<'a> PacketFilter<'a> {
     pub(super) fn new(network: &'a Network) -> Self {
         Self {
             network,
-            places: BTreeSet::new(),
+            machines: BTreeSet::new(),
         }
     }
 
@@ -31,16 +31,20 @@ impl<'a> PacketFilter<'a> {
     /// The rule cannot be set.
     pub(in crate::nemesis) fn cut(&mut self, from: u64, to: u64) -> anyhow::Result<()> {
         let sender = self.network.address(from);
-        self.lose(to, &format!("ip saddr {sender}"))
+        self.drop_matching(to, &format!("ip saddr {sender}"))
     }
 
-    /// Starts dropping and counting the packets to `place` that match the nftables expression `which`.
+    /// Starts dropping and counting the packets to `machine` that match the nftables expression `which`.
     ///
     /// # Errors
     /// The rule cannot be set.
-    pub(in crate::nemesis) fn lose(&mut self, place: u64, which: &str) -> anyhow::Result<()> {
-        self.places.insert(place);
-        self.network.reject(place, which)
+    pub(in crate::nemesis) fn drop_matching(
+        &mut self,
+        machine: u64,
+        which: &str,
+    ) -> anyhow::Result<()> {
+        self.machines.insert(machine);
+        self.network.reject(machine, which)
     }
 
     /// Returns the number of packets dropped so far.
@@ -48,18 +52,18 @@ impl<'a> PacketFilter<'a> {
     /// # Errors
     /// The counters cannot be read.
     pub(in crate::nemesis) fn lost(&self) -> anyhow::Result<u64> {
-        self.places
+        self.machines
             .iter()
-            .map(|place| self.network.lost(*place))
+            .map(|machine| self.network.lost(*machine))
             .sum()
     }
 }
 
 impl Drop for PacketFilter<'_> {
     fn drop(&mut self) {
-        for place in &self.places {
+        for machine in &self.machines {
             // Ignore errors: there is nothing to remove if adding the first rule failed.
-            let _ = self.network.restore(*place);
+            let _ = self.network.restore(*machine);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Detects which features this machine supports, independently of a run's own setup. If a feature is supported and its
+//! Detects which features this host supports, independently of a run's own setup. If a feature is supported and its
 //! setup fails, the run fails. Without this check, a bug in the setup would silently skip every fault.
 
 use crate::nemesis::shell::run;

@@ -10,7 +10,7 @@ const PROGRAM: &str = include_str!("wire.py");
 /// A user-space relay between a node's interface and the bridge that delays or throttles outgoing packets. Dropping it
 /// reattaches the interface to the bridge.
 #[derive(Debug)]
-pub(super) struct Wire {
+pub(super) struct Relay {
     program: Child,
     output: Option<BufReader<ChildStdout>>,
     bridge: String,
@@ -20,7 +20,7 @@ pub(super) struct Wire {
     bridge_port: String,
 }
 
-impl Wire {
+impl Relay {
     /// Inserts the relay with the arguments `args`. Existing connections survive.
     ///
     /// # Errors
@@ -55,7 +55,7 @@ impl Wire {
             }
         };
         let output = program.stdout.take().map(BufReader::new);
-        let mut wire = Self {
+        let mut relay = Self {
             program,
             output,
             bridge: bridge.to_owned(),
@@ -63,18 +63,18 @@ impl Wire {
             bridge_port,
         };
         run(&["ip", "link", "set", &end, "up"])?;
-        ensure!(wire.next_line() == "ready", "the relay did not start");
+        ensure!(relay.next_line() == "ready", "the relay did not start");
         run(&["ip", "link", "set", outer, "nomaster"])?;
         run(&[
             "ip",
             "link",
             "set",
-            &wire.bridge_port,
+            &relay.bridge_port,
             "master",
             bridge,
             "up",
         ])?;
-        Ok(wire)
+        Ok(relay)
     }
 
     /// Stops the relay, which flushes its pending packets, and returns its final output.
@@ -95,7 +95,7 @@ impl Wire {
     }
 }
 
-impl Drop for Wire {
+impl Drop for Relay {
     fn drop(&mut self) {
         self.end();
         let _ = run(&["ip", "link", "del", &self.bridge_port]);

@@ -21,10 +21,10 @@ use super::site::{Site, WAIT_TIMEOUT};
 use crate::harness::{DeviceCredential, Trust};
 use crate::load::{Findings, Journal, Load, Publisher, Reading, audit};
 
-const IDLE: usize = 20;
+const IDLE_DEVICES: usize = 20;
 /// The number of devices that measure acknowledgement latency, and the interval between their messages.
-const TIMERS: usize = 8;
-const TIMER_PAUSE: Duration = Duration::from_millis(50);
+const LATENCY_DEVICES: usize = 8;
+const LATENCY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// When each timed message was sent, and how long its acknowledgement took.
 type Latencies = Arc<Mutex<Vec<(Instant, Duration)>>>;
@@ -37,7 +37,7 @@ pub(super) struct Clients {
     latencies: Latencies,
     timers: JoinSet<()>,
     /// Each partition's next sequence number before these clients started sending.
-    firsts: Vec<u64>,
+    start_sequences: Vec<u64>,
 }
 
 /// Connected devices that send nothing, not even a keep-alive.
@@ -63,7 +63,7 @@ impl Clients {
             anyhow::Ok(devices)
         };
         fill::register(site, plan.registered).await?;
-        let firsts =
+        let start_sequences =
             fill::store_events(site, &devices("filler", 32).await?, plan.event_bytes).await?;
         let publishers = devices("busy", plan.publishers).await?;
         let publishers = publishers
@@ -71,7 +71,7 @@ impl Clients {
             .map(|device| Publisher::new(device, &trust, [(0, address)], 16));
         let latencies = Latencies::default();
         let mut timers = JoinSet::new();
-        for device in devices("timer", TIMERS).await? {
+        for device in devices("timer", LATENCY_DEVICES).await? {
             timers.spawn(time_acknowledgements(
                 device,
                 trust.clone(),
@@ -79,7 +79,7 @@ impl Clients {
                 Arc::clone(&latencies),
             ));
         }
-        let idle = devices("idle", IDLE).await?;
+        let idle = devices("idle", IDLE_DEVICES).await?;
         let clients = Clients {
             load: Load::start(publishers.collect(), plan.rate),
             sdk: SdkDevice::start(site, &devices("sdk", 1).await?[0]).await?,
@@ -89,7 +89,7 @@ impl Clients {
                 .collect(),
             latencies,
             timers,
-            firsts,
+            start_sequences,
         };
         clients.wait_for_acks().await?;
         Ok(clients)
@@ -136,11 +136,11 @@ impl Clients {
         let journals = self.load.finish().await;
         let acked_of_sdk = self.sdk.finish().await?;
         let nodes = [site.fleet.service(site.via)?].into();
-        let mut stored = Reading::start_at(&nodes, self.firsts.iter().copied().map(Some))
+        let mut stored = Reading::start_at(&nodes, self.start_sequences.iter().copied().map(Some))
             .finish()
             .await?
             .telemetry;
-        (0..TIMERS).for_each(|number| drop(stored.remove(&format!("timer-{number}"))));
+        (0..LATENCY_DEVICES).for_each(|number| drop(stored.remove(&format!("timer-{number}"))));
         let runs = stored.remove("sdk-0");
         let mut findings = audit(&journals, stored);
         let lost = acked_of_sdk
@@ -159,7 +159,7 @@ async fn time_acknowledgements(
     address: SocketAddr,
     latencies: Latencies,
 ) {
-    let mut tick = interval(TIMER_PAUSE);
+    let mut tick = interval(LATENCY_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;

@@ -81,7 +81,7 @@ pub(super) async fn hung_disk(site: &mut Site) -> anyhow::Result<()> {
     let ip = site.address();
     let victim = site.holder(ip).await?;
     site.via = victim % NODES + 1;
-    let disks = match site.ground.disks() {
+    let disks = match site.environment.disks() {
         Ok(disks) => disks,
         Err(why) => {
             println!("NOT RUN  a holder's disk hangs: {why}");
@@ -211,11 +211,11 @@ async fn inject(site: &mut Site, step: Step, victims: &[u64], ip: IpAddr) -> any
         }
         Step::KillKeeper => site.kill_daemon(victim).await?,
         Step::Pause => site.fleet.signal(victim, Signal::STOP)?,
-        Step::Cable => site.network.plug(victim, false)?,
+        Step::Cable => site.network.set_link_up(victim, false)?,
         Step::CableBriefly => {
-            site.network.plug(victim, false)?;
+            site.network.set_link_up(victim, false)?;
             sleep(Duration::from_secs(1)).await;
-            site.network.plug(victim, true)?;
+            site.network.set_link_up(victim, true)?;
         }
         Step::Split => {
             // Accept only packets from the bridge itself, where the clients are.
@@ -255,7 +255,7 @@ async fn heal(site: &mut Site, step: Step, victims: &[u64]) -> anyhow::Result<()
             .and_then(|()| site.restart(victim)),
         Step::KillKeeper => site.start_daemon(victim, &[]),
         Step::Pause => site.fleet.signal(victim, Signal::CONT),
-        Step::Cable => site.network.plug(victim, true),
+        Step::Cable => site.network.set_link_up(victim, true),
         Step::Split => site
             .network
             .filter(victim, "delete table inet split; delete table arp split")

@@ -47,7 +47,7 @@ pub(super) async fn run(site: &mut Site) -> anyhow::Result<()> {
         "is not a floating IP of the hub",
     )
     .await?;
-    let away = site.elsewhere()[0].to_string();
+    let away = site.other_nodes()[0].to_string();
     assert_refused(
         site,
         &["hub", "address", "move", HUB, &own, "--to", &away],

@@ -27,7 +27,7 @@ const MOVE_TIMEOUT: Patience = Patience {
 const EMPTY_BYTES: u64 = 4 << 20;
 
 async fn start_move(site: &Site, rate: &str) -> anyhow::Result<()> {
-    let to = site.elsewhere().map(|id| id.to_string()).join(",");
+    let to = site.other_nodes().map(|id| id.to_string()).join(",");
     site.operator()
         .run(&["hub", "move", HUB, "--to", &to, "--rate", rate, "--no-wait"])
         .await
@@ -64,7 +64,7 @@ fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
 /// Waits until the nodes that do not host the hub have deleted its data.
 async fn until_dropped(site: &Site) -> anyhow::Result<()> {
     until("nodes without the hub's data", WAIT_TIMEOUT, async || {
-        for id in site.elsewhere() {
+        for id in site.other_nodes() {
             let data = site.fleet.data(id);
             let bytes =
                 bytes_in(&data.join("state"))? + bytes_in(&data.join("staging")).unwrap_or(0);
@@ -77,7 +77,7 @@ async fn until_dropped(site: &Site) -> anyhow::Result<()> {
 
 async fn until_moved(site: &mut Site) -> anyhow::Result<()> {
     until_progress(site, |_| false).await?;
-    site.home = site.elsewhere();
+    site.home = site.other_nodes();
     site.wait_until_healthy().await?;
     let holder = site.holder(site.address()).await?;
     ensure!(
@@ -174,7 +174,7 @@ pub(super) async fn with_kills(site: &mut Site, plan: &Plan) -> anyhow::Result<(
         progress.bytes_done > 0 || progress.phase != MovePhase::Copying
     })
     .await?;
-    for victim in [site.elsewhere()[0], site.home[0]] {
+    for victim in [site.other_nodes()[0], site.home[0]] {
         kill_and_restart(site, victim)?;
     }
     until_progress(site, |progress| progress.phase != MovePhase::Copying).await?;

@@ -31,7 +31,7 @@ pub(super) struct Site {
     pub(super) fleet: Fleet,
     daemons: BTreeMap<u64, Child>,
     pub(super) network: Network,
-    pub(super) ground: Environment,
+    pub(super) environment: Environment,
     /// The nodes that host the hub.
     pub(super) home: [u64; 3],
     /// The node that receives CLI commands.
@@ -42,9 +42,9 @@ impl Site {
     /// Creates the networks, disks and keys. Returns `None` if this machine does not permit namespaces. Blocks the
     /// thread.
     pub(super) fn prepare(plan: &Plan) -> anyhow::Result<Option<Site>> {
-        let mut ground = Environment::clear(&plan.folder, plan.tag)?;
-        ground.create_network(CONFLICTING_HOST)?;
-        let Ok(network) = std::mem::replace(&mut ground.network, Err(String::new())) else {
+        let mut environment = Environment::clear(&plan.folder, plan.tag)?;
+        environment.create_network(CONFLICTING_HOST)?;
+        let Ok(network) = std::mem::replace(&mut environment.network, Err(String::new())) else {
             return Ok(None);
         };
         let fleet = Fleet::prepare(FleetPlan {
@@ -60,20 +60,20 @@ impl Site {
             ..FleetPlan::new(&plan.folder, NODES)
         })?;
         if plan.steps.contains(&Step::Pause) {
-            ground.create_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;
+            environment.create_disks(NODES, SPARE_DISK_BYTES + 3 * plan.event_bytes)?;
         }
         let mut site = Site {
             fleet,
             daemons: BTreeMap::new(),
             network,
-            ground,
+            environment,
             home: [1, 2, 3],
             via: 1,
         };
         for id in 1..=NODES {
             let place = Place {
                 address: site.network.address(id),
-                data: site.ground.place(id, id).data,
+                data: site.environment.node_location(id, id).data,
                 launcher: site.launcher(id),
             };
             site.fleet.place(id, place);
@@ -161,7 +161,7 @@ impl Site {
     }
 
     /// Returns the nodes that do not host the hub.
-    pub(super) fn elsewhere(&self) -> [u64; 3] {
+    pub(super) fn other_nodes(&self) -> [u64; 3] {
         self.home.map(|id| (id + 2) % NODES + 1)
     }
 

@@ -55,12 +55,12 @@ fn faults(report: &Report, page: &mut String) {
             Hold::Skipped(_) => " | ".to_owned(),
             _ => format!("{lasted:.1} s | {recovery:.1} s"),
         };
-        let places: Vec<String> = strike.places.iter().map(u64::to_string).collect();
+        let machines: Vec<String> = strike.places.iter().map(u64::to_string).collect();
         let _ = writeln!(
             page,
             "| {} | {} | {} | {times} | {} |",
             strike.fault,
-            places.join(", "),
+            machines.join(", "),
             cell(&strike.hold.to_string()),
             cell(&strike.note)
         );

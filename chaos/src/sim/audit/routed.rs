@@ -24,7 +24,7 @@ pub(in crate::sim) struct Routed {
     pub(in crate::sim) received: Received,
     pub(in crate::sim) dead_letters: BTreeSet<EventPosition>,
     /// Whether dead letters may be missing from the list: release 0.2 keeps only the latest ones.
-    pub(in crate::sim) is_list_cut: bool,
+    pub(in crate::sim) is_list_truncated: bool,
 }
 
 impl Routed {
@@ -34,9 +34,9 @@ impl Routed {
     /// # Errors
     /// The route does not catch up in time, or [`World::step`] fails.
     pub(in crate::sim) fn read(world: &mut World) -> anyhow::Result<Self> {
-        world.endpoint.behave(Behaviour::TakesAll);
+        world.endpoint.behave(Behaviour::AcceptsAll);
         let mut nodes = world.nodes.values();
-        let node = nodes.find(|node| world.stays(node.id()) && !node.is_ending());
+        let node = nodes.find(|node| world.is_staying(node.id()) && !node.is_stopping());
         let node = node.context("there is no node")?;
         let hub = node
             .services()
@@ -56,10 +56,10 @@ impl Routed {
         let read = std::mem::replace(&mut *last.lock(), Ok(Self::default()));
         let mut routed = read.context("the route does not catch up")?;
         routed.received = world.endpoint.received.lock().clone();
-        routed.is_list_cut &= world.conditions.initial_level < Level::DOCUMENTS;
+        routed.is_list_truncated &= world.conditions.initial_level < Level::DOCUMENTS;
         world.history().note(format_args!(
             "routed: {} taken, {} refused, {} dead letters",
-            routed.received.taken.len(),
+            routed.received.accepted.len(),
             routed.received.refused.len(),
             routed.dead_letters.len()
         ));
@@ -75,7 +75,7 @@ async fn read_caught_up(hub: &HubClient) -> anyhow::Result<Routed> {
     let lanes = health.context("there is no endpoint")?.lanes;
     ensure!(lanes.iter().all(|lane| lane.backlog == 0), "{lanes:?}");
     let mut routed = Routed {
-        is_list_cut: lanes
+        is_list_truncated: lanes
             .iter()
             .any(|lane| lane.record.set_aside.len() == MAX_SET_ASIDE),
         ..Routed::default()

@@ -33,7 +33,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
         // Timestamps never decrease, so one in the future repeats until the clock catches up.
         let too_late = taken_by < u64::MAX
             && dated.as_millis() > date(taken_by).as_millis() + TOLERANCE
-            && !event.shares_date;
+            && !event.repeats_timestamp;
         if too_early || too_late {
             violations.push(format!(
                 "event {} is dated {} and was sent at {}",
@@ -52,7 +52,7 @@ mod tests {
     use crate::sim::invariant::testing::Fixture;
 
     #[test]
-    fn an_event_is_dated_when_it_was_sent_unless_dates_are_ahead_already() {
+    fn an_event_has_its_send_time_unless_earlier_timestamps_are_in_the_future() {
         let fixture = Fixture::new();
         fixture.send("d", 1);
         fixture.send("d", 2);
@@ -60,7 +60,7 @@ mod tests {
         let mut dated = |first, second| {
             for (event, at) in audit.events.values_mut().zip([first, second]) {
                 event.enqueued_at = date(at);
-                event.shares_date = first == second && event.number == 2;
+                event.repeats_timestamp = first == second && event.number == 2;
             }
             check(&fixture.operations(), &audit).len()
         };

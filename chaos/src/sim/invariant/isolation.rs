@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_the_first_hub_is_a_breach_wherever_a_client_of_the_second_gets_it() {
+    fn reading_a_value_of_the_first_hub_in_the_second_is_a_violation() {
         let end = End {
             message: 1,
             status: FeedbackStatus::Success,
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn events_and_messages_that_are_stored_in_another_hub_are_breaches() {
+    fn events_and_messages_stored_in_another_hub_are_violations() {
         let fixture = Fixture::new();
         let mut audit = fixture.stored(1);
         audit.waiting.insert(2);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_key_that_is_accepted_and_a_foreign_session_that_is_seen_are_breaches() {
+    fn accepting_another_hubs_key_or_showing_its_session_is_a_violation() {
         let fixture = Fixture::new();
         let audit = Audit::default();
         let attach = Call::AttachWithForeignKey {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_hub_is_a_breach_before_the_upgrade_and_under_a_name_that_is_taken() {
+    fn a_second_hub_before_the_upgrade_or_with_a_duplicate_name_is_a_violation() {
         let unit = UnitRecord {
             replication: 1,
             placement: Vec::new(),

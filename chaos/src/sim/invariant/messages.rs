@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_was_taken_does_not_vanish() {
+    fn losing_an_accepted_message_is_a_violation() {
         let fixture = Fixture::new();
         enqueue(&fixture, 1);
         assert_eq!(fixture.violations(check), 1);
@@ -228,7 +228,7 @@ mod tests {
         enqueue(&fixture, 1);
         fixture.attach("d", 1);
         complete(&fixture, 1);
-        // It may have been on its way.
+        // This delivery may have been in flight when the message was completed.
         deliver(&fixture, "d", 1, 1);
         assert_eq!(fixture.violations(check), 0);
         fixture.attach("d", 2);

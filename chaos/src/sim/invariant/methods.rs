@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_that_of_the_device() {
+    fn the_caller_must_get_the_response_that_the_device_sent() {
         let response = |response| Outcome::Done(Value::Answer(response));
         let fixture = Fixture::new();
         let call = invoke(&fixture, 1);

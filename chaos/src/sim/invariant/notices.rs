@@ -47,7 +47,7 @@ mod tests {
         };
         notice("d", 1, 3);
         notice("d", 1, 5);
-        // Another session, and another device.
+        // Versions are tracked separately for each session and each device.
         notice("d", 2, 5);
         notice("e", 1, 1);
         assert_eq!(fixture.violations(check), 0);

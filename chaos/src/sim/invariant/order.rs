@@ -11,9 +11,9 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     let mut last = BTreeMap::new();
     for event in audit.events.values() {
         // Event numbers increase with every event that is sent, across all sessions of a client.
-        let place = (event.epoch, event.number);
-        if let Some((epoch, number)) = last.insert(&event.device, place)
-            && (epoch, number) > place
+        let send_order = (event.epoch, event.number);
+        if let Some((epoch, number)) = last.insert(&event.device, send_order)
+            && (epoch, number) > send_order
         {
             violations.push(format!(
                 "event {} of {} (epoch {}) is stored after event {number} (epoch {epoch})",

@@ -292,19 +292,19 @@ mod tests {
     }
 
     #[test]
-    fn a_device_that_is_there_is_always_found() {
+    fn not_finding_an_existing_device_is_a_violation() {
         let fixture = Fixture::new();
         read(&fixture).end(Outcome::Refused(ErrorCode::DeviceNotFound));
         assert_eq!(fixture.violations(check), 1);
     }
 
     #[test]
-    fn a_refusal_needs_a_write_that_can_have_come_in_between() {
+    fn a_failed_precondition_requires_a_possible_intervening_write() {
         let refused = || Outcome::Refused(ErrorCode::PreconditionFailed);
         let fixture = Fixture::new();
         write(&fixture, 10, None).end(at(1, 10));
         write(&fixture, 11, None).end(at(2, 11));
-        // It can only have come before version 2.
+        // This write expects version 1, so it cannot have changed version 2.
         write(&fixture, 12, Some(1)).end(Outcome::Unknown);
         write(&fixture, 13, Some(2)).end(refused());
         assert_eq!(fixture.violations(check), 1);

@@ -17,19 +17,19 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
         for handle in node.replicas(hub) {
             let reader = handle.reader();
             let partition = handle.id();
-            let place = (partition, reader.position());
+            let position = (partition, reader.position());
             match reader.fingerprint() {
                 Err(error) => violations.push(format!(
                     "partition {partition} of node {} is unreadable: {error}",
                     node.id()
                 )),
                 Ok(fingerprint) => {
-                    let (other, known) = *known.entry(place).or_insert((node.id(), fingerprint));
+                    let (other, known) = *known.entry(position).or_insert((node.id(), fingerprint));
                     if known != fingerprint {
                         violations.push(format!(
                             "partition {partition} differs at nodes {other} and {} at {:?}",
                             node.id(),
-                            place.1
+                            position.1
                         ));
                     }
                 }
@@ -50,13 +50,13 @@ pub(in crate::sim) fn check(world: &World, hub: UnitId, thorough: bool) -> Vec<S
 /// Returns whether the hub has exactly the expected number of replicas, and each partition's replicas are at the same
 /// log position.
 pub(in crate::sim) fn are_in_sync(world: &World, hub: UnitId, partitions: u16) -> bool {
-    let mut places = BTreeMap::new();
+    let mut positions = BTreeMap::new();
     let mut replicas = 0;
     for node in world.nodes.values() {
         for handle in node.replicas(hub) {
             replicas += 1;
-            let place = handle.reader().position();
-            if *places.entry(handle.id()).or_insert(place) != place {
+            let position = handle.reader().position();
+            if *positions.entry(handle.id()).or_insert(position) != position {
                 return false;
             }
         }

@@ -16,17 +16,17 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
     let sent: BTreeMap<u64, &Operation> = sent.collect();
     let mut violations = Vec::new();
     for event in audit.events.values() {
-        let (Some(gone_at), Some(sent)) = (event.gone_at, sent.get(&event.number)) else {
+        let (Some(deleted_at), Some(sent)) = (event.deleted_at, sent.get(&event.number)) else {
             continue;
         };
         if audit.may_expire_on_arrival(sent) {
             continue;
         }
-        let age = gone_at.saturating_sub(sent.asked_at);
+        let age = deleted_at.saturating_sub(sent.asked_at);
         // Both the event's timestamp and the retention check may be off by the tolerance.
         if u128::from(age + 2 * TOLERANCE) < audit.retention.as_millis() {
             violations.push(format!(
-                "event {} was deleted at {gone_at}, {age} ms after it was sent; events are kept for {:?}",
+                "event {} was deleted at {deleted_at}, {age} ms after it was sent; events are kept for {:?}",
                 event.number, audit.retention
             ));
         }
@@ -51,7 +51,7 @@ mod tests {
             audit
                 .events
                 .values_mut()
-                .for_each(|event| event.gone_at = at);
+                .for_each(|event| event.deleted_at = at);
             check(&fixture.operations(), &audit).len()
         };
         assert_eq!(violations_if_deleted_at(None), 0);

@@ -15,15 +15,15 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     let refused = &routed.received.refused;
     let mut arrived = BTreeSet::new();
     let mut newest = BTreeMap::new();
-    for (place @ (partition, sequence), number) in &routed.received.taken {
-        let stored = audit.events.get(place);
+    for (position @ (partition, sequence), number) in &routed.received.accepted {
+        let stored = audit.events.get(position);
         if stored.is_some_and(|event| event.number != *number) {
             violations.push(format!(
                 "event {number} has arrived as {partition}-{sequence}, the id of another event"
             ));
         }
-        let is_kept = stored.is_some_and(|event| event.gone_at.is_none());
-        if arrived.insert(place) && is_kept && !refused.contains(number) {
+        let is_kept = stored.is_some_and(|event| event.deleted_at.is_none());
+        if arrived.insert(position) && is_kept && !refused.contains(number) {
             let before = newest.insert(partition, sequence);
             if before > Some(sequence) {
                 violations.push(format!("event {number} has arrived after a later one"));
@@ -33,14 +33,14 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
     for event in audit.events.values() {
         let number = event.number;
         let is_refused = refused.contains(&event.number);
-        let is_dead = routed.dead_letters.contains(&event.place);
+        let is_dead = routed.dead_letters.contains(&event.position);
         if is_dead && !is_refused {
             violations.push(format!(
                 "event {number} is a dead letter, and was never refused"
             ));
         }
-        let is_exempt = event.gone_at.is_some() || (is_refused && routed.is_list_cut);
-        if !is_dead && !is_exempt && !arrived.contains(&event.place) {
+        let is_exempt = event.deleted_at.is_some() || (is_refused && routed.is_list_truncated);
+        if !is_dead && !is_exempt && !arrived.contains(&event.position) {
             violations.push(format!(
                 "event {number} was neither delivered nor dead-lettered"
             ));
@@ -58,14 +58,14 @@ mod tests {
     use crate::sim::invariant::testing::Fixture;
 
     #[test]
-    fn a_lost_an_overtaken_and_a_wrongly_dead_lettered_event_are_found() {
-        let place = |number: &u64| (PartitionId(0), SequenceNumber(*number));
-        let violations = |taken: &[u64], refused: &[u64], dead: &[u64]| {
+    fn lost_reordered_and_wrongly_dead_lettered_events_are_reported() {
+        let position = |number: &u64| (PartitionId(0), SequenceNumber(*number));
+        let violations = |accepted: &[u64], refused: &[u64], dead: &[u64]| {
             let mut audit = Fixture::new().stored(3);
             let mut routed = Routed::default();
-            routed.received.taken = taken.iter().map(|one| (place(one), *one)).collect();
+            routed.received.accepted = accepted.iter().map(|one| (position(one), *one)).collect();
             routed.received.refused.extend(refused);
-            routed.dead_letters = dead.iter().map(place).collect();
+            routed.dead_letters = dead.iter().map(position).collect();
             audit.routed = Some(routed);
             check(&[], &audit).len()
         };

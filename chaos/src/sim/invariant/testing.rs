@@ -57,15 +57,15 @@ impl Fixture {
     /// Returns an audit in which events 1 to `last` are stored in order, with the current time as their timestamp.
     pub(super) fn stored(&self, last: u64) -> Audit {
         let event = |number| StoredEvent {
-            place: (PartitionId(0), SequenceNumber(number)),
+            position: (PartitionId(0), SequenceNumber(number)),
             device: "d".to_owned(),
             epoch: ConnectionEpoch(1),
             number,
             enqueued_at: date(self.0.time().now()),
-            shares_date: false,
-            gone_at: None,
+            repeats_timestamp: false,
+            deleted_at: None,
         };
-        let events = (1..=last).map(event).map(|event| (event.place, event));
+        let events = (1..=last).map(event).map(|event| (event.position, event));
         Audit {
             events: events.collect(),
             ..Audit::default()

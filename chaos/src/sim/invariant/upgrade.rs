@@ -35,7 +35,7 @@ mod tests {
     use crate::sim::invariant::testing::Fixture;
 
     #[test]
-    fn nobody_finishes_an_upgrade_while_an_old_node_serves() {
+    fn finishing_an_upgrade_while_an_old_node_serves_is_a_violation() {
         let fixture = Fixture::new();
         let old = fixture.begin(Call::Serve {
             level: Level::FIRST,

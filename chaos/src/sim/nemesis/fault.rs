@@ -144,7 +144,9 @@ impl Fault {
                 }
             }
             Fault::Pause { node, pause } => {
-                with_node(world, node, |node| node.hold(is_active.then_some(pause)));
+                with_node(world, node, |node| {
+                    node.set_pause(is_active.then_some(pause))
+                });
             }
             Fault::OneWay { from, to } => world.network.block(from, to, is_active),
             Fault::SlowPath { from, to, longest } => {

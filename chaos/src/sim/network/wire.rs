@@ -40,7 +40,7 @@ struct Direction {
     in_flight: usize,
     ended: bool,
     /// Whether the receiving end has been dropped.
-    unread: bool,
+    receiver_dropped: bool,
     broken: bool,
     silent: bool,
     reader: Option<Waker>,
@@ -69,16 +69,16 @@ impl Wire {
     }
 
     /// Returns whether `from` dialled this connection to `to`.
-    pub(super) fn leads(&self, from: NodeId, to: NodeId) -> bool {
+    pub(super) fn connects(&self, from: NodeId, to: NodeId) -> bool {
         self.nodes == [from, to]
     }
 
-    pub(super) fn joins(&self, node: NodeId) -> bool {
+    pub(super) fn has_endpoint(&self, node: NodeId) -> bool {
         self.nodes.contains(&node)
     }
 
     /// Returns whether both ends have been dropped.
-    pub(super) fn is_over(wire: &Arc<Wire>) -> bool {
+    pub(super) fn is_closed(wire: &Arc<Wire>) -> bool {
         Arc::strong_count(wire) == 1
     }
 
@@ -161,7 +161,7 @@ impl Direction {
     }
 
     fn write(&mut self, cx: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.broken || self.unread {
+        if self.broken || self.receiver_dropped {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
         let room = CAPACITY.saturating_sub(self.in_flight);
@@ -215,7 +215,7 @@ impl Drop for End {
         let mut directions = self.wire.directions.lock();
         directions[self.side].written.push_back(Segment::End);
         let incoming = &mut directions[1 - self.side];
-        incoming.unread = true;
+        incoming.receiver_dropped = true;
         incoming.reader = None;
         if let Some(writer) = incoming.writer.take() {
             writer.wake();

@@ -8,11 +8,15 @@ use crate::sim::random::Random;
 use crate::sim::rollback;
 
 #[test]
-fn a_node_whose_history_a_majority_contradicts_leaves_and_the_others_go_on() {
+fn a_node_with_a_diverged_log_leaves_and_the_majority_continues() {
     let _in_place = InPlace::enter();
     for seed in 1..=6 {
         let mut world = formed(seed, &format!("rollback-{seed}"));
-        assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+        assert!(
+            world
+                .run_until(LIMIT, |world| world.is_at_newest_level())
+                .unwrap()
+        );
         let violations = rollback::run(&mut world, &mut Random::new(seed, "rollback"));
         assert_eq!(violations.unwrap(), [""; 0], "seed {seed}");
     }

@@ -113,7 +113,7 @@ fn the_replicas_of_a_lost_node_are_rebuilt_in_its_zone() {
 }
 
 #[test]
-fn an_evacuated_node_that_comes_and_goes_gets_no_replicas_until_it_stays() {
+fn a_flapping_evacuated_node_gets_no_replicas_until_it_is_stable() {
     let _in_place = InPlace::enter();
     let (mut world, mut hubs) = in_three_zones("flapping");
     let (victim, witness) = lose_node(&mut world);
@@ -142,7 +142,7 @@ fn an_evacuated_node_that_comes_and_goes_gets_no_replicas_until_it_stays() {
 }
 
 #[test]
-fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
+fn an_upgraded_cluster_does_not_heal_until_the_operator_enables_healing() {
     let _in_place = InPlace::enter();
     let conditions = Conditions {
         initial_level: Level::ROUTES,
@@ -152,7 +152,11 @@ fn an_upgraded_cluster_does_not_heal_until_its_operator_says_so() {
     let mut world = started(unstarted((1..=6).collect(), conditions, 1, "opt-in"));
     advance_time(&mut world, 3_000);
     world.heal().unwrap();
-    assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+    assert!(
+        world
+            .run_until(LIMIT, |world| world.is_at_newest_level())
+            .unwrap()
+    );
     until_voters(&mut world, is_spread);
     let set = command(&mut world, 1, |cluster| async move {
         cluster.set_healing(None, Some(HEALING_DELAY)).await

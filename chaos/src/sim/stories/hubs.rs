@@ -17,16 +17,16 @@ fn with_two_hubs(name: &str) -> (World, SimHubs, UnitId) {
     };
     let mut hubs = SimHubs::new(1, &world, Some(schedule)).unwrap();
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
-    let second = hubs.living().nth(1).unwrap().id;
+    let second = hubs.existing().nth(1).unwrap().id;
     (world, hubs, second)
 }
 
 #[test]
-fn a_session_outlives_the_connection_of_its_namesake_and_the_deletion_of_that_hub() {
+fn a_session_survives_the_same_id_connecting_to_another_hub_and_that_hubs_deletion() {
     let _in_place = InPlace::enter();
     let (mut world, mut hubs, second) = with_two_hubs("namesakes");
     let mut sessions = Vec::new();
-    for hub in hubs.living() {
+    for hub in hubs.existing() {
         let session = hub.workload.attach(&world.nodes[&NodeId(1)], 0);
         assert!(
             world
@@ -73,7 +73,7 @@ fn a_node_that_was_down_while_a_hub_was_deleted_and_created_again_keeps_only_the
     world.crash(absent, Loss::Unsynced).unwrap();
     hubs.delete(&world, second);
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
-    assert_eq!((hubs.all().count(), hubs.living().count()), (3, 2));
+    assert_eq!((hubs.all().count(), hubs.existing().count()), (3, 2));
 
     world.start(absent).unwrap();
     assert_all_promises_hold(&mut world, &mut hubs);
@@ -81,7 +81,7 @@ fn a_node_that_was_down_while_a_hub_was_deleted_and_created_again_keeps_only_the
 }
 
 #[test]
-fn a_node_that_takes_the_place_of_another_gets_the_replicas_of_both_hubs() {
+fn a_replacement_node_gets_the_replicas_of_both_hubs() {
     let _in_place = InPlace::enter();
     let (mut world, mut hubs, second) = with_two_hubs("replaced");
     run::prove_liveness(&mut world, &mut hubs).unwrap();

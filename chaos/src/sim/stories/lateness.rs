@@ -4,7 +4,7 @@ use super::*;
 use crate::sim::node::PauseKind;
 
 #[test]
-fn nodes_that_were_late_together_lose_no_link_and_hold_no_election() {
+fn nodes_that_were_paused_together_lose_no_link_and_hold_no_election() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "late");
     advance_time(&mut world, 10_000);
@@ -17,12 +17,12 @@ fn nodes_that_were_late_together_lose_no_link_and_hold_no_election() {
     let events = Vec::from_iter(events);
 
     for node in world.nodes.values_mut() {
-        node.hold(Some(PauseKind::Process));
+        node.set_pause(Some(PauseKind::Process));
     }
     advance_time(&mut world, 5_000);
     // Each node resumes without recent heartbeats from the others.
     for node in 1..=NODES {
-        world.nodes.get_mut(&NodeId(node)).unwrap().hold(None);
+        world.nodes.get_mut(&NodeId(node)).unwrap().set_pause(None);
         advance_time(&mut world, 400);
     }
     advance_time(&mut world, 5_000);

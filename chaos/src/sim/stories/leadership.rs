@@ -8,7 +8,7 @@ use crate::sim::nemesis::Fault;
 use crate::sim::plan;
 
 /// The time for leadership to settle, in milliseconds.
-const SETTLED: u64 = 10_000;
+const SETTLE_MILLIS: u64 = 10_000;
 /// The longest fsync, in milliseconds: slow votes make elections overlap.
 const LONGEST_SYNC: u64 = 100;
 /// The longest fsync for a node that should take seconds to stop, in milliseconds.
@@ -17,7 +17,7 @@ const SLOW_STOP: u64 = 1_000;
 /// Runs until leaders have settled, and returns the longest time in milliseconds for which a partition was without
 /// one.
 fn longest_without_leader(world: &mut World) -> u64 {
-    let end = world.time.now() + SETTLED;
+    let end = world.time.now() + SETTLE_MILLIS;
     let mut led = [world.time.now(); PARTITIONS as usize];
     let mut longest = 0;
     while world.time.now() < end {
@@ -38,7 +38,7 @@ fn check_failover(name: &str, limit: u64, take_down: impl Fn(&mut World, NodeId)
     let _in_place = InPlace::enter();
     for seed in 1..=5 {
         let mut world = formed(seed, &format!("{name}-{seed}"));
-        advance_time(&mut world, SETTLED);
+        advance_time(&mut world, SETTLE_MILLIS);
         for node in world.nodes.values_mut() {
             node.disk().slow_down(Some(LONGEST_SYNC));
         }
@@ -47,7 +47,7 @@ fn check_failover(name: &str, limit: u64, take_down: impl Fn(&mut World, NodeId)
             let longest = longest_without_leader(&mut world);
             assert!(longest < limit, "seed {seed}, node {node}: {longest} ms");
             world.start_all().unwrap();
-            advance_time(&mut world, SETTLED);
+            advance_time(&mut world, SETTLE_MILLIS);
         }
     }
 }
@@ -83,7 +83,7 @@ fn a_stopping_node_does_not_regain_leadership() {
     let others = [2, 3].map(NodeId);
     for seed in 1..=3 {
         let mut world = formed(seed, &format!("back-{seed}"));
-        advance_time(&mut world, SETTLED);
+        advance_time(&mut world, SETTLE_MILLIS);
         let led = |partition: &PartitionId| leader_among(&world, &[stopping], *partition).is_some();
         let led: Vec<PartitionId> = (0..PARTITIONS).map(PartitionId).filter(led).collect();
         assert!(!led.is_empty());
@@ -154,7 +154,7 @@ pub(super) fn append_entries(world: &mut World, partition: PartitionId, entries:
 /// Crashes a leader while links are slow, and returns the longest time without a leader in milliseconds.
 fn without_leader(seed: u64, entries: usize) -> u64 {
     let mut world = formed(seed, &format!("long-{seed}-{entries}"));
-    advance_time(&mut world, SETTLED);
+    advance_time(&mut world, SETTLE_MILLIS);
     let partition = partition_of(&device().device, PARTITIONS);
     let leader = append_entries(&mut world, partition, entries);
     for from in [1, 2, 3].map(NodeId) {
@@ -186,7 +186,7 @@ fn a_node_that_loses_its_quorum_is_not_ready_within_two_seconds() {
     let _in_place = InPlace::enter();
     for (survivor, peers_crash) in [(1, true), (2, false)] {
         let mut world = formed(survivor, &format!("quorum-{survivor}"));
-        advance_time(&mut world, SETTLED);
+        advance_time(&mut world, SETTLE_MILLIS);
         if peers_crash {
             for peer in (1..=NODES).filter(|peer| *peer != survivor) {
                 world.crash(NodeId(peer), Loss::Unsynced).unwrap();

@@ -52,7 +52,7 @@ fn a_learner_reads_locally() {
         cluster.begin_move(FIRST_UNIT, to, 1 << 20).await
     });
     begun.unwrap();
-    // Without this node the copy cannot end, so the others stay learners.
+    // The move cannot finish copying while this node is down, so the other new replicas stay learners.
     world.crash(others[2], Loss::Nothing).unwrap();
     advance_time(&mut world, 5_000);
     let learner = others[0].get();

@@ -53,9 +53,9 @@ fn a_call_that_overtakes_the_attach_response_reaches_the_device() {
         .nodes
         .get_mut(&edge)
         .unwrap()
-        .hold(Some(PauseKind::Process));
+        .set_pause(Some(PauseKind::Process));
     advance_time(&mut world, 300);
-    world.nodes.get_mut(&edge).unwrap().hold(None);
+    world.nodes.get_mut(&edge).unwrap().set_pause(None);
     let attached = |_: &mut World| session.lock().is_some();
     assert!(world.run_until(LIMIT, attached).unwrap());
     let second = session.lock().take().unwrap();

@@ -60,7 +60,7 @@ fn assert_moved_to(world: &mut World, home: [u64; 3]) {
 }
 
 /// Creates six nodes, places the hub with a floating IP on the first three, and starts clients at all six.
-fn at_home(name: &str) -> (World, SimHubs) {
+fn six_nodes_with_hub_on_three(name: &str) -> (World, SimHubs) {
     let mut world = formed_by((1..=6).collect(), 1, name);
     let mut hubs = SimHubs::new(1, &world, None).unwrap();
     assert!(world.run_until(LIMIT, |world| hubs.set_up(world)).unwrap());
@@ -77,9 +77,9 @@ fn at_home(name: &str) -> (World, SimHubs) {
 }
 
 #[test]
-fn a_move_outlives_the_death_of_a_node_in_each_phase() {
+fn a_hub_move_survives_a_node_crash_in_each_phase() {
     let _in_place = InPlace::enter();
-    let (mut world, mut hubs) = at_home("phases");
+    let (mut world, mut hubs) = six_nodes_with_hub_on_three("phases");
     begin_move(&world, NEW);
     for phase in [
         MovePhase::Copying,
@@ -115,14 +115,14 @@ fn a_move_outlives_the_death_of_a_node_in_each_phase() {
 #[test]
 fn an_aborted_move_leaves_nothing_at_the_new_nodes() {
     let _in_place = InPlace::enter();
-    let (mut world, mut hubs) = at_home("abort");
+    let (mut world, mut hubs) = six_nodes_with_hub_on_three("abort");
     begin_move(&world, NEW);
     assert!(
         world
             .run_until(LIMIT, |world| meta(world, 1).moving.is_some())
             .unwrap()
     );
-    // Without this node the copy cannot end.
+    // The move cannot finish copying while this node is down.
     world.crash(NodeId(6), Loss::Nothing).unwrap();
     let has_data = |world: &mut World| {
         world.nodes[&NodeId(4)]
@@ -187,16 +187,16 @@ fn an_isolated_holder_releases_the_address_within_its_lease_despite_drift() {
 }
 
 #[test]
-fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
+fn a_resumed_virtual_machine_releases_a_floating_ip_that_has_moved() {
     let _in_place = InPlace::enter();
     let (mut world, holder) = with_slow_holder("wake");
     world
         .nodes
         .get_mut(&holder)
         .unwrap()
-        .hold(Some(PauseKind::VirtualMachine));
+        .set_pause(Some(PauseKind::VirtualMachine));
     advance_time(&mut world, 10_000);
-    world.nodes.get_mut(&holder).unwrap().hold(None);
+    world.nodes.get_mut(&holder).unwrap().set_pause(None);
     advance_time(&mut world, 1);
     assert_eq!(world.lan.owners().len(), 2, "its clocks were paused, too");
     assert_another_node_takes_over(&mut world, holder);
@@ -204,7 +204,7 @@ fn a_virtual_machine_that_wakes_up_lets_go_of_an_address_that_has_moved() {
 }
 
 #[test]
-fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
+fn a_hub_whose_replicas_cannot_be_opened_is_not_treated_as_moved_away() {
     let _in_place = InPlace::enter();
     let (mut world, _workload) = world_with_devices(1, "unopened");
     let node = NodeId(1);
@@ -239,7 +239,7 @@ fn a_hub_whose_replicas_cannot_be_opened_is_not_taken_for_one_that_has_left() {
 }
 
 #[test]
-fn a_first_voter_that_was_away_until_its_replica_was_to_move_still_votes() {
+fn an_initial_voter_that_was_down_until_its_replica_was_reassigned_still_votes() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "unborn");
     advance_time(&mut world, 3_000);

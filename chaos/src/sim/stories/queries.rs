@@ -29,7 +29,7 @@ fn leader_and_other(world: &mut World) -> (NodeId, NodeId) {
 }
 
 #[test]
-fn pages_go_on_at_another_node_when_a_leader_is_killed_between_them() {
+fn a_paged_query_continues_at_another_node_after_a_leader_is_killed() {
     let _in_place = InPlace::enter();
     let (mut world, _workload) = world_with_devices(1, "pages");
     let names = (0..8).map(|number| format!("d{number}"));

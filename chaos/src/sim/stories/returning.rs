@@ -8,7 +8,7 @@ const FOUNDER: NodeId = NodeId(9);
 /// The partition whose replica moves away from that node.
 const PARTITION: PartitionId = PartitionId(0);
 /// Entries written before other nodes join; more than a leader sends at once.
-const ALONE: usize = 1_000;
+const INITIAL_ENTRIES: usize = 1_000;
 /// The longest fsync, in milliseconds. A slow disk makes the returning replica catch up slowly.
 const LONGEST_SYNC: u64 = 100;
 
@@ -20,13 +20,13 @@ fn applied(world: &World, node: NodeId) -> Option<u64> {
 }
 
 #[test]
-fn a_replica_that_comes_back_leads_nothing_before_it_has_its_log_again() {
+fn a_recreated_replica_does_not_lead_before_its_log_has_caught_up() {
     let _in_place = InPlace::enter();
     for seed in seeds_of_long_logs().take(3) {
         let mut world = formed_by(vec![FOUNDER.get()], seed, &format!("return-{seed}"));
         let is_led = |world: &mut World| is_led(world, PARTITION);
         assert!(world.run_until(LIMIT, is_led).unwrap());
-        append_entries(&mut world, PARTITION, ALONE);
+        append_entries(&mut world, PARTITION, INITIAL_ENTRIES);
         for _ in 0..NODES {
             world.join().unwrap();
         }

@@ -11,7 +11,7 @@ use crate::sim::endpoint::{Behaviour, ENDPOINT, is_invalid, save_routing};
 use crate::sim::random::Random;
 
 /// The timeout for the route to catch up. It exceeds a route worker's delivery timeout plus its longest backoff.
-const RECOVERY: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One device, at a node that does not lead its partition, and one route for all of its messages.
 struct Scenario {
@@ -96,16 +96,17 @@ impl Scenario {
     fn recover(&mut self, sent: u64) -> Vec<u64> {
         self.world.endpoint.behave(Behaviour::Works);
         let received = Arc::clone(&self.world.endpoint.received);
-        let taken = || Vec::from_iter(received.lock().taken.iter().map(|(_, number)| *number));
+        let accepted =
+            || Vec::from_iter(received.lock().accepted.iter().map(|(_, number)| *number));
         assert!(
             self.world
-                .run_until(RECOVERY, |_| taken().contains(&(sent - 1)))
+                .run_until(RECOVERY_TIMEOUT, |_| accepted().contains(&(sent - 1)))
                 .unwrap()
         );
         advance_time(&mut self.world, 2_000);
         let invalid = (0..sent).filter(|number| is_invalid(*number)).count();
         assert_eq!(self.state(), (Health::Degraded, 0, invalid));
-        taken()
+        accepted()
     }
 }
 
@@ -151,9 +152,9 @@ fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_l
                 scenario.world.start(scenario.leader).unwrap();
             }
         }
-        let mut taken = scenario.recover(200);
+        let mut accepted = scenario.recover(200);
         let mut seen = BTreeSet::new();
-        taken.retain(|number| seen.insert(*number));
-        assert_eq!(taken, valid(200), "seed {seed}");
+        accepted.retain(|number| seen.insert(*number));
+        assert_eq!(accepted, valid(200), "seed {seed}");
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_consumer_group_that_was_made_is_known_at_every_node() {
+fn a_new_consumer_group_is_visible_at_every_node() {
     let _in_place = InPlace::enter();
     let mut world = formed(1, "groups");
     // Two of three nodes are a majority; the third one applies the change later.

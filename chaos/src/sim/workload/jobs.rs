@@ -232,7 +232,11 @@ mod tests {
     fn the_audit_finds_a_lost_job_and_a_repeated_patch_even_beside_an_expired_job() {
         let _in_place = InPlace::enter();
         let mut world = formed(1, "job-audit");
-        assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+        assert!(
+            world
+                .run_until(LIMIT, |world| world.is_at_newest_level())
+                .unwrap()
+        );
         let shared = Workload::new(1, FIRST_UNIT, world.history().clone(), false).shared;
         let node = &world.nodes[&NodeId(1)];
         let hub = node.services().unwrap().system.hub();

@@ -6,12 +6,14 @@ use crate::sim::endpoint::{Behaviour, SimEndpoint, save_routing};
 /// The longest time between two changes by one client, in milliseconds.
 const LONGEST_INTERVAL: u64 = 4_000;
 /// The percentage of behaviour changes that also save the existing routing again.
-const SAVE_AGAIN: u64 = 10;
+const SAVE_AGAIN_PERCENT: u64 = 10;
 
 pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
     let hub = client.services.system.hub();
     while !client.is_stopping() {
-        if hub.routing().routed_endpoints().next().is_none() || client.random.chance(SAVE_AGAIN) {
+        if hub.routing().routed_endpoints().next().is_none()
+            || client.random.chance(SAVE_AGAIN_PERCENT)
+        {
             // Saving may be refused until an upgrade is finished. The final audit saves the routing if no client could.
             tokio::select! {
                 biased;
@@ -24,7 +26,7 @@ pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
             40..60 => Behaviour::Throttles,
             60..75 => Behaviour::RefusesAll,
             75..86 => Behaviour::Down,
-            86..97 => Behaviour::LosesAnswers,
+            86..97 => Behaviour::LosesResponses,
             _ => Behaviour::Silent,
         };
         let history = &client.shared.history;

@@ -11,11 +11,11 @@ use crate::sim::plan::NODES;
 use crate::sim::random::Random;
 
 /// The maximum number of nodes that join during a run.
-const NEWCOMERS: usize = 2;
+const MAX_JOINS: usize = 2;
 
 /// An operator's command about another node, given to one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Order {
+pub(super) struct IssuedCommand {
     node: NodeId,
     incarnation: Incarnation,
     other: NodeId,
@@ -33,12 +33,12 @@ enum Change {
 impl World {
     /// Whether one more node may join.
     pub(in crate::sim) fn may_join(&self) -> bool {
-        self.newcomers.len() < NEWCOMERS && self.nodes.len() as u64 == NODES
+        self.newcomers.len() < MAX_JOINS && self.nodes.len() as u64 == NODES
     }
 
     /// Returns whether the cluster has a spare node, and no node is being removed yet.
     pub(in crate::sim) fn may_leave(&self) -> bool {
-        self.nodes.len() as u64 > NODES && self.nodes.keys().all(|node| self.stays(*node))
+        self.nodes.len() as u64 > NODES && self.nodes.keys().all(|node| self.is_staying(*node))
     }
 
     /// Returns whether a node may lose its data. That is allowed once per run, and only before any node has joined.
@@ -48,7 +48,7 @@ impl World {
     }
 
     /// Returns whether the node is not scheduled for removal.
-    pub(in crate::sim) fn stays(&self, node: NodeId) -> bool {
+    pub(in crate::sim) fn is_staying(&self, node: NodeId) -> bool {
         !self.leaving.contains(&node)
     }
 
@@ -72,44 +72,48 @@ impl World {
     }
 
     /// Issues pending joins, removals, upgrade commands and moves at every node that is not leaving.
-    pub(super) fn operate(&mut self) {
-        let mut orders = std::mem::take(&mut self.orders);
-        for node in self.nodes.values().filter(|node| self.stays(node.id())) {
+    pub(super) fn issue_commands(&mut self) {
+        let mut issued_commands = std::mem::take(&mut self.issued_commands);
+        for node in self
+            .nodes
+            .values()
+            .filter(|node| self.is_staying(node.id()))
+        {
             let Some(services) = node.services() else {
                 continue;
             };
             let incarnation = services.system.cluster().incarnation();
-            let mut order = |other, change| {
-                orders.insert(Order {
+            let mut mark_issued = |other, change| {
+                issued_commands.insert(IssuedCommand {
                     node: node.id(),
                     incarnation,
                     other,
                     change,
                 })
             };
-            if order(node.id(), Change::FinishUpgrade) {
+            if mark_issued(node.id(), Change::FinishUpgrade) {
                 operator::finish_upgrade(node, self.history());
             }
-            if self.conditions.moves && order(node.id(), Change::Move) {
+            if self.conditions.moves && mark_issued(node.id(), Change::Move) {
                 let random = Random::new(self.seed, &format!("moves {} {incarnation}", node.id()));
                 operator::keep_moving(node, &self.lan, self.is_moving.clone(), random);
             }
             let others = self.nodes.keys().filter(|other| **other != node.id());
             for other in others.copied() {
                 // A node that is scheduled for removal may not have been admitted yet, so it can need both commands.
-                if self.newcomers.contains(&other) && order(other, Change::Join) {
+                if self.newcomers.contains(&other) && mark_issued(other, Change::Join) {
                     operator::join(node, other);
                 }
-                if !self.stays(other) && order(other, Change::Leave) {
+                if !self.is_staying(other) && mark_issued(other, Change::Leave) {
                     operator::leave(node, other);
                 }
             }
         }
-        self.orders = orders;
+        self.issued_commands = issued_commands;
     }
 
     /// Drops the nodes that the cluster has removed, once their processes have ended.
-    pub(super) fn retire(&mut self) {
+    pub(super) fn drop_removed_nodes(&mut self) {
         let services = self.nodes.values().filter_map(|node| node.services());
         let retired: BTreeSet<NodeId> = services
             .flat_map(|services| {

@@ -20,7 +20,7 @@ const EXTERNAL_FILES: &[&str] = &[
     "common/management.rs",
     "consumer/mod.rs",
     "fe2o3-amqp-cbs/src/put_token.rs",
-    // The names with which the house rules are explained.
+    // Example file names in the descriptions of these checks.
     "foo.rs",
     "mod.rs",
 ];

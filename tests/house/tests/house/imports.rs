@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// A path's segments. A module's path starts below `crate`.
 pub(super) type Segments = Vec<String>;
 
-/// Re-exports are followed this far, so that `use name::name;` ends.
+/// Maximum number of re-exports to follow. Prevents an infinite loop on `use name::name;`.
 const MAX_REEXPORTS: usize = 8;
 
 /// A reference from one module to another that is neither its ancestor nor its descendant.
@@ -17,12 +17,12 @@ const MAX_REEXPORTS: usize = 8;
 pub(super) struct Import {
     pub(super) from: Segments,
     pub(super) to: Segments,
-    mention: Mention,
+    path_use: PathUse,
 }
 
-/// A path as it is written.
+/// An unresolved path in the source, with its location.
 #[derive(Debug, Clone)]
-struct Mention {
+struct PathUse {
     file: PathBuf,
     line: usize,
     path: Segments,
@@ -30,7 +30,7 @@ struct Mention {
 
 #[derive(Debug, Default)]
 struct Module {
-    mentions: Vec<Mention>,
+    path_uses: Vec<PathUse>,
     /// The names that its `use` declarations bind.
     bindings: BTreeMap<String, Segments>,
 }
@@ -44,7 +44,8 @@ struct Tokens<'a> {
     rest: Vec<(&'a str, usize)>,
 }
 
-/// The imports in a crate's files, given by their paths below `src/` and their blanked product code.
+/// Returns the imports between a crate's modules. Each item of `files` is a path relative to `src/`, and that file's
+/// text with comments, literals and test code replaced by spaces.
 pub(super) fn find<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> Vec<Import> {
     let mut modules = Modules::default();
     for (file, text) in files {
@@ -58,14 +59,14 @@ pub(super) fn find<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> 
     let mut imports = Vec::new();
     for (from, module) in &modules.0 {
         let is_unrelated = |to: &Segments| !from.starts_with(to) && !to.starts_with(from);
-        for mention in &module.mentions {
+        for path_use in &module.path_uses {
             // A path that starts with an imported name is counted at its `use`.
-            let first = &mention.path[..mention.path.len().min(1)];
-            let to = modules.resolve(from, &mention.path);
+            let first = &path_use.path[..path_use.path.len().min(1)];
+            let to = modules.resolve(from, &path_use.path);
             if is_unrelated(&to) && !is_unrelated(&modules.resolve(from, first)) {
                 let from = from.clone();
-                let mention = mention.clone();
-                imports.push(Import { from, to, mention });
+                let path_use = path_use.clone();
+                imports.push(Import { from, to, path_use });
             }
         }
     }
@@ -74,7 +75,7 @@ pub(super) fn find<'a>(files: impl IntoIterator<Item = (&'a Path, &'a str)>) -> 
 
 impl fmt::Display for Import {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Mention { file, line, path } = &self.mention;
+        let PathUse { file, line, path } = &self.path_use;
         write!(f, "{}:{line} {}", file.display(), path.join("::"))
     }
 }
@@ -90,7 +91,7 @@ impl Modules {
             if tokens.skip(&["use"]) {
                 module.read_use_tree(Vec::new(), tokens);
             } else if is_word(token) && tokens.peek(1) == Some("::") {
-                module.mentions.push(tokens.read_path(Vec::new()));
+                module.path_uses.push(tokens.read_path(Vec::new()));
             } else if let Some(child) = tokens.peek(1)
                 && tokens.skip(&["mod", child, "{"])
             {
@@ -140,10 +141,10 @@ impl Modules {
 
 impl Module {
     fn read_use_tree(&mut self, prefix: Segments, tokens: &mut Tokens<'_>) {
-        let mention = tokens.read_path(prefix);
+        let path_use = tokens.read_path(prefix);
         if tokens.skip(&["{"]) {
             while tokens.peek(0) != Some("}") {
-                self.read_use_tree(mention.path.clone(), tokens);
+                self.read_use_tree(path_use.path.clone(), tokens);
                 if !tokens.skip(&[","]) {
                     break;
                 }
@@ -156,11 +157,11 @@ impl Module {
         } else if tokens.skip(&["as"]) {
             tokens.rest.pop().map(|(alias, _)| alias.to_owned())
         } else {
-            mention.path.iter().rfind(|part| *part != "self").cloned()
+            path_use.path.iter().rfind(|part| *part != "self").cloned()
         };
         self.bindings
-            .extend(name.map(|name| (name, mention.path.clone())));
-        self.mentions.push(mention);
+            .extend(name.map(|name| (name, path_use.path.clone())));
+        self.path_uses.push(path_use);
     }
 }
 
@@ -199,7 +200,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Reads `a::b::c` or `a::b::`, and appends it to `path`.
-    fn read_path(&mut self, mut path: Segments) -> Mention {
+    fn read_path(&mut self, mut path: Segments) -> PathUse {
         let line = self.rest.last().map_or(0, |(_, line)| *line);
         while let Some((word, _)) = self.rest.pop_if(|(token, _)| is_word(token)) {
             path.push(word.to_owned());
@@ -208,7 +209,7 @@ impl<'a> Tokens<'a> {
             }
         }
         let file = self.file.to_path_buf();
-        Mention { file, line, path }
+        PathUse { file, line, path }
     }
 }
 

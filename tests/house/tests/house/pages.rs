@@ -111,7 +111,7 @@ fn retired_words(text: &str) -> Vec<String> {
         _ => piece.split_once(')').unwrap_or_default().1,
     });
     let words = Vec::from_iter(outside_targets.flat_map(str::split_whitespace)).join(" ");
-    // The term is right where it is spelled out.
+    // "certificate authority" is allowed; only "authority" by itself is retired.
     let words = words.to_lowercase().replace("certificate authority", "");
     let all = RETIRED
         .iter()

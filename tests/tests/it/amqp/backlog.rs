@@ -17,13 +17,13 @@ const CREDIT: u32 = 256;
 /// Enough devices to fill every queue on the way to the partition.
 const DEVICES: u32 = 50;
 /// The first device's link; the others follow.
-const FIRST: u32 = 10;
+const FIRST_HANDLE: u32 = 10;
 /// The partition count of a `TestCluster`.
 const PARTITIONS: u16 = 4;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates devices that all belong to one partition.
-async fn neighbours(hub: &TestCluster) -> Vec<TestDevice> {
+async fn devices_in_one_partition(hub: &TestCluster) -> Vec<TestDevice> {
     let names = (0..).map(|number| format!("neighbour-{number}"));
     let home = |name: &String| {
         let id: DeviceId = name.parse().unwrap();
@@ -56,7 +56,10 @@ fn assert_responds_without_credit(peer: &mut Peer, unsettled: &mut BTreeSet<u32>
             Performative::Transfer(_) => return,
             Performative::Disposition(outcome) => settle(unsettled, &outcome),
             Performative::Flow(flow) => {
-                assert!(flow.handle.is_none_or(|handle| handle < FIRST), "{flow:?}");
+                assert!(
+                    flow.handle.is_none_or(|handle| handle < FIRST_HANDLE),
+                    "{flow:?}"
+                );
             }
             _ => {}
         }
@@ -66,10 +69,10 @@ fn assert_responds_without_credit(peer: &mut Peer, unsettled: &mut BTreeSet<u32>
 #[tokio::test]
 async fn a_stalled_partition_withholds_credit_only_from_its_own_devices() {
     let hub = TestCluster::start("backlog", 3, &[]).await;
-    let devices = neighbours(&hub).await;
+    let devices = devices_in_one_partition(&hub).await;
     let trust = hub.trust().config();
     let mut peer = Peer::open(hub.node(1).amqp_address(), trust, TIMEOUT).unwrap();
-    let links = || FIRST..FIRST + DEVICES;
+    let links = || FIRST_HANDLE..FIRST_HANDLE + DEVICES;
     for (handle, device) in links().zip(&devices) {
         assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
         let attach = frames::attach(handle, Role::Sender, &telemetry_address(device));

@@ -22,7 +22,7 @@ const BATCH_SIZE: usize = 24;
 /// Identities in one bulk call.
 const BULK: usize = 100;
 /// The link of the first device; the others follow.
-const FIRST: u32 = 10;
+const FIRST_HANDLE: u32 = 10;
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
 pub(crate) async fn bulk(hub: &ServiceClient, names: &[String], mode: &str) {
@@ -108,14 +108,20 @@ pub(crate) fn attach_all(peer: &mut Peer, host: &str, names: &[String]) {
     for part in names.chunks(BATCH_SIZE) {
         put_tokens(peer, host, part);
     }
-    for (first, part) in (FIRST..).step_by(BATCH_SIZE).zip(names.chunks(BATCH_SIZE)) {
+    for (first, part) in (FIRST_HANDLE..)
+        .step_by(BATCH_SIZE)
+        .zip(names.chunks(BATCH_SIZE))
+    {
         attach(peer, first, part);
     }
 }
 
 /// Has each attached device send a message, which must be accepted.
 pub(crate) fn send_all(peer: &mut Peer, names: &[String]) {
-    for (first, part) in (FIRST..).step_by(BATCH_SIZE).zip(names.chunks(BATCH_SIZE)) {
+    for (first, part) in (FIRST_HANDLE..)
+        .step_by(BATCH_SIZE)
+        .zip(names.chunks(BATCH_SIZE))
+    {
         send(peer, first, part);
     }
 }

@@ -170,7 +170,7 @@ async fn a_client_that_reads_no_responses_gets_back_pressure() {
 }
 
 #[tokio::test]
-async fn sixteen_links_wait_for_a_device_and_one_more_is_refused() {
+async fn at_most_sixteen_links_wait_for_a_device_session() {
     let device = TestDevice::create("amqp-waiting").await;
     let mut peer = RawAmqp::open(node(0));
     assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);

@@ -108,7 +108,7 @@ async fn a_malformed_performative_closes_the_connection() {
 }
 
 #[tokio::test]
-async fn nesting_in_an_open_ends_the_connection_after_an_open() {
+async fn a_deeply_nested_open_frame_is_answered_with_open_and_close() {
     let canary = Canary::at(2, "open").await;
     let mut as_map = vec![0xd1];
     as_map.put_u32(60_006);

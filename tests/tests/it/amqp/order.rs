@@ -132,7 +132,7 @@ async fn handles_without_a_link_end_the_session_and_not_the_connection() {
 }
 
 #[tokio::test]
-async fn a_link_that_is_misused_ends_and_the_others_do_not() {
+async fn a_protocol_violation_on_a_link_detaches_only_that_link() {
     let canary = Canary::at(0, "links").await;
     let device = TestDevice::create("amqp-links").await;
     let other = TestDevice::create("amqp-links-other").await;

@@ -54,7 +54,7 @@ fn refused(peer: &mut Peer, attach: &Attach) -> Farewell {
 }
 
 #[tokio::test]
-async fn an_owner_takes_a_partition_from_readers_at_other_nodes_and_keeps_lower_ones_out() {
+async fn an_owner_level_displaces_readers_at_other_nodes_and_refuses_lower_levels() {
     let group = "owners";
     create_group(group).await;
     let [mut first, mut second, mut third] = [back_end(0), back_end(1), back_end(2)];

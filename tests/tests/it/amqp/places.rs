@@ -109,7 +109,7 @@ async fn a_reader_past_the_end_gets_the_last_offset_and_one_at_the_end_waits() {
 }
 
 #[tokio::test]
-async fn a_client_that_swallows_refusals_gets_the_error_another_way() {
+async fn each_event_hubs_client_gets_an_error_condition_that_it_does_not_ignore() {
     let device = TestDevice::create("amqp-places-told").await;
     send_telemetry(&mut RawAmqp::device(node(0), &device), b"the last one");
     let stream = event_stream();

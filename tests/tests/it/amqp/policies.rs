@@ -73,7 +73,7 @@ async fn a_policy_connects_all_devices_and_they_stay_connected_when_its_token_is
         peer
     });
     put(&mut peers[0], &policy, &["devices"], LONG);
-    // After `sessions.token_grace`.
+    // The link whose token was not renewed is detached after `sessions.token_grace`.
     assert_ended_with(&mut peers[1], "not renewed", "detach", UNAUTHORIZED);
     send_telemetry(&mut peers[0], b"second");
     assert_eq!(renewing.wait_for_events(2).await.len(), 2);

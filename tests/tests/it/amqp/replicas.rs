@@ -202,7 +202,7 @@ async fn readers_survive_leader_failure(scenario: &mut Scenario) -> Peer {
     await_delivery(&mut peer, &format!("page {}", PAGES - 1));
 
     scenario.cluster.processes().kill(scenario.leader).unwrap();
-    // Acknowledged by the next leader.
+    // The new leader acknowledges this event.
     scenario.publish("after the leader").await;
     await_delivery(&mut peer, "after the leader");
     for id in [reading, other] {

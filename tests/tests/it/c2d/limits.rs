@@ -47,7 +47,7 @@ async fn the_message_size_limit_is_exact() {
 }
 
 #[tokio::test]
-async fn a_message_waits_for_two_days_at_most() {
+async fn a_message_expires_after_at_most_two_days() {
     let device = TestDevice::create("c2d-ttl").await;
     let max = Duration::from_secs(Limits::default().max_devicebound_ttl_seconds.into());
     let longest = expiry(max);

@@ -15,7 +15,7 @@ async fn the_state_of_the_cluster_is_printed_and_sets_the_exit_status() {
     assert_refused(&unknown, "there is no node 9").await;
 }
 
-/// Otherwise partitions would depend on replicas on that node.
+/// If an unreachable node could join, partitions would depend on replicas placed on it.
 #[tokio::test]
 async fn an_unreachable_node_cannot_join() {
     // Nothing listens on this port of the machine itself.

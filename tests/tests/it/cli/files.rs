@@ -88,7 +88,7 @@ async fn a_file_that_cannot_be_read_is_named_once_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn devices_go_through_pipes_and_links() {
+async fn export_and_import_work_with_pipes_and_symlinks() {
     let folder = folder("pipes");
     let errors = path_in(&folder, "errors");
     let arguments = ["import", "-", "--errors", &errors];

@@ -98,7 +98,7 @@ async fn burst(owner: &ServiceClient, device: &TestDevice) -> Option<Response> {
 async fn too_many_in_flight_messages_for_a_device_are_refused_as_busy() {
     let settings = [
         ("LIMITS__MAX_DEVICEBOUND_MESSAGES", "1000000"),
-        // The leader's lease, which has to outlast the burst on a busy machine.
+        // This sets the leader's lease, which has to outlast the burst on a busy machine.
         ("CLUSTER__RAFT__ELECTION_MAX", "8s"),
     ];
     let hub = TestCluster::start("busy", 3, &settings).await;

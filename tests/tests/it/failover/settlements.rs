@@ -65,7 +65,7 @@ impl Scenario {
         MESSAGE_COUNT - self.ended.len()
     }
 
-    /// Rejects one message of a hundred, abandons one of them once, and accepts the others.
+    /// Of every hundred messages, rejects one, abandons another on its first delivery, and accepts the rest.
     fn choose_settlement(&mut self, body: &[u8]) -> Settlement {
         let number: usize = std::str::from_utf8(body).unwrap().parse().unwrap();
         if number % 100 == 1 && self.abandoned.insert(number) {

@@ -8,7 +8,7 @@ use crate::fixture::{owner, refused};
 const MD5_OF_ABC: &str = "kAFQmDzST7DWlj99KOF/cg==";
 
 #[tokio::test]
-async fn a_token_allows_its_own_file_and_nothing_else() {
+async fn an_upload_token_authorizes_only_its_own_file() {
     let device = TestDevice::create("files-token").await;
     let other = TestDevice::create("files-token-2").await;
     let upload = Upload::start(owner(0), &device, "a.txt").await;
@@ -149,7 +149,7 @@ async fn a_wrong_request_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_client_that_stops_in_the_middle_leaves_the_earlier_file() {
+async fn an_interrupted_upload_keeps_the_previous_file() {
     let device = TestDevice::create("files-stops").await;
     let upload = Upload::start(owner(0), &device, "a.txt").await;
     expect(upload.put("earlier"), 201).await;

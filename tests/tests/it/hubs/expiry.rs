@@ -6,7 +6,7 @@ use roost_chaos::harness::{DevCluster, until};
 
 use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
-/// Waits until the status through node 1 has this warning of a certificate, and no other.
+/// Waits until the status through node 1 has exactly this certificate warning.
 async fn until_warned(cluster: &TestCluster<DevCluster>, warning: &str) {
     let line = format!(
         "cluster status --wait 1m --via {}",
@@ -23,7 +23,7 @@ async fn until_warned(cluster: &TestCluster<DevCluster>, warning: &str) {
 }
 
 #[tokio::test]
-async fn a_renewal_that_was_forgotten_at_one_node_is_seen_through_another() {
+async fn an_unrenewed_certificate_at_one_node_is_reported_by_another() {
     let mut cluster = TestCluster::dev("expiry", 3, [127, 0, 77, 91]);
     let issue = format!(
         "pki issue server --pki . --dns localhost --ip {}",

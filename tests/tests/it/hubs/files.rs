@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{CLUSTER, SECOND, both_hubs};
 
 #[tokio::test]
-async fn an_uploads_url_leads_to_its_own_hub_and_its_token_to_no_other() {
+async fn an_upload_url_and_its_token_are_valid_only_for_their_own_hub() {
     let hosts = ["127.0.77.1", SECOND];
     for (index, hub) in both_hubs().into_iter().enumerate() {
         let device = hub.create_device("uploader").await;

@@ -181,7 +181,7 @@ async fn assert_events(hub: &TestHub, device: &TestDevice) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_stream_needs_the_nodes_of_its_ends_and_no_other() {
+async fn a_stream_depends_only_on_the_nodes_that_its_ends_connect_to() {
     let mut cluster = TestCluster::dev("hubs-streams-killed", 3, [127, 0, 77, 51]);
     let hub = cluster.hub(FIRST);
     let (at, device, lamp) = lamp_of(&cluster, &hub).await;

@@ -5,7 +5,7 @@ use super::{call, desired, fleet, get, patch, query, wait_for};
 use crate::fixture::owner;
 
 #[tokio::test]
-async fn the_higher_priority_wins_a_path_and_a_device_that_leaves_loses_it() {
+async fn the_higher_priority_configuration_sets_a_path_while_the_device_matches_it() {
     let (devices, condition) = fleet("layers", 2).await;
     let configuration = |condition: &str, priority: i32, content: Value| {
         json!({"targetCondition": condition, "priority": priority, "content": {"deviceContent": content},

@@ -12,7 +12,7 @@ use crate::amqp::gateway::{attach_all, bulk};
 use crate::fixture::TestCluster;
 
 #[tokio::test]
-async fn a_first_wave_of_ten_that_fails_touches_ten_of_a_thousand_under_kills() {
+async fn a_failed_first_wave_updates_only_its_ten_devices_despite_leader_kills() {
     let mut hub = TestCluster::start("rollout-kills", 3, &[]).await;
     let host = hub.device("first").await.credential.host.to_string();
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));

@@ -108,7 +108,7 @@ async fn a_rollout_stops_after_a_first_wave_that_fails() {
 }
 
 #[tokio::test]
-async fn a_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
+async fn a_download_link_serves_ranges_at_any_node_until_its_job_is_cancelled() {
     let (devices, condition) = fleet("job-firmware", 2).await;
     let path = "/jobs/v2/job-firmware";
     let file = "/admin/files/job-firmware/2.1";
@@ -189,7 +189,7 @@ async fn a_dry_run_counts_unknown_time_zones_and_warns_of_ignored_input() {
 }
 
 #[tokio::test]
-async fn a_link_is_revoked_with_the_keys_that_could_have_received_it() {
+async fn a_download_link_is_revoked_with_the_keys_that_could_have_received_it() {
     let (devices, condition) = fleet("job-revoked", 1).await;
     let device = &devices[0];
     let put = owner(0).authorized(Method::PUT, "/admin/files/job-revoked/image");

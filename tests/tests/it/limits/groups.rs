@@ -34,7 +34,7 @@ async fn the_configured_consumer_group_limit_is_exact() {
     let hub = TestCluster::limited("groups", &limits).await;
     let on = |method: Method, group: &str| hub.request(method, &path(group));
     let status = async |request: RequestBuilder| request.send().await.unwrap().status();
-    // The default one is the third.
+    // `$Default` already counts as one of the three groups.
     assert_eq!(status(on(Method::PUT, "one")).await, 201);
     assert_eq!(status(on(Method::PUT, "two")).await, 201);
     let more = on(Method::PUT, "three");

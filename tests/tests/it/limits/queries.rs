@@ -20,7 +20,7 @@ async fn the_query_length_depth_and_width_limits_are_exact() {
         let start = "SELECT * FROM devices WHERE tags.limits = '";
         format!("{start}{}'", "x".repeat(chars - start.len() - 1))
     };
-    // The condition itself, and the path, are a level each.
+    // The condition and the path each count as one nesting level.
     let deep = |levels: usize| {
         let open = "(".repeat(levels - 1);
         let close = ")".repeat(levels - 1);

@@ -110,17 +110,19 @@ async fn expiry_locks_and_redelivery_follow_the_hub_settings() {
 
     println!("it is abandoned max_delivery_count times");
     settle(&hub, &device, Method::POST, &lock, "/abandon").await;
-    let hold = "?iothub-messagelocktimeout=60";
-    let (_, lock) = receive(&hub, &device, hold).await.expect("one more time");
+    let long_lock = "?iothub-messagelocktimeout=60";
+    let (_, lock) = receive(&hub, &device, long_lock)
+        .await
+        .expect("one more time");
     settle(&hub, &device, Method::POST, &lock, "/abandon").await;
-    assert_eq!(receive(&hub, &device, hold).await, None);
+    assert_eq!(receive(&hub, &device, long_lock).await, None);
     let letters = dead_letters(&hub, &device, 2).await;
     let exceeded = ("held".to_owned(), "DeliveryCountExceeded".to_owned());
     assert_eq!(letters[1], exceeded);
 
     println!("the oldest dead letter makes room for the newest");
     send(&hub, &device, "rejected", Some(HOUR)).await;
-    let (_, lock) = receive(&hub, &device, hold).await.unwrap();
+    let (_, lock) = receive(&hub, &device, long_lock).await.unwrap();
     settle(&hub, &device, Method::DELETE, &lock, "?reject").await;
     let letters = dead_letters(&hub, &device, 2).await;
     let rejected = ("rejected".to_owned(), "Rejected".to_owned());

@@ -109,7 +109,7 @@ async fn slow_clients_time_out() {
     dropped.await.unwrap();
 }
 
-/// A connection to the HTTPS side.
+/// Connects to the HTTPS port.
 fn dial(hub: &TestCluster, node: &DevNode) -> StreamOwned<ClientConnection, TcpStream> {
     let socket = TcpStream::connect(node.https_address()).unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();

@@ -24,7 +24,7 @@ fn read_request(socket: &TcpStream) -> (String, Value) {
 }
 
 #[tokio::test]
-async fn a_collector_that_is_busy_at_first_gets_each_record_once() {
+async fn an_initially_busy_collector_gets_each_record_once() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let received = Arc::new(Mutex::new(Vec::new()));

@@ -30,7 +30,7 @@ async fn refusal(client: &ServiceClient, path: &str) -> (u32, String) {
 }
 
 #[tokio::test]
-async fn the_feed_is_merged_over_nodes_and_changes_outlive_them() {
+async fn the_feed_merges_all_nodes_and_stores_changes_durably() {
     let mut hub = TestCluster::start("monitor-feed", 3, &[]).await;
     let lamp = hub.device("lamp").await;
     let press = hub.device("press").await;

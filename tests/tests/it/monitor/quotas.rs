@@ -84,7 +84,7 @@ async fn enrollments_imports_and_jobs_are_limited_and_revocations_are_not() {
 }
 
 #[tokio::test]
-async fn above_the_rate_logins_and_enrollments_can_only_be_revoked() {
+async fn above_the_rate_limit_logins_and_enrollments_can_only_be_revoked() {
     let hub = TestCluster::start("revocation-rate", 1, &[]).await;
     hub.device("lamp").await;
     let login = "/devices/lamp/mqtt";

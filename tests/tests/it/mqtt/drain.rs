@@ -74,7 +74,7 @@ fn attach(hub: &TestCluster, node: u64, device: &TestDevice) -> RawMqtt {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_device_whose_node_dies_leaves_its_will() {
+async fn the_will_of_a_device_is_published_when_its_node_dies() {
     let grace = [("SESSIONS__SESSION_GRACE", "2s")];
     let mut hub = TestCluster::start("heirs", 3, &grace).await;
     let lost = hub.device("heirs-lost").await;

@@ -10,7 +10,7 @@ const BODY: usize = 16 * 1024;
 /// Far more than the sockets' buffers hold, let alone the node: 512 MiB.
 const FLOOD: u16 = 32 * 1024;
 /// The allowed growth of the node's memory during the flood, in bytes.
-const GROWTH: f64 = 64.0 * 1024.0 * 1024.0;
+const MAX_MEMORY_GROWTH: f64 = 64.0 * 1024.0 * 1024.0;
 /// A write that blocks this long means that the node has stopped reading.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -50,7 +50,7 @@ async fn a_full_queue_stops_the_reading_and_loses_nothing() {
     let max = 2.0 * f64::from(MqttConfig::default().max_receive);
     assert!((1.0..=max).contains(&received), "it has taken {received}");
     let grown = hub.metric(resident).await - before;
-    assert!(grown < GROWTH, "it has grown by {grown} bytes");
+    assert!(grown < MAX_MEMORY_GROWTH, "it has grown by {grown} bytes");
 
     println!("after they resume, everything is stored in order");
     hub.resume(2);

@@ -52,7 +52,7 @@ async fn other_versions_of_the_protocol_are_not_accepted() {
 #[test]
 fn a_client_of_mqtt_3_1_gets_an_unacceptable_version_connack() {
     let connect = b"\x10\x0f\0\x06MQIsdp\x03\x02\0\x3c\0\x01d";
-    // In single bytes up to the end of the protocol's name, and whole.
+    // Send the packet byte by byte up to the end of the protocol name, and then all at once.
     for (bytes, size) in [(&connect[..10], 1), (&connect[..], connect.len())] {
         let mut connection = RawMqtt::open(node(0)).unwrap();
         bytes.chunks(size).for_each(|piece| connection.send(piece));

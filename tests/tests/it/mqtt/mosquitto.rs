@@ -102,7 +102,7 @@ fn configuration(device: &TestDevice) -> String {
 }
 
 #[tokio::test]
-async fn a_bridge_brings_telemetry_up_and_messages_down() {
+async fn a_bridge_forwards_telemetry_and_cloud_to_device_messages() {
     let device = TestDevice::create("mosquitto-bridge").await;
     let path = scratch("mosquitto.conf");
     std::fs::write(&path, configuration(&device)).unwrap();

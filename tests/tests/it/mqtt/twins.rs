@@ -213,7 +213,7 @@ async fn a_report_at_each_limit_is_accepted_and_one_past_it_is_refused() {
         assert_eq!(error(report(&mut connection, &refused), 400), 400_004);
     }
 
-    // Properties of one character and 4,095 more, as many as fit.
+    // Fill the section with properties that each have a one-character name and a 4,095-character value.
     let full = Limits::default().max_reported_bytes / 4096;
     let clear = r#"{"o":null,"t":null,"l":null,"n":null}"#;
     report(&mut connection, clear);

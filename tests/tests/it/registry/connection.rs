@@ -225,7 +225,7 @@ async fn an_unknown_identity_has_no_connection() {
 }
 
 #[tokio::test]
-async fn a_version_that_the_client_has_is_not_sent_again() {
+async fn a_read_with_the_current_etag_returns_not_modified() {
     let device = TestDevice::create("connection-etag").await;
     let path = "/devices/connection-etag";
     let found = owner(0).device(&device.id).await.unwrap();

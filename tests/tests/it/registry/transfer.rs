@@ -100,7 +100,7 @@ async fn export_and_import_round_trip() {
 }
 
 #[tokio::test]
-async fn lines_change_twins_alone_and_only_at_the_version_they_name() {
+async fn import_lines_can_update_only_the_twin_conditionally_on_its_etag() {
     import(0, "", "{\"id\":\"twin-line\",\"status\":\"disabled\"}").await;
     let line = |mode: &str, etag: &str, floor: u32| {
         json!({"id": "twin-line", "importMode": mode, "twinETag": etag,
@@ -203,7 +203,7 @@ async fn an_import_reports_how_many_identities_got_generated_keys() {
 }
 
 #[tokio::test]
-async fn a_file_is_read_however_it_was_saved() {
+async fn an_import_accepts_utf_16_a_bom_quoted_cells_and_json_arrays() {
     let line = r#"{"id":"saved-1","tags":{"ort":"Köln"}}"#;
     let wide: Vec<u8> = "\u{feff}"
         .encode_utf16()

@@ -38,7 +38,7 @@ fn help(words: &[String]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// `--json` of `      --json    Print it as JSON` and of `  -j, --json`.
+/// Parses the long option from a help line such as `      --json    Print it as JSON` or `  -j, --json`.
 fn option(line: &str) -> Option<&str> {
     let word = |text: &'_ str| text.starts_with('-');
     let mut words = line.split_whitespace().take_while(|text| word(text));

@@ -19,9 +19,9 @@ struct Restored {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_partitions_change_nothing_that_a_plain_restore_keeps() {
+async fn a_restore_into_more_partitions_keeps_the_same_data_as_a_plain_restore() {
     let plain = Box::pin(restore("", 4)).await;
-    // From 4 to 6, some partitions have two sources.
+    // When 4 partitions become 6, some new partitions get data from two old ones.
     let mut grown = Box::pin(restore(" --partitions 6", 6)).await;
     grown.changes.retain(|location, _| {
         let is_file_tag = location.starts_with("/file ") && location.ends_with("/etag");

@@ -5,7 +5,7 @@ use std::fs;
 use super::{hub, records, restore, send, sum, until_health};
 use crate::fixture::TestCluster;
 
-/// Words are split at `|` if there is one.
+/// Runs a `roost` command. `line` is split into arguments at `|` if it contains one, and otherwise at spaces.
 pub(super) async fn run(hub: &TestCluster, line: &str) -> Result<String, String> {
     let words: Vec<_> = line
         .split(if line.contains('|') { '|' } else { ' ' })

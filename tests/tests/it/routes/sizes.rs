@@ -64,7 +64,7 @@ async fn multipart_files_arrive_intact_even_if_their_names_collide() {
     let writes_files = |name: &str| ["folder", "minio", "azurite"].contains(&name);
     let started = Target::start_chosen_among(writes_files, &hub.host(), hub.folder()).await;
     let targets = started.unwrap();
-    // A part has 8 MiB, and a quarter of these bytes is compressed away.
+    // Enough data for several 8 MiB upload parts, even though compression saves a quarter.
     let bodies: Vec<_> = (0..100).map(|number| body(number, 250_000)).collect();
     let device = hub.device("camera").await;
     let send_start = std::time::Instant::now();

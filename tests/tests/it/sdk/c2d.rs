@@ -6,7 +6,7 @@ use crate::c2d::back_end::{enqueue, wait_until_empty};
 use crate::fixture::{NodeRoles, TestDevice, file, node, owner};
 
 /// Messages that are sent while the device listens.
-const LIVE: usize = 20;
+const LIVE_MESSAGES: usize = 20;
 
 /// The SDK's device, the partition's leader and the back end are on three nodes. One message is queued before the
 /// device connects; the others are sent after it completes that one.
@@ -15,15 +15,15 @@ async fn run_scenario(name: &str, websockets: bool) {
     let nodes = NodeRoles::distinct(&device).await;
     send_with_all_properties(nodes.service, &device).await;
 
-    let listening = listen(&device, nodes.device, LIVE + 1, websockets);
+    let listening = listen(&device, nodes.device, LIVE_MESSAGES + 1, websockets);
     let sending = async {
         wait_until_empty(&device).await;
-        for number in 0..LIVE {
+        for number in 0..LIVE_MESSAGES {
             enqueue(nodes.service, &device, &[], &number.to_string()).await;
         }
     };
     let (messages, ()) = tokio::join!(listening, sending);
-    assert_eq!(messages.len(), LIVE + 1);
+    assert_eq!(messages.len(), LIVE_MESSAGES + 1);
     check(&messages[0]);
     for (number, message) in messages[1..].iter().enumerate() {
         assert_eq!(message["body"], number.to_string());
@@ -31,7 +31,7 @@ async fn run_scenario(name: &str, websockets: bool) {
     wait_until_empty(&device).await;
 }
 
-/// The messages that the SDK's device receives before it leaves.
+/// Returns the messages that the SDK's device receives before it disconnects.
 async fn listen(device: &TestDevice, at: usize, count: usize, websockets: bool) -> Vec<Value> {
     let key = device.credential.connection_string();
     let address = node(at).address;

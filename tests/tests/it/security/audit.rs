@@ -27,7 +27,7 @@ async fn lines(texts: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn each_change_is_one_line_with_its_caller_and_address() {
+async fn each_change_logs_one_audit_line_with_its_caller_and_address() {
     let body = json!({});
     let device = "/devices/audit-lamp";
     let created = owner(1).authorized(Method::PUT, device).json(&body);
@@ -101,7 +101,7 @@ async fn a_line_has_the_granted_rights_or_the_new_values_and_never_a_key() {
 }
 
 #[tokio::test]
-async fn exports_and_reads_of_policy_keys_have_their_lines() {
+async fn exports_and_reads_of_policy_keys_are_audited() {
     for (path, texts) in [
         ("/admin/export", ["export", "keys=true; twins=true"]),
         ("/admin/policies/service", ["read policy keys", "service"]),

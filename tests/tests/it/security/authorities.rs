@@ -193,7 +193,7 @@ async fn a_revocation_list_disconnects_only_the_listed_devices() {
     let lost_device = create("ca-lost", ca_authentication()).await;
     let kept_device = create("ca-kept", ca_authentication()).await;
     let mut cut = attach(&lost_device, &lost, 0);
-    let mut stays = attach(&kept_device, &kept, 1);
+    let mut kept_session = attach(&kept_device, &kept, 1);
 
     let path = "/admin/certificates/revoking/crl";
     let untrusted = TestCa::new("Revoking authority").revoke(1, &[]);
@@ -211,8 +211,8 @@ async fn a_revocation_list_disconnects_only_the_listed_devices() {
     cut.expect_close().unwrap();
     assert_eq!(connack_codes(node(2), &lost_device, &lost), BOTH_REFUSED);
     wait_for_log(&lost_device, "was revoked").await;
-    stays.send(&[0xc0, 0]);
-    let response = stays.receive().unwrap().unwrap();
+    kept_session.send(&[0xc0, 0]);
+    let response = kept_session.receive().unwrap().unwrap();
     assert_eq!(response.first, 0xd0, "PINGRESP of the session that stays");
     assert_eq!(
         connack_codes(node(0), &lost_device, &authority.issue("ca-lost")),

@@ -73,7 +73,7 @@ fn connect(caller: &Caller) -> Peer {
 }
 
 #[test]
-fn every_kind_of_link_in_the_documented_metrics_has_its_row() {
+fn every_documented_kind_of_link_has_a_row_in_the_rights_table() {
     let page = std::fs::read_to_string(tree::root().join("docs/reference/metrics.md")).unwrap();
     let (_, labels) = page
         .lines()
@@ -88,7 +88,7 @@ fn every_kind_of_link_in_the_documented_metrics_has_its_row() {
 
 #[tokio::test]
 async fn every_caller_has_the_links_listed_in_the_table_and_no_others() {
-    // One of the links is for feedback.
+    // One of the links reads the feedback queue, which all tests share.
     let _guard = FEEDBACK.lock().await;
     let mut wrong = Vec::new();
     for caller in callers("links-lamp", "links-edge").await {

@@ -261,7 +261,7 @@ pub(super) fn routes() -> BTreeSet<(String, String)> {
 }
 
 #[test]
-fn every_route_has_its_row() {
+fn every_route_has_a_row_in_the_rights_table() {
     let routes = routes();
     let rows = rows(RIGHTS).into_keys().collect();
     let missing: Vec<_> = routes.difference(&rows).collect();

@@ -11,7 +11,7 @@ async fn put(path: &str, body: Value) {
 }
 
 #[tokio::test]
-async fn a_will_is_dropped_if_its_client_has_lost_the_topic() {
+async fn a_will_is_dropped_if_its_client_may_no_longer_publish_to_the_topic() {
     let profile = |topic: &str| json!({"publish": [topic], "subscribe": ["{device}/#"], "connections": "many"});
     put("/admin/profiles/wills", profile("#")).await;
     for (id, first_profile) in [("wills-edited", "wills"), ("wills-reassigned", "backend")] {

@@ -91,17 +91,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_checksum_is_the_one_that_is_stored() {
+    fn the_checksum_is_a_masked_crc32c() {
         // CRC-32C of "123456789" is 0xe3069283.
         let stored = 0xe306_9283_u32.rotate_right(15).wrapping_add(0xa282_ead8);
         assert_eq!(checksum(b'1', b"23456789"), stored);
     }
 
     #[test]
-    fn writes_are_found_where_they_were_put() {
+    fn encoded_writes_are_parsed_back_at_their_offsets() {
         let mut file = Vec::new();
         let mut expected = Vec::new();
-        // The third one leaves five bytes in its block, the last one crosses two borders.
+        // The third write leaves five bytes free in its block, and the last write crosses two block boundaries.
         for length in [10, 0, BLOCK - 3 * HEADER - 15, 100, 2 * BLOCK] {
             let begin = file.len();
             file.extend(write_at(begin, length));

@@ -26,7 +26,7 @@ const POLL_MILLIS: u64 = 250;
 const MAX_POLLS: usize = 240;
 
 struct Fixture {
-    /// The node that devices and the back end use. It leads no partition at first, and is never crashed.
+    /// The node that devices and the back end use. It initially leads no partition, and is never crashed.
     edge: NodeId,
     sessions: BTreeMap<usize, Session>,
     hub: HubClient,
@@ -70,7 +70,11 @@ fn draft(desired: &Value, rollout: Value) -> JobDraft {
 impl Fixture {
     fn new(seed: u64, name: &str, devices: usize) -> Self {
         let mut world = formed(seed, name);
-        assert!(world.run_until(LIMIT, |world| world.is_upgraded()).unwrap());
+        assert!(
+            world
+                .run_until(LIMIT, |world| world.is_at_newest_level())
+                .unwrap()
+        );
         // Time for leadership to settle.
         advance_time(&mut world, 10_000);
         let leaders = leaders(&world);
@@ -321,7 +325,7 @@ fn a_rollback_withdraws_the_version_that_a_device_has_refused() {
 }
 
 #[test]
-fn a_state_left_from_an_earlier_rollout_is_no_success_but_a_version_is() {
+fn a_matching_version_counts_as_success_but_a_stale_rollout_state_does_not() {
     let _in_place = InPlace::enter();
     let mut fixture = Fixture::new(1, "rollout-stale", 1);
     fixture.connect(0..1);
