@@ -25,7 +25,7 @@ use crate::net::rpc::{Lane, Stream};
 use crate::slot::SlotError;
 
 const VERSION: u8 = 1;
-/// A request of this version asks for rows with their indexes. Since level 7.
+/// The request version for the base of a continuous backup: it asks for the rows with their indexes. Since level 7.
 const BASE_VERSION: u8 = 2;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -145,7 +145,8 @@ impl Hub {
         let source = match part {
             BackupPart::Hub | BackupPart::HubWithDocuments => {
                 let mut record = self.hub_record().await?;
-                // Release 0.3 cannot read a grace period, and each restore starts its own.
+                // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a
+                // new one.
                 Arc::make_mut(&mut record.documents).set_grace(None);
                 if *part == BackupPart::Hub {
                     (record.documents, record.home, record.addresses) = Default::default();

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_names_its_unit_and_partition() {
+    fn a_group_id_round_trips_to_its_hub_and_partition() {
         for (unit, partition) in [(FIRST_UNIT, PartitionId(0)), (LAST_UNIT, PartitionId(127))] {
             let group = partition_group(unit, partition);
             assert_eq!(partition_of_group(group), Some((unit, partition)));

@@ -88,7 +88,7 @@ impl Acceptor for Inbound {
         let Some(shared) = self.shared.upgrade() else {
             return reply.send(Err(refused(NOT_READY, "the node is stopping")));
         };
-        shared.was_called.store(true, Ordering::Relaxed);
+        shared.was_contacted.store(true, Ordering::Relaxed);
         let response = match kind {
             message_kinds::RELEASED => hosting::handle_released(&shared, from, payload),
             message_kinds::CONFIRM => confirm::handle_claims(&shared.server, from, payload),
@@ -115,7 +115,7 @@ impl Acceptor for Inbound {
         let Some(shared) = self.shared.upgrade() else {
             return;
         };
-        shared.was_called.store(true, Ordering::Relaxed);
+        shared.was_contacted.store(true, Ordering::Relaxed);
         let server = shared.server.clone();
         match kind {
             message_kinds::APPEND_STREAM => {
@@ -182,7 +182,7 @@ async fn handle_slow_call(
 ) -> Result<Bytes, Refused> {
     match kind {
         message_kinds::PROBE => Ok(bootstrap::handle_probe(shared, from).await),
-        message_kinds::LED => Ok(removal::handle_leader_reports(shared).await),
+        message_kinds::LEADER_REPORTS => Ok(removal::handle_leader_reports(shared).await),
         message_kinds::COMMIT_INDEXES => barrier::handle_commit_indexes(shared, from, payload)
             .await
             .map_err(|error| refused(MALFORMED, error)),

@@ -76,14 +76,14 @@ pub(crate) struct Shared {
     /// The incarnations that have announced their shutdown, by node.
     pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
     /// When each group was last seen with a leader.
-    pub(crate) last_led: Mutex<BTreeMap<GroupId, Instant>>,
+    pub(crate) leader_last_seen: Mutex<BTreeMap<GroupId, Instant>>,
     /// The subject and expiry time of each certificate that this node presents to clients.
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
     pub(crate) addresses: LocalAddresses,
     /// Held while replicas are opened or closed.
     pub(crate) hosting: tokio::sync::Mutex<()>,
     /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
-    pub(crate) was_called: AtomicBool,
+    pub(crate) was_contacted: AtomicBool,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,
 }

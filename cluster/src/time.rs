@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use crate::clock::Clock;
 
 /// Sentinel offset that selects the machine's own clock.
-const OWN: i64 = i64::MIN;
+const USE_OWN_CLOCK: i64 = i64::MIN;
 
 /// The source of a node's time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -57,7 +57,7 @@ pub struct Clocks {
 pub(crate) struct ClusterClock {
     /// The machine's own clock.
     pub(crate) local: Arc<dyn Clock>,
-    /// The cluster's time minus the machine's uptime, in milliseconds, or [`OWN`].
+    /// The cluster's time minus the machine's uptime, in milliseconds, or [`USE_OWN_CLOCK`].
     offset: AtomicI64,
     /// The uptime, in milliseconds, until which expiry by age is suspended.
     settled_at: AtomicU64,
@@ -71,7 +71,7 @@ impl ClusterClock {
     pub(crate) fn new(local: Arc<dyn Clock>) -> ClusterClock {
         ClusterClock {
             local,
-            offset: AtomicI64::new(OWN),
+            offset: AtomicI64::new(USE_OWN_CLOCK),
             settled_at: AtomicU64::new(u64::MAX),
             source: watch::Sender::new(TimeSource::None),
             offsets: Mutex::default(),
@@ -99,13 +99,13 @@ impl ClusterClock {
     }
 
     /// Returns how much longer expiry by age is suspended.
-    pub(crate) fn unsettled_for(&self) -> Duration {
+    pub(crate) fn expiry_suspended_for(&self) -> Duration {
         let settled_at = self.settled_at.load(Ordering::Relaxed);
         Duration::from_millis(settled_at.saturating_sub(millis(self.local.uptime())))
     }
 
     pub(crate) fn offset(&self) -> Option<i64> {
-        Some(self.offset.load(Ordering::Relaxed)).filter(|offset| *offset != OWN)
+        Some(self.offset.load(Ordering::Relaxed)).filter(|offset| *offset != USE_OWN_CLOCK)
     }
 
     /// The machine's wall clock minus its uptime, in milliseconds.

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_refused_with_the_rule() {
+    fn the_error_for_an_invalid_zone_name_states_the_rule() {
         for name in ["", "rack 1", "räck", &"a".repeat(64)] {
             let error = name.parse::<Zone>().unwrap_err().to_string();
             assert!(error.contains("must be 1 to 63 characters"), "{error}");

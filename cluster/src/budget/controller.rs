@@ -1,4 +1,5 @@
-//! Sets the share of background work by additive increase and multiplicative decrease. Uses no clock.
+//! Sets the share (the percentage of the time budget) that background work may use, by additive increase and
+//! multiplicative decrease. Uses no clock.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(100);
 /// The number of latency sources.
 pub(super) const SOURCES: usize = 3;
 
-/// At this share, work is unlimited.
+/// At this share, background work is not throttled.
 pub(super) const FULL_SHARE: u32 = 100;
 /// This share allows one second of work per second.
 pub(super) const SERIAL_SHARE: u32 = 50;

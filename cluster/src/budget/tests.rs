@@ -49,7 +49,7 @@ async fn steps(budget: &BackgroundBudget, count: u32) {
 }
 
 #[test]
-fn work_yields_to_latency_from_any_source() {
+fn high_latency_from_any_source_throttles_background_work() {
     for source in [Edge, Leader, Follower] {
         let budget = congested(source);
         assert_eq!(budget.share(), MIN_SHARE);
@@ -59,7 +59,7 @@ fn work_yields_to_latency_from_any_source() {
 }
 
 #[test]
-fn harmless_work_starts_slowly_and_becomes_unlimited() {
+fn background_work_that_adds_no_latency_starts_throttled_and_becomes_unlimited() {
     let budget = BackgroundBudget::default();
     traffic(&budget, Edge, NO_WORK, [40; 10]);
     assert_eq!(budget.share(), INITIAL_SHARE);
@@ -68,7 +68,7 @@ fn harmless_work_starts_slowly_and_becomes_unlimited() {
 }
 
 #[test]
-fn work_recovers_from_latency_that_yielding_does_not_lower() {
+fn throttling_ends_if_it_does_not_lower_the_latency() {
     let budget = congested(Edge);
     traffic(&budget, Edge, STEP_COST, [50; 90]);
     assert_eq!(budget.share(), MIN_SHARE);
@@ -122,7 +122,7 @@ async fn all_tasks_together_get_at_least_a_tenth_of_the_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_delays_steps_briefly_and_repairs_and_keystrokes_hardly_at_all() {
+async fn an_overspent_budget_caps_step_delays_and_barely_delays_repairs_or_small_transfers() {
     let budget = congested(Edge);
     for _ in 0..1000 {
         assert!(budget.charge(Duration::from_secs(60)).is_some());

@@ -85,8 +85,8 @@ async fn initialize(shared: &Shared) {
 /// Returns an error message if this node's data directory is older than the last start that the cluster admitted.
 fn stale_data_error(shared: &Shared, response: &ProbeResponse) -> Option<String> {
     let me = shared.me;
-    let known = response.caller?;
-    (!shared.storage.start.continues(&known)).then(|| {
+    let last_admitted = response.caller?;
+    (!shared.storage.start.continues(&last_admitted)).then(|| {
         format!(
             "the cluster knows node {me}, but its data directory is empty or older than what it \
              acknowledged; run `roost cluster remove --id {me}` and join under a new id"
@@ -111,10 +111,10 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeR
 
 /// Handles [`message_kinds::PROBE`].
 pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
-    let known = shared.meta_state();
+    let meta = shared.meta_state();
     let response = ProbeResponse {
         initialized: shared.meta_initialized().await,
-        caller: known.nodes.get(&caller).map(|record| record.start),
+        caller: meta.nodes.get(&caller).map(|record| record.start),
     };
     // Use the oldest version: the caller may run any release.
     codec::encode(version_of(Level::FIRST), &response).into()

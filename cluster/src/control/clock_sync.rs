@@ -31,9 +31,9 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const INITIAL_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Adjustments of the cluster time up to this size are not logged.
-const MAX_SILENT_STEP_MS: u64 = 1_000;
+const MAX_UNLOGGED_STEP_MS: u64 = 1_000;
 /// Events stop expiring by age for a while if the time is adjusted by more than this within `clock_settle`.
-const MAX_SETTLED_SHIFT_MS: u64 = 60_000;
+const LARGE_SHIFT_MS: u64 = 60_000;
 
 /// State kept between synchronization rounds.
 struct ClockSync {
@@ -83,8 +83,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         metrics::clock_offsets(shared.meta_state().nodes.keys(), &offsets);
         *clock.offsets.lock() = offsets;
         sync.dates.check(&shared);
-        let known = clock.view().source != TimeSource::None;
-        tokio::time::sleep(if known {
+        let is_time_known = clock.view().source != TimeSource::None;
+        tokio::time::sleep(if is_time_known {
             SYNC_INTERVAL
         } else {
             INITIAL_SYNC_INTERVAL
@@ -103,7 +103,7 @@ pub(crate) fn handle_clock(clock: &ClusterClock) -> Bytes {
         uptime,
         wall: clock.local.now(),
         agreed: agreed.map(roost_model::Timestamp),
-        unsettled_for: clock.unsettled_for(),
+        expiry_suspended_for: clock.expiry_suspended_for(),
     };
     reading.encode()
 }
@@ -192,18 +192,18 @@ impl ClockSync {
         let offset = clock.offset().unwrap_or_default();
         let now = clock.uptime();
         let (anchor, since) = self.anchor;
-        let is_large_shift = (offset - anchor).unsigned_abs() > MAX_SETTLED_SHIFT_MS;
+        let is_large_shift = (offset - anchor).unsigned_abs() > LARGE_SHIFT_MS;
         if is_large_shift || now.saturating_sub(since) > shared.config.clock_settle {
             self.anchor = (offset, now);
         }
         if is_large_shift {
             clock.settle_for(shared.config.clock_settle);
         }
-        if step_ms.unsigned_abs() > MAX_SILENT_STEP_MS {
+        if step_ms.unsigned_abs() > MAX_UNLOGGED_STEP_MS {
             metrics::clock_stepped();
             let direction = if step_ms > 0 { "forward" } else { "back" };
             let magnitude = format_magnitude(step_ms);
-            let settled_at = clock.now().saturating_add(clock.unsettled_for());
+            let settled_at = clock.now().saturating_add(clock.expiry_suspended_for());
             tracing::warn!(
                 %settled_at,
                 "the cluster's time moved {direction} by {magnitude}, based on {readings} of {voters} clocks; expiry \
@@ -259,19 +259,19 @@ async fn poll(shared: &Shared, node: NodeId, incarnation: Incarnation) -> Option
     })
 }
 
-/// Adopts the peer's cluster time, if it has one, and its remaining settling period.
+/// Adopts the peer's cluster time, if it has one, and suspends expiry by age for as long as the peer does.
 fn adopt_peer_time(clock: &ClusterClock, peer: &PeerClock, reading: &Reading) {
     if let Some(agreed) = reading.agreed {
         let peer_offset = agreed.as_millis() as i64 - millis(reading.uptime) as i64;
         clock.set_offset(peer_offset + peer.ahead());
-        clock.settle_for(reading.unsettled_for);
+        clock.settle_for(reading.expiry_suspended_for);
     }
 }
 
 /// The nodes whose clocks count: the voters of the meta group, or the configured peers before it exists.
 fn voters(shared: &Shared) -> BTreeSet<NodeId> {
-    let known = shared.meta_group().map(|group| group.voters());
-    let known = known.filter(|voters| !voters.is_empty());
+    let meta_voters = shared.meta_group().map(|group| group.voters());
+    let meta_voters = meta_voters.filter(|voters| !voters.is_empty());
     let listed = || shared.config.peers.iter().map(|peer| NodeId(peer.id));
-    known.map_or_else(|| listed().collect(), |voters| voters.into_iter().collect())
+    meta_voters.map_or_else(|| listed().collect(), |voters| voters.into_iter().collect())
 }

@@ -35,7 +35,7 @@ const CAMPAIGN_STAGGER: Duration = Duration::from_millis(150);
 /// Rounds in which a node campaigns, or waits for another candidate, before it falls back to Raft's election timeout.
 const CAMPAIGN_ROUNDS: usize = 6;
 
-/// The candidacies of one node's replicas.
+/// The [`Candidacy`] of each of one node's replicas.
 type Candidacies = HashMap<GroupId, Candidacy>;
 
 /// A replica's log end and vote, used to order candidates. Only a hint, as it may have changed meanwhile: the vote

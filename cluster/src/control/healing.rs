@@ -204,7 +204,7 @@ async fn evacuate(
     }
 }
 
-/// The replicas that a command would create.
+/// Returns the replicas that a command would create.
 fn new_replicas(meta: &MetaState, change: TopologyCommand) -> Vec<(UnitId, PartitionId, NodeId)> {
     let mut planned = meta.clone();
     planned.apply(MetaCommand::Topology(change));

@@ -281,7 +281,7 @@ pub(crate) async fn stop_replica(shared: &Shared, unit: &HostedUnit, partition: 
     let group = &partition.inner.group;
     unit.remove_replica(partition.id());
     shared.server.remove(group.id);
-    shared.last_led.lock().remove(&group.id);
+    shared.leader_last_seen.lock().remove(&group.id);
     group.shutdown().await;
     let dropped = tokio::time::timeout(FINAL_APPLY_TIMEOUT, group.machine_dropped.cancelled());
     if dropped.await.is_err() {

@@ -36,7 +36,7 @@ impl Cluster {
     /// [`JoinError`]; unless the meta group did not answer, nothing has changed.
     pub async fn join_node(&self, node: NodeId, address: String) -> Result<(), JoinError> {
         let shared = self.shared();
-        if shared.may_be_new(node, &address)
+        if shared.would_join_change_members(node, &address)
             && let Err(reason) = shared.network.meet(node, &address).await
         {
             return Err(JoinError::Absent {
@@ -59,7 +59,7 @@ impl Cluster {
 impl Shared {
     /// Returns whether a join could change the member list. Previously used ids are rejected, and joining an existing
     /// member is a no-op.
-    fn may_be_new(&self, node: NodeId, address: &str) -> bool {
+    fn would_join_change_members(&self, node: NodeId, address: &str) -> bool {
         let meta = self.meta_state();
         let known = meta.nodes.get(&node);
         !meta.retired.contains(&node)

@@ -132,12 +132,14 @@ async fn try_reconcile_members(
     }
     let wanted: BTreeSet<u64> = voters.iter().map(|node| node.get()).collect();
     let current: BTreeSet<u64> = group.raft.voter_ids().collect();
-    let known: BTreeSet<u64> = current
+    let current_members: BTreeSet<u64> = current
         .iter()
         .copied()
         .chain(group.raft.learner_ids())
         .collect();
-    let missing = members.iter().filter(|node| !known.contains(&node.get()));
+    let missing = members
+        .iter()
+        .filter(|node| !current_members.contains(&node.get()));
     for node in missing.filter(|node| shared.network.is_up(**node)) {
         tracing::info!(group = group.id.0, %node, "adding a replica");
         if let Err(error) = group
@@ -151,8 +153,8 @@ async fn try_reconcile_members(
     }
     let ready = wanted
         .iter()
-        .all(|id| current.contains(id) || has_log(shared, group, NodeId(*id)));
-    let unwanted: BTreeSet<u64> = known
+        .all(|id| current.contains(id) || is_up_and_caught_up(shared, group, NodeId(*id)));
+    let unwanted: BTreeSet<u64> = current_members
         .iter()
         .copied()
         .filter(|id| !members.iter().any(|node| node.get() == *id))
@@ -183,7 +185,7 @@ fn has_exactly_voters(group: &Group, wanted: &BTreeSet<u64>) -> bool {
 }
 
 /// Returns whether `node` is reachable and caught up in a group that this node leads.
-pub(crate) fn has_log(shared: &Shared, group: &Group, node: NodeId) -> bool {
+pub(crate) fn is_up_and_caught_up(shared: &Shared, group: &Group, node: NodeId) -> bool {
     node == shared.me || (shared.network.is_up(node) && caught_up(group, node.get()))
 }
 
@@ -230,7 +232,7 @@ async fn transfer_to_preferred(
         **node != shared.me
             && voters.contains(node)
             && !busy.contains(node)
-            && is_serving(&meta, **node)
+            && has_started(&meta, **node)
     });
     match successor {
         Some(successor) => transfer(group, *successor).await,
@@ -280,7 +282,7 @@ async fn announce_leaving(shared: &Shared) {
     join_all(calls).await;
 }
 
-fn is_serving(meta: &MetaState, node: NodeId) -> bool {
+fn has_started(meta: &MetaState, node: NodeId) -> bool {
     meta.nodes.get(&node).is_some_and(NodeRecord::has_started)
 }
 

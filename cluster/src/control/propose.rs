@@ -57,8 +57,8 @@ impl Shared {
     /// Whether this node's meta state meets a condition within [`APPLY_TIMEOUT`].
     pub(crate) async fn await_meta(&self, condition: impl Fn(&MetaState) -> bool) -> bool {
         let mut meta = self.meta_state.clone();
-        let met = timeout(APPLY_TIMEOUT, meta.wait_for(|meta| condition(meta))).await;
-        matches!(met, Ok(Ok(_)))
+        let result = timeout(APPLY_TIMEOUT, meta.wait_for(|meta| condition(meta))).await;
+        matches!(result, Ok(Ok(_)))
     }
 
     /// Checks a command's level and size, and proposes it. All meta proposals go through here.

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_voters_of_a_partition_count_and_not_the_nodes_of_the_cluster() {
+    fn quorum_loss_is_judged_by_partition_voters_not_cluster_nodes() {
         assert_eq!(find(&[1, 2], 2), []);
         assert_eq!(find(&[1, 4, 5, 6], 1), vec![nodes(&[2, 3]); 4]);
         assert_eq!(find(&[4, 5, 6], 0), vec![nodes(&[1, 2, 3]); 4]);

@@ -48,7 +48,7 @@ pub enum RemovalError {
     /// The meta group did not answer.
     #[error(transparent)]
     Unavailable(MetaUnavailable),
-    /// A group would be without a majority.
+    /// A group needs the node: without it, the group would have no majority.
     #[error(
         "without node {node} {group} would have no majority: its voters are {voters}, of which \
          {others} would be left; wait until it has moved, or bring a node back"
@@ -140,7 +140,7 @@ impl Shared {
                 let stores = self.query_stores(Check::Current).await;
                 if let Some(reason) = stores
                     .lag_of_others(node)
-                    .or_else(|| stores.reason_to_keep(node, &meta))
+                    .or_else(|| stores.why_node_is_needed(node, &meta))
                 {
                     return Err(RemovalError::FilesIncomplete(reason));
                 }
@@ -167,9 +167,12 @@ impl Shared {
         if node == self.me {
             return self.local_leader_reports().await;
         }
-        let call = self
-            .network
-            .call(node, message_kinds::LED, Bytes::new(), QUERY_TIMEOUT);
+        let call = self.network.call(
+            node,
+            message_kinds::LEADER_REPORTS,
+            Bytes::new(),
+            QUERY_TIMEOUT,
+        );
         let response = call.await.ok();
         let decoded =
             response.and_then(|bytes| codec::decode::<Vec<LeaderReport>>(VERSION, &bytes).ok());
@@ -201,7 +204,7 @@ impl Shared {
             .map(|set| set.iter().copied().map(NodeId).collect())
             .collect();
         let reached = voters.iter().flatten().copied();
-        let reached = reached.filter(|node| membership::has_log(self, group, *node));
+        let reached = reached.filter(|node| membership::is_up_and_caught_up(self, group, *node));
         LeaderReport {
             group: group.id.0,
             reached: reached.collect(),
@@ -210,7 +213,7 @@ impl Shared {
     }
 }
 
-/// Handles [`message_kinds::LED`].
+/// Handles [`message_kinds::LEADER_REPORTS`].
 pub(crate) async fn handle_leader_reports(shared: &Shared) -> Bytes {
     codec::encode(VERSION, &shared.local_leader_reports().await).into()
 }

@@ -18,10 +18,10 @@ use crate::shared::{Cluster, Shared};
 /// Why the cluster's level could not be raised.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradeError {
-    /// Nodes run an older release.
+    /// These nodes run an older release.
     #[error("{} an older release: upgrade {} first", nodes_with_verb(.0, "runs", "run"), pronoun(.0))]
     Older(BTreeSet<NodeId>),
-    /// Nodes cannot be reached, so their release is not known.
+    /// These nodes are unreachable, so their release is not known.
     #[error(
         "{} be reached, so it is unknown which release {}: bring {} back, or remove {}",
         nodes_with_verb(.0, "cannot", "cannot"), if .0.len() == 1 { "it runs" } else { "they run" }, pronoun(.0), pronoun(.0)

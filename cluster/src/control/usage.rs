@@ -11,7 +11,7 @@ use roost_model::{Level, NodeId, Timestamp, UnitId, codec};
 use roost_partition::{PartitionError, Reader};
 
 use crate::blocking;
-use crate::control::membership::{has_log, leads};
+use crate::control::membership::{is_up_and_caught_up, leads};
 use crate::meta::{MetaCommand, PlacementCommand, Usage};
 use crate::net::message_kinds;
 use crate::net::refusal::{MALFORMED, STOPPED, refused};
@@ -43,7 +43,7 @@ pub(crate) struct NodeUsage {
     pub(crate) replicas: Vec<ReplicaUsage>,
 }
 
-/// One replica of a partition.
+/// The size and event rate of one replica of a partition.
 #[derive(Debug, Default, Encode, Decode)]
 pub(crate) struct ReplicaUsage {
     pub(crate) unit: UnitId,
@@ -196,7 +196,7 @@ fn describe_lead(shared: &Shared, group: &Group) -> LeaderProgress {
     LeaderProgress {
         voters,
         caught_up: members
-            .filter(|node| has_log(shared, group, *node))
+            .filter(|node| is_up_and_caught_up(shared, group, *node))
             .collect(),
     }
 }
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_and_events_add_to_a_weight_and_a_nearly_full_disk_is_named() {
+    fn hub_weight_counts_size_and_event_rate_and_nearly_full_nodes_are_listed() {
         let replica = |unit, gibibytes: f64, events_per_second| ReplicaUsage {
             unit: UnitId(unit),
             partition: 0,

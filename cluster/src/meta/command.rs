@@ -128,7 +128,7 @@ pub struct RestoredUnit {
 pub enum PlacementCommand {
     /// Updates the load and disk usage on which placement is based.
     Weigh(Usage),
-    /// Adds a hub that is confined to these nodes.
+    /// Adds a hub that is confined to the given nodes.
     CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
     /// Starts copying a hub to the nodes in `to`. If `to` is empty, any node may be used.
     BeginMove {

@@ -75,7 +75,7 @@ impl Documents {
         };
         let old = self.get(&key).map_or(0, |old| cost(&key, old));
         let new = cost(&key, &document);
-        // A full budget must not fail a restore.
+        // A restore must succeed even if the hub's documents have used up their budget.
         if new > old && key.kind != DocumentKind::RestoreGrace {
             if document.bytes.len() > key.kind.bounds().max_bytes {
                 return Err(MetaRejection::DocumentTooLarge(document.bytes.len()));

@@ -131,7 +131,7 @@ pub enum MetaRejection {
     /// There is no move to advance or abort.
     #[error("the hub is not moving")]
     NotMoving,
-    /// The new nodes have taken over.
+    /// The move cannot be aborted, because the hub has switched to the new nodes.
     #[error(
         "the move has switched to the new nodes and cannot be aborted: move the hub back when it has ended"
     )]

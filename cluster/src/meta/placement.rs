@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn one_node_holds_one_replica_of_each() {
+    fn a_single_node_holds_one_replica_of_each_partition() {
         let plan = plan(&vec![Vec::new(); 4], &nodes(&[7]), 3);
         assert!(plan.iter().all(|replicas| replicas == &[NodeId(7)]));
     }
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_hub_avoids_the_nodes_of_a_heavy_one_however_few_replicas_that_has() {
+    fn a_new_hub_avoids_the_nodes_of_a_heavy_hub_even_one_with_few_replicas() {
         let mut load = nodes(&[1, 2, 3, 4, 5, 6]);
         load.add(&[[1, 2, 3].map(NodeId).into()], 50);
         load.add(&vec![[4, 5, 6].map(NodeId).into(); 16], 1);

@@ -66,10 +66,12 @@ impl Start {
         write(store, &row)
     }
 
-    /// Returns whether this start directly follows `known`, the last one that the cluster admitted.
-    pub(crate) fn continues(&self, known: &Start) -> bool {
-        let seen = known.mark == 0 || known.mark == self.mark || known.mark == self.after;
-        seen && self.incarnation > known.incarnation
+    /// Returns whether this start directly follows `last_admitted`, the last one that the cluster admitted.
+    pub(crate) fn continues(&self, last_admitted: &Start) -> bool {
+        let has_matching_mark = last_admitted.mark == 0
+            || last_admitted.mark == self.mark
+            || last_admitted.mark == self.after;
+        has_matching_mark && self.incarnation > last_admitted.incarnation
     }
 }
 

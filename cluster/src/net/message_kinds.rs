@@ -19,7 +19,7 @@ pub(crate) const META_PROPOSE: u8 = 7;
 /// Call: asks a group's leader whether the caller has been removed from the membership.
 pub(crate) const RELEASED: u8 = 8;
 /// Call: fetches the groups that the peer leads, with their voters.
-pub(crate) const LED: u8 = 9;
+pub(crate) const LEADER_REPORTS: u8 = 9;
 /// Call: asks the peer to confirm the caller's leadership claims.
 pub(crate) const CONFIRM: u8 = 10;
 /// Call: fetches the read indexes of groups that the peer leads.
@@ -32,7 +32,7 @@ pub(crate) const LEAVING: u8 = 13;
 pub(crate) const CLOCK: u8 = 14;
 /// Call: answered when the peer has applied a revision of the meta state. Since level 3.
 pub(crate) const AWAIT_REVISION: u8 = 15;
-/// Call: a message of the layer above.
+/// Call: a message for a hub's `Service`.
 pub(crate) const SERVICE_CALL: u8 = 16;
 /// Call: fetches the peer's server certificates. Since level 3.
 pub(crate) const SERVER_CERTIFICATES: u8 = 18;
@@ -65,13 +65,13 @@ pub(crate) const BACKUP: u8 = 3;
 pub(crate) const CONNECTIONS: u8 = 4;
 /// Stream: a page of a partition's log for a subscriber. Since level 7.
 pub(crate) const LOG_PAGE: u8 = 5;
-/// Stream: a stream of the layer above.
+/// Stream: a stream for a hub's `Service`.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 
 /// Call or stream: wraps another kind for a hub other than the first. Since level 3.
 pub(crate) const HUB_ENVELOPE: u8 = 17;
 
-/// Returns whether elections, leases or reads depend on the call, so that it takes priority over the layer above.
+/// Returns whether elections, leases or reads depend on the call, so that it takes priority over client traffic.
 pub(crate) fn is_urgent_call(kind: u8) -> bool {
     matches!(
         kind,

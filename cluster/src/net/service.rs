@@ -1,4 +1,4 @@
-//! The interface to the layer above: its messages travel over the same links as Raft's.
+//! The interface to the layer above the cluster (a hub's actors): its messages travel over the same links as Raft's.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;

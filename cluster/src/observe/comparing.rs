@@ -164,7 +164,7 @@ impl Hub {
     }
 }
 
-/// The checksums by node; none if a response has no checksum, or no node answered.
+/// Returns the checksums by node, or `None` if a response has no checksum or no node responded.
 fn checksums(
     reported: &BTreeMap<u64, Option<ReplicaChecksum>>,
 ) -> Option<BTreeMap<u64, Option<String>>> {
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_are_compared_when_all_that_answer_were_at_the_entry() {
+    fn a_comparison_needs_a_checksum_from_every_replica_that_responds() {
         let reported = |checksum| {
             Some(ReplicaChecksum {
                 applied: 7,

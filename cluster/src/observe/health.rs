@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::control::bootstrap::announced;
 use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
-use crate::control::membership::{has_log, leads};
+use crate::control::membership::{is_up_and_caught_up, leads};
 use crate::ids::partition_group;
 use crate::meta::UnitRecord;
 use crate::metrics;
@@ -100,13 +100,14 @@ impl Cluster {
         waiting_for.extend(shared.describe_lost_majority());
         if !shared
             .meta_group()
-            .is_some_and(|group| shared.is_led(group))
+            .is_some_and(|group| shared.has_recent_leader(group))
         {
             waiting_for.push("a leader of the meta group".to_owned());
         }
         // A hub with few replicas can lose its majority while other hubs keep theirs. Stay ready for those hubs.
         let is_available = |group: Group| {
-            shared.is_led(&group) || (meta.units.len() > 1 && !shared.reaches_majority(&group))
+            shared.has_recent_leader(&group)
+                || (meta.units.len() > 1 && !shared.reaches_majority(&group))
         };
         for (unit, partition, replicas) in meta.placements() {
             let id = partition_group(unit, partition);
@@ -155,18 +156,19 @@ impl Shared {
     /// Counts the `wanted` nodes that are not caught-up voters of a group that this node leads.
     fn count_lagging(&self, group: &Group, wanted: &[NodeId]) -> usize {
         let voters = group.voters();
-        let is_caught_up = |node: &NodeId| voters.contains(node) && has_log(self, group, *node);
+        let is_caught_up =
+            |node: &NodeId| voters.contains(node) && is_up_and_caught_up(self, group, *node);
         wanted.iter().filter(|node| !is_caught_up(node)).count()
     }
 
     /// Whether a group has a leader, or had one until a moment ago and is electing the next one.
-    fn is_led(&self, group: &Group) -> bool {
-        let mut last_led = self.last_led.lock();
+    fn has_recent_leader(&self, group: &Group) -> bool {
+        let mut leader_last_seen = self.leader_last_seen.lock();
         if self.live_leader(group).is_some() {
-            last_led.insert(group.id, Instant::now());
+            leader_last_seen.insert(group.id, Instant::now());
             return true;
         }
-        let since = last_led.get(&group.id).map(Instant::elapsed);
+        let since = leader_last_seen.get(&group.id).map(Instant::elapsed);
         self.reaches_majority(group) && since.is_some_and(|since| since < ELECTION_GRACE)
     }
 
@@ -182,7 +184,7 @@ impl Shared {
 
     /// Returns a message if this node reaches its peers but none reaches it, as after a change of its IP address.
     fn describe_no_inbound(&self) -> Option<String> {
-        if self.was_called.load(Ordering::Relaxed) {
+        if self.was_contacted.load(Ordering::Relaxed) {
             return None;
         }
         let meta = self.meta_state();

@@ -159,7 +159,7 @@ impl Findings {
 
 /// Updates the metrics, and logs each finding once. A finding is logged again only if it clears and returns.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut seen = BTreeMap::<String, u32>::new();
+    let mut checks_by_finding = BTreeMap::<String, u32>::new();
     loop {
         let meta = shared.meta_state();
         let findings = Findings::at(&shared, &meta);
@@ -168,13 +168,13 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             findings.unhealed_replicas,
             findings.colocated_partitions,
         );
-        let before = std::mem::take(&mut seen);
+        let before = std::mem::take(&mut checks_by_finding);
         for finding in findings.problems.into_iter().chain(findings.notes) {
             let checks = before.get(&finding).map_or(1, |n| n.saturating_add(1));
             if checks == CHECKS_BEFORE_LOGGING {
                 tracing::warn!("{finding}");
             }
-            seen.insert(finding, checks);
+            checks_by_finding.insert(finding, checks);
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_zone_a_missing_one_and_too_few_are_named() {
+    fn misspelt_missing_and_too_few_zones_are_reported() {
         assert_eq!(
             notes(&["north", "north", "east", "east", "west", "wets"]),
             "zones west (node 5) and wets (node 6) count as two, and one may be misspelt: check node.zone"

@@ -14,7 +14,7 @@ use roost_model::{Level, NodeId, PartitionId, UnitId};
 use roost_partition::{RowCursor, SliceChecksum};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::control::membership::{has_log, leads};
+use crate::control::membership::{is_up_and_caught_up, leads};
 use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall};
 use crate::net::refusal::{NOT_READY, refused};
@@ -29,7 +29,7 @@ const SLICE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between two passes over one partition.
 const PASS_INTERVAL: Duration = Duration::from_secs(60);
 /// Period over which the apply rate is sampled, to choose how far ahead the compared entry is.
-const PACE_WINDOW: Duration = Duration::from_millis(50);
+const APPLY_RATE_WINDOW: Duration = Duration::from_millis(50);
 /// How long a replica waits for the compared entry.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -78,11 +78,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<()> {
     let group = &partition.inner.group;
     let mut nodes = group.voters();
-    nodes.retain(|node| has_log(shared, group, *node));
+    nodes.retain(|node| is_up_and_caught_up(shared, group, *node));
     (nodes.len() > 1).then_some(())?;
     let applied = || partition.reader().position().map(|last| last.index);
     let before = applied()?;
-    sleep(PACE_WINDOW).await;
+    sleep(APPLY_RATE_WINDOW).await;
     let now = applied()?;
     let request = ReadSlice {
         unit: partition.unit(),

@@ -61,7 +61,7 @@ impl Hub {
             node.needed = checked
                 .err()
                 .map(|error| error.to_string())
-                .or_else(|| stores.reason_to_keep(NodeId(node.id), &meta));
+                .or_else(|| stores.why_node_is_needed(NodeId(node.id), &meta));
             if !stores.0.contains_key(&NodeId(node.id)) {
                 status
                     .problems
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_dates_and_an_unfinished_upgrade_are_noted() {
+    fn clock_skew_future_timestamps_and_an_unfinished_upgrade_are_noted() {
         let mut skewed = status();
         skewed.nodes[2].clock_offset_seconds = Some(-172_800.0);
         skewed.partitions[0].dated_ahead_seconds = Some(3600.0);

@@ -48,7 +48,7 @@ impl ClusterBuilder {
         dir: &Path,
         base: Option<&StateStore>,
     ) -> Result<ClusterBuilder, RecoveryError> {
-        let work = WorkFolder(dir.join(switch::UNFINISHED));
+        let work = WorkFolder(dir.join(switch::UNFINISHED_FOLDER));
         let unusable = |error| storage::io_error(dir, error);
         if work.0.exists() {
             fs::remove_dir_all(&work.0).map_err(unusable)?;
@@ -114,7 +114,7 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
             .map(|(node, address)| (node, NodeRecord::new(address)))
             .collect(),
         retired: cluster_nodes.retired,
-        // Release 0.1 cannot read a fork.
+        // Release 0.1 cannot read a forked partition.
         level: Level::NEWEST,
         // These refer to nodes of the former cluster. Addresses stay, and get new holders.
         restores: Default::default(),
@@ -128,7 +128,7 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
         .retain(|unit, _| state.units.contains_key(unit));
     for unit in state.units.values_mut() {
         unit.placement.iter_mut().for_each(Vec::clear);
-        // The groups exist: no node may initialize an empty one.
+        // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
         unit.initial.clear();
     }
     state.place();

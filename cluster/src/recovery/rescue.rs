@@ -182,7 +182,7 @@ impl Rescue {
     /// # Errors
     /// A database fails, for example if the disk is full.
     pub async fn commit(mut self, now: Timestamp) -> Result<PathBuf, RecoveryError> {
-        let before = self.dir.join(switch::BEFORE);
+        let before = self.dir.join(switch::REPLACED_FOLDER);
         if before.exists() {
             return Err(RecoveryError::EarlierRescue(before));
         }
@@ -190,7 +190,7 @@ impl Rescue {
         let builder = ClusterBuilder::begin(&self.dir, own)?;
         for ((unit, id, _), replicas) in self.state.placements().zip(&self.partitions) {
             if let Some((index, _)) = replicas.best() {
-                self.take_replica(&builder, unit, id, *index)?;
+                self.import_replica(&builder, unit, id, *index)?;
             }
         }
         let me = self.config.me();
@@ -212,7 +212,7 @@ impl Rescue {
     }
 
     /// Applies the rest of a survivor's log to the new database, first importing its rows unless it is this node.
-    fn take_replica(
+    fn import_replica(
         &self,
         builder: &ClusterBuilder,
         unit: UnitId,

@@ -18,8 +18,8 @@ use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::state_machine::payload;
 use crate::replica::storage::{self, LOG, STATE, Storage, switch};
 
-/// How far from its end a log is searched for the last write.
-const LAST_ENTRIES: u64 = 64;
+/// How many entries at the end of a log are searched for the last write.
+const MAX_SEARCHED_ENTRIES: u64 = 64;
 
 #[derive(Debug)]
 pub(super) struct Survivor {
@@ -136,7 +136,7 @@ impl Survivor {
     ) -> Result<(), RecoveryError> {
         let log = LogStore::new(self.logs.group(group)?);
         let last = log.last_log_id()?.as_ref().map(position);
-        // Rows that came by a snapshot may be ahead of the log.
+        // Rows that were installed from a snapshot may be ahead of the log.
         while let Some(last) = last.filter(|_| last > applied) {
             let from = applied.map_or(0, |applied| applied.index + 1);
             let entries = log.read(from..last.index + 1)?.into_iter();
@@ -206,7 +206,7 @@ impl Survivor {
 
     fn last_write(&self, group: GroupId, last: u64) -> Result<Option<Timestamp>, RecoveryError> {
         let log = LogStore::new(self.logs.group(group)?);
-        for index in (last.saturating_sub(LAST_ENTRIES)..=last).rev() {
+        for index in (last.saturating_sub(MAX_SEARCHED_ENTRIES)..=last).rev() {
             let entry = log.read(index..index + 1)?.pop();
             if let Some(Payload::Command(bytes)) = entry.map(|entry| payload(entry.payload)) {
                 return Ok(Some(Envelope::decode(&bytes).map_err(io::Error::other)?.at));

@@ -92,7 +92,7 @@ pub(crate) struct LeadershipView {
 // === impl Role ===
 
 impl Role {
-    /// The leader that this replica would send a caller to.
+    /// Returns the leader to which this replica redirects callers.
     pub fn leader(self, me: NodeId) -> Option<NodeId> {
         match self {
             Role::Follower { leader } => leader,

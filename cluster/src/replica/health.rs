@@ -28,7 +28,7 @@ pub(crate) struct Progress {
     pub(crate) applied: u64,
 }
 
-/// The results of earlier checks of a replica. It is checked only when a reader wants it.
+/// The results of earlier checks of a replica. A replica is checked only when a read needs it.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaHealth {
     staleness: Mutex<Staleness>,
@@ -85,24 +85,24 @@ impl Staleness {
 mod tests {
     use super::*;
 
-    /// Each check is (elapsed milliseconds, contact, committed, applied, expected fitness).
-    fn assert_fitness(checks: &[(u64, LeaderContact, u64, u64, bool)]) {
+    /// Each check is (elapsed milliseconds, contact, committed, applied, expected freshness).
+    fn assert_freshness(checks: &[(u64, LeaderContact, u64, u64, bool)]) {
         let health = ReplicaHealth::default();
         let begin = Instant::now();
-        for (at, contact, committed, applied, fit) in checks.iter().copied() {
+        for (at, contact, committed, applied, expected) in checks.iter().copied() {
             let progress = Progress {
                 contact,
                 committed,
                 applied,
             };
             let now = begin + Duration::from_millis(at);
-            assert_eq!(health.is_fresh(progress, now), fit, "after {at} ms");
+            assert_eq!(health.is_fresh(progress, now), expected, "after {at} ms");
         }
     }
 
     #[test]
-    fn a_replica_stays_fit_through_an_election_but_not_a_long_silence() {
-        assert_fitness(&[
+    fn a_replica_stays_fresh_through_an_election_but_not_long_without_a_leader() {
+        assert_freshness(&[
             (0, LeaderContact::Connected, 5, 5, true),
             (100, LeaderContact::None, 5, 5, true),
             (1_500, LeaderContact::None, 5, 5, true),
@@ -113,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_keeps_up_is_fit_however_much_is_written() {
-        assert_fitness(&[
+    fn a_replica_that_keeps_up_is_fresh_at_any_write_rate() {
+        assert_freshness(&[
             (0, LeaderContact::Connected, 10, 9, true),
             (900, LeaderContact::Connected, 200, 150, true),
             (1_800, LeaderContact::Connected, 400, 390, true),
@@ -122,8 +122,8 @@ mod tests {
     }
 
     #[test]
-    fn a_lagging_replica_is_unfit_until_it_has_caught_up() {
-        assert_fitness(&[
+    fn a_lagging_replica_is_stale_until_it_has_caught_up() {
+        assert_freshness(&[
             (0, LeaderContact::Connected, 1_000, 10, true),
             (1_100, LeaderContact::Connected, 2_000, 500, false),
             (1_200, LeaderContact::Connected, 2_000, 1_200, true),
@@ -133,8 +133,8 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_always_fit() {
-        assert_fitness(&[
+    fn a_leader_is_always_fresh() {
+        assert_freshness(&[
             (0, LeaderContact::None, 9, 1, true),
             (5_000, LeaderContact::IsLeader, 9, 1, true),
             (5_100, LeaderContact::None, 9, 9, true),

@@ -117,7 +117,7 @@ impl Storage {
         let dir = &config.dir;
         make_dir(dir)?;
         switch::before_start(dir).map_err(|error| io_error(dir, error))?;
-        let (log, rest) = open_log(&dir.join(LOG))?;
+        let (log, log_drive) = open_log(&dir.join(LOG))?;
         let options = StateOptions {
             cache_bytes: config.cache_bytes,
             ..options
@@ -142,7 +142,7 @@ impl Storage {
             staging,
             start,
         };
-        Ok((storage, rest))
+        Ok((storage, log_drive))
     }
 }
 

@@ -22,7 +22,7 @@ const LOW_DISK_BYTES: u64 = 16 << 20;
 /// How long a slot may go without advancing while a disk is nearly full. A stalled slot also retains deleted files and
 /// abandoned uploads, which its measured size does not include.
 const LOW_DISK_STALL: Duration = Duration::from_secs(300);
-/// Smaller spans are merged, which bounds their number.
+/// A [`Span`] smaller than this is merged with the next one, which bounds the number of spans.
 const MIN_SPAN_BYTES: u64 = 16 << 10;
 
 /// The sizes of the entries that one replica retains.

@@ -128,7 +128,7 @@ async fn try_handle(shared: &Shared, call: SlotCall) -> Option<SlotResponse> {
     if matches!(outcome, Outcome::EntriesWritten(_)) {
         return Some(SlotResponse::Done(after));
     }
-    // The outcome does not carry the cause, so evaluate the change again.
+    // The outcome does not say why the change was refused, so evaluate the change again to find out.
     let repeated = after
         .slots
         .changed(&name, change, after.applied, shared.time.now());

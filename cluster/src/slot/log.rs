@@ -1,4 +1,5 @@
-//! Serves applied entries to a subscriber, from any replica that has them.
+//! Serves applied log entries to the subscriber of a backup slot, such as `roost backup --follow`, from any replica
+//! that has them.
 
 use std::io;
 use std::ops::Range;
@@ -91,7 +92,7 @@ impl Hub {
             return Err(SlotError::NoReplica(partition));
         }
         let cause = format!("no replica of partition {partition} has entry {from}");
-        let lose = SlotChange::Lose {
+        let mark_lost = SlotChange::Lose {
             index: from.saturating_sub(1),
             cause: cause.clone(),
         };
@@ -101,7 +102,7 @@ impl Hub {
             cause,
             "a subscriber cannot continue"
         );
-        self.change_slot(slot, vec![(partition, lose)]).await?;
+        self.change_slot(slot, vec![(partition, mark_lost)]).await?;
         Err(SlotRefusal::Lost(cause).into())
     }
 }

@@ -1,4 +1,4 @@
-//! Delays the end of a move until subscribers have read the entries that only the old replicas have.
+//! Delays the end of a hub's move until continuous backups have read the entries that only the old replicas have.
 
 use std::time::Duration;
 

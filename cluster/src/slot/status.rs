@@ -1,4 +1,4 @@
-//! Combines the partitions' rows into the status of each slot.
+//! Computes the status of each backup slot (a subscriber's position in a hub's logs) from its row in every partition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -18,7 +18,7 @@ mod verify;
 mod writer;
 
 pub use options::{StoreArgs, is_archive, is_bucket};
-pub use plan::{RestorePlan, RestoreTime, Shipped};
+pub use plan::{LogItem, RestorePlan, RestoreTime};
 pub use store::{Archive, WriteLock};
 pub use timeline::{RestorableRange, Timeline, format_time};
 pub use verify::Verification;

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_policy_file_is_refused_with_the_policy_that_is_wrong() {
+    fn the_error_for_an_invalid_policy_file_names_the_faulty_policy() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("policies.toml");
         Policies::generate().save(&path).unwrap();

@@ -22,7 +22,7 @@ use roost_model::{DeviceId, PartitionId, Timestamp, partition_of};
 use roost_partition::{BackupRow, LogEntry, Partition, PartitionBackup, PartitionSettings};
 
 use self::spool::Spool;
-use crate::archive::{RestorePlan, Shipped, format_time};
+use crate::archive::{LogItem, RestorePlan, format_time};
 use crate::backup::{Found, Frame, Kind};
 use crate::output::Bar;
 
@@ -120,12 +120,12 @@ impl Replay<'_> {
         }
         bar.say("replaying the log");
         let mut hub = base.hub;
-        let visit = |shipped: Shipped| match shipped {
-            Shipped::Hub(record) => {
+        let visit = |item: LogItem| match item {
+            LogItem::Hub(record) => {
                 hub = *record;
                 Ok(())
             }
-            Shipped::LaterHub(mut record) => {
+            LogItem::LaterHub(mut record) => {
                 let archived_at = format_time(std::mem::replace(&mut record.at, hub.at));
                 if *record != hub {
                     bar.note(&format!(
@@ -134,8 +134,8 @@ impl Replay<'_> {
                 }
                 Ok(())
             }
-            Shipped::File(id, piece) => self.add_file(id, piece),
-            Shipped::Page(id, page) => self
+            LogItem::File(id, piece) => self.add_file(id, piece),
+            LogItem::Page(id, page) => self
                 .apply(id, page.entries, plan.at)
                 .with_context(|| format!("cannot replay partition {id}")),
         };

@@ -227,10 +227,10 @@ impl StateStore {
     /// # Errors
     /// [`EngineError`] when it could not be written; the store is out of service then.
     pub fn flush(&self) -> Result<(), EngineError> {
-        let wanted = self.inner.writes.load(Ordering::Acquire);
+        let writes_at_call = self.inner.writes.load(Ordering::Acquire);
         let mut flushed = self.inner.flushed.lock();
         self.inner.failure.check()?;
-        if *flushed >= wanted {
+        if *flushed >= writes_at_call {
             return Ok(());
         }
         let covered = self.inner.writes.load(Ordering::Acquire);

@@ -57,7 +57,7 @@ pub(crate) async fn serve(shared: Arc<Shared>, from: NodeId, mut pipe: Pipe) {
     let _ = timeout(shared.options.peer_timeout, close).await;
 }
 
-/// Carries out the pipe's request. Returns the last reply, unless that is sent already.
+/// Executes the pipe's request. Returns the final reply, or `None` if it has already been sent.
 async fn handle_request(
     shared: &Arc<Shared>,
     from: NodeId,

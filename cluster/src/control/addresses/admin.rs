@@ -36,7 +36,7 @@ impl Cluster {
     /// Returns the addresses of all hubs.
     pub async fn addresses(&self) -> Vec<AddressStatus> {
         let meta = self.shared.meta_state();
-        let states = self.shared.holders_states(&meta).await;
+        let states = self.shared.query_holder_states(&meta).await;
         let status = |(ip, record): (&IpAddr, &AddressRecord)| AddressStatus {
             address: *ip,
             hub: meta.hub_label(record.unit),

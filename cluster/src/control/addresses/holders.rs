@@ -99,7 +99,10 @@ impl Shared {
     }
 
     /// Queries each holder for the state of its addresses. Omits holders that do not respond.
-    pub(super) async fn holders_states(&self, meta: &MetaState) -> BTreeMap<IpAddr, AddressState> {
+    pub(super) async fn query_holder_states(
+        &self,
+        meta: &MetaState,
+    ) -> BTreeMap<IpAddr, AddressState> {
         let holders: BTreeSet<NodeId> = meta
             .addresses
             .values()
@@ -166,7 +169,7 @@ impl Shared {
     pub(crate) async fn migrate_addresses(&self, unit: UnitId) -> bool {
         let meta = self.meta_state();
         let home = meta.nodes_of(unit);
-        let states = self.holders_states(&meta).await;
+        let states = self.query_holder_states(&meta).await;
         for (ip, record) in meta.addresses_of(unit) {
             if !home.contains(&record.holder) {
                 // The next call retries, and the move's progress reports the address.
@@ -223,7 +226,7 @@ pub(crate) async fn replace_lost_holders(shared: Arc<Shared>) {
 }
 
 async fn replace_once(shared: &Shared, group: &Group, meta: &MetaState) {
-    let states = shared.holders_states(meta).await;
+    let states = shared.query_holder_states(meta).await;
     let mut lost = BTreeMap::new();
     for (ip, record) in &meta.addresses {
         let holder = record.holder;

@@ -40,7 +40,7 @@ enum Request {
 /// The leases that a voter grants to a node.
 #[derive(Debug, Encode, Decode)]
 pub(super) struct Grants {
-    /// See [`Shared::meta_membership`].
+    /// The term and index of the voter's latest membership entry in the meta group.
     pub(super) membership: (u64, u64),
     /// The addresses assigned to the node, each with its epoch.
     pub(super) addresses: Vec<(IpAddr, u64)>,

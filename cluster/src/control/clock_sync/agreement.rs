@@ -50,7 +50,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_minority_never_moves_the_time((voters, clocks) in clocks(), missing in 0usize..8) {
+        fn a_minority_of_wrong_clocks_never_changes_cluster_time((voters, clocks) in clocks(), missing in 0usize..8) {
             // Worst case: only correct clocks are missing, and wrong plus missing clocks are still a minority.
             let wrong = clocks.iter().filter(|clock| **clock != 0).count();
             let missing = missing.min((voters - 1) / 2 - wrong);
@@ -60,7 +60,7 @@ mod tests {
         }
 
         #[test]
-        fn the_time_moves_only_to_where_a_majority_is(
+        fn cluster_time_moves_only_as_far_as_a_majority_of_clocks(
             readings in prop::collection::vec(-1000i64..1000, 1..8),
             missing in 0usize..8,
             current in -2000i64..2000,

@@ -103,7 +103,7 @@ mod tests {
             uptime: Duration::from_millis(uptime),
             wall: Timestamp(wall),
             agreed: None,
-            unsettled_for: Duration::ZERO,
+            expiry_suspended_for: Duration::ZERO,
         }
     }
 

@@ -17,8 +17,8 @@ pub(super) struct Reading {
     pub(super) wall: Timestamp,
     /// The cluster's time, if the node knows it.
     pub(super) agreed: Option<Timestamp>,
-    /// How much longer the node keeps events from expiring by age.
-    pub(super) unsettled_for: Duration,
+    /// How much longer the node suspends the expiry of events by age.
+    pub(super) expiry_suspended_for: Duration,
 }
 
 // === impl Reading ===
@@ -29,7 +29,7 @@ impl Reading {
         out.put_u64_le(millis(self.uptime));
         out.put_u64_le(self.wall.as_millis());
         out.put_u64_le(self.agreed.unwrap_or_default().as_millis());
-        out.put_u64_le(millis(self.unsettled_for));
+        out.put_u64_le(millis(self.expiry_suspended_for));
         out.freeze()
     }
 
@@ -39,7 +39,7 @@ impl Reading {
             uptime: Duration::from_millis(bytes.try_get_u64_le()?),
             wall: Timestamp(bytes.try_get_u64_le()?),
             agreed: Some(Timestamp(bytes.try_get_u64_le()?)).filter(|at| !at.is_never()),
-            unsettled_for: Duration::from_millis(bytes.try_get_u64_le()?),
+            expiry_suspended_for: Duration::from_millis(bytes.try_get_u64_le()?),
         })
     }
 }
@@ -55,7 +55,7 @@ mod tests {
                 uptime: Duration::from_millis(5),
                 wall: Timestamp(6),
                 agreed,
-                unsettled_for: Duration::from_millis(8),
+                expiry_suspended_for: Duration::from_millis(8),
             };
             assert_eq!(Reading::decode(reading.encode()).unwrap(), reading);
         }

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_reported_after_a_while_and_then_every_ten_minutes() {
+    fn clock_skew_is_reported_after_a_delay_and_then_every_ten_minutes() {
         let mut warnings = ClockSkewWarnings::default();
         let mut warning =
             |offset, at| warnings.next_warning(NodeId(3), offset, Duration::from_secs(at));

@@ -102,11 +102,13 @@ pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<
             .fold(0.0, f64::max);
         let lead = leader_of(number, reports).map(|(_, lead)| lead);
         for node in learners.iter().filter(|node| !present.contains(node)) {
-            let own = replicas(number, reports).find(|(at, _)| at == node);
+            let new_replica = replicas(number, reports).find(|(at, _)| at == node);
             let bytes_done = if lead.is_some_and(|lead| lead.caught_up.contains(node)) {
                 bytes
             } else {
-                own.map_or(0.0, |(_, own)| own.bytes.max(own.received_bytes).min(bytes))
+                new_replica.map_or(0.0, |(_, usage)| {
+                    usage.bytes.max(usage.received_bytes).min(bytes)
+                })
             };
             copies.push(NewReplica {
                 node: *node,

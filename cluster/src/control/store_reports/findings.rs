@@ -70,7 +70,7 @@ impl StoreReports {
     }
 
     /// Returns why some partition would lack a quorum of healthy replicas without the running node `node`.
-    pub(crate) fn reason_to_keep(&self, node: NodeId, meta: &MetaState) -> Option<String> {
+    pub(crate) fn why_node_is_needed(&self, node: NodeId, meta: &MetaState) -> Option<String> {
         meta.placements().find_map(|(hub, partition, replicas)| {
             let is_in_partition =
                 |defect: &Defect| (defect.hub, defect.partition) == (hub, partition);
@@ -189,14 +189,14 @@ mod tests {
         (1..=3)
             .filter(|node| {
                 reports(stores)
-                    .reason_to_keep(NodeId(*node), &with_hubs(&[1]))
+                    .why_node_is_needed(NodeId(*node), &with_hubs(&[1]))
                     .is_some()
             })
             .collect()
     }
 
     #[test]
-    fn each_kind_of_fault_is_a_problem_and_makes_the_other_nodes_needed() {
+    fn each_store_fault_is_reported_and_blocks_stopping_the_other_nodes() {
         let healthy = files(|_| {});
         let defect = Defect::new(UnitId(0), PartitionId(0));
         for (faulty, problem) in [

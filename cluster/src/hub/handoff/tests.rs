@@ -19,7 +19,7 @@ fn runtime() -> Runtime {
 }
 
 #[test]
-fn a_receiver_is_woken_when_the_senders_runtime_ends_its_turn_or_shuts_down() {
+fn a_receiver_is_woken_when_the_sending_runtime_yields_or_shuts_down() {
     let consensus = runtime();
     let handoff = Handoff::with_runtime(consensus.handle().clone(), CancellationToken::new());
     for shuts_down in [false, true] {

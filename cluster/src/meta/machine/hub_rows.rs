@@ -1,4 +1,5 @@
-//! The rows of hubs in the meta group, since level 6. A change writes only the rows that it touches.
+//! The rows of hubs in the meta group, since level 6. A change writes only the rows that it touches. The rest of the
+//! meta state is in a single "head row", whose key is the group id alone.
 //!
 //! ```text
 //! key = group u32 BE │ an encoded Key        value

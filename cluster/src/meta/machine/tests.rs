@@ -107,7 +107,7 @@ fn row(settings: HubSettings) -> Row {
     }
 }
 
-/// A row from before starts had marks.
+/// Encodes a row in the format from before each node start had a random mark (see `meta::start`).
 fn unmarked_row(settings: HubSettings) -> Row {
     let mut row = row(settings);
     for node in row.state.nodes.values_mut() {

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_grows_to_its_budget_and_takes_nothing_from_another() {
+    fn each_hub_has_its_own_size_budget_for_settings() {
         let mut state = with_hubs(&[1, 1, 1]);
         for unit in 0..3 {
             assert!(('a'..='h').all(|name| state.try_apply(grow(unit, name)).is_ok()));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_upgrade_is_finished_only_the_proposer_refuses() {
+    fn only_the_proposer_enforces_the_budget_until_the_upgrade_is_finished() {
         let mut state = with_hubs(&[1, 1]);
         state.level = Level::ROUTES;
         assert!(('a'..='p').all(|name| state.try_apply(grow(0, name)).is_ok()));

@@ -134,7 +134,8 @@ mod tests {
         assert!(matches!(refused, Err(MetaRejection::DocumentsTooLarge(_))));
         assert!(put(1, 0, MAX_DOCUMENT_BYTES).is_ok());
 
-        // The one document of a reserved kind has no id, and fits beside a full budget.
+        // A reserved kind has a single document with an empty id. From level 7, it is accepted even if the budget is
+        // full.
         for (level, fits) in [(Level::DOCUMENTS, false), (Level::V0_4, true)] {
             state.level = level;
             let ceilings = put_document(UnitId(0), "", Some(MAX_DOCUMENT_BYTES), None);

@@ -81,7 +81,7 @@ impl MetaState {
         unit: NewUnit,
         home: BTreeSet<NodeId>,
     ) -> Result<MetaOutcome, MetaRejection> {
-        // Keys are random, so equal settings mean that this command is a retry.
+        // A new hub's policy keys are random, so equal settings mean that this command is a retry.
         let is_repeated = |known: &UnitRecord| known.settings == unit.settings;
         if self.cluster_key.is_some() && self.units.values().any(is_repeated) {
             return Ok(MetaOutcome::Revised(self.revision));

@@ -13,7 +13,7 @@ use roost_model::codec::Version;
 use super::MetaState;
 use crate::meta::version::decode_since;
 
-/// The state without the parts that have rows of their own: hubs, routing and documents.
+/// The meta state without the parts that have rows of their own: hubs, routing and documents.
 pub(crate) struct Head<'a>(pub(crate) &'a MetaState);
 
 impl Encode for Head<'_> {

@@ -39,11 +39,11 @@ impl MetaState {
 
     /// Returns whether a move to `to` would only change the hub's home, because it is already on exactly these nodes.
     pub(crate) fn would_only_confine(&self, unit: UnitId, to: &BTreeSet<NodeId>) -> bool {
-        let has_enough = self
+        let is_valid_home = self
             .units
             .get(&unit)
             .is_some_and(|hub| self.check_home(to, hub.replication).is_ok());
-        has_enough
+        is_valid_home
             && self.move_of(unit).is_none()
             && *to == self.nodes_of(unit)
             && self.homes.get(&unit) != Some(to)

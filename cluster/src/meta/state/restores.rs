@@ -85,7 +85,7 @@ impl MetaState {
         let record = UnitRecord {
             replication: hub.unit.replication,
             placement: hub.placement,
-            // The groups exist: no node may initialize an empty one.
+            // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
             initial: Vec::new(),
             settings: hub.unit.settings,
         };
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reservation_becomes_a_hub_under_a_free_name_and_then_cannot_be_released() {
+    fn a_restore_commits_only_under_an_unused_name_and_a_later_release_is_a_no_op() {
         let mut state = reserved();
         state
             .try_apply(MetaCommand::CreateUnit(new_unit("later", 1)))
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_of_its_node_ends_a_restore_and_has_its_rows_erased() {
+    fn a_node_restart_aborts_its_restore_and_marks_the_rows_for_erasure() {
         let mut state = reserved();
         let start = Start {
             incarnation: Incarnation(1),

@@ -115,15 +115,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_link_does_not_report_its_successors_end() {
-        let board = LinkRegistry::new();
-        let mut events = board.events();
+    fn a_replaced_link_cannot_mark_its_node_as_down() {
+        let registry = LinkRegistry::new();
+        let mut events = registry.events();
         let node = NodeId(2);
-        board.up(node, 1, Incarnation(1), Level::FIRST);
-        board.down(node, 1);
-        board.up(node, 2, Incarnation(1), Level::FIRST);
-        board.down(node, 1);
-        assert!(board.is_up(node));
+        registry.up(node, 1, Incarnation(1), Level::FIRST);
+        registry.down(node, 1);
+        registry.up(node, 2, Incarnation(1), Level::FIRST);
+        registry.down(node, 1);
+        assert!(registry.is_up(node));
         for expected in [
             LinkEvent::Up(node),
             LinkEvent::Down(node),

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::acceptor::Acceptor;
 use super::board::LinkRegistry;
 use super::connection::Connection;
-use super::handshake::{Established, HandshakeError, greet};
+use super::handshake::{Established, HandshakeError, initiate_handshake};
 use super::hello::{Hello, LinkLane, MIN_WINDOW};
 use super::identity::ClusterIdentity;
 use super::link::Link;
@@ -29,7 +29,7 @@ pub(crate) struct Core {
     pub(crate) identity: RwLock<Option<ClusterIdentity>>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
-    pub(crate) board: LinkRegistry,
+    pub(crate) link_registry: LinkRegistry,
     pub(crate) lateness: Lateness,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
@@ -69,7 +69,7 @@ impl Core {
             options,
             transport,
             acceptor,
-            board: LinkRegistry::new(),
+            link_registry: LinkRegistry::new(),
             lateness: Lateness::default(),
             peers: RwLock::default(),
             accepted: Mutex::default(),
@@ -96,7 +96,7 @@ impl Core {
     }
 
     /// Connects to a node and exchanges hellos.
-    pub(crate) async fn greet(
+    pub(crate) async fn initiate_handshake(
         &self,
         to: NodeId,
         address: &str,
@@ -105,7 +105,7 @@ impl Core {
         let hello = self.hello(lane);
         let dialing = async {
             let stream = self.transport.dial(to, address).await?;
-            greet(stream, to, &hello).await
+            initiate_handshake(stream, to, &hello).await
         };
         timeout(self.options.dial_timeout, dialing)
             .await
@@ -136,7 +136,7 @@ impl Core {
     pub(crate) fn remove_peer(&self, peer: &Peer) {
         for link in [&peer.control, &peer.bulk, &peer.tunnel] {
             link.close();
-            self.board.down(link.to(), link.id());
+            self.link_registry.down(link.to(), link.id());
         }
     }
 

@@ -237,7 +237,7 @@ mod tests {
         }
 
         #[test]
-        fn plausible_heads_with_random_tails_never_panic(
+        fn a_short_length_followed_by_random_bytes_never_panics(
             length in 0u32..40,
             tail in prop::collection::vec(any::<u8>(), 0..200),
         ) {

@@ -19,7 +19,7 @@ const REFUSED: u8 = 0;
 /// The `detail` byte of a `Goodbye` frame sent to a node that was removed from the cluster.
 const REMOVED: u8 = 1;
 /// The `detail` byte of a `Hello` frame that is followed by a ping carrying the node's identity.
-const IDENTIFIED: u8 = 1;
+const IDENTITY_FOLLOWS: u8 = 1;
 
 /// Why a handshake failed.
 #[derive(Debug, Error)]
@@ -39,7 +39,7 @@ pub(crate) enum HandshakeError {
     #[error("the peer refused: {0}")]
     Refused(String),
     #[error("the cluster removed this node")]
-    Expelled,
+    LocalNodeRemoved,
     #[error("node {0} was removed from the cluster")]
     Removed(NodeId),
     #[error("the peer claims to be node {0} but is not authenticated as that node")]
@@ -102,7 +102,7 @@ pub(crate) struct Established {
 }
 
 /// Runs the dialer's side of the handshake, which sends the first hello.
-pub(crate) async fn greet(
+pub(crate) async fn initiate_handshake(
     stream: PeerStream,
     to: NodeId,
     ours: &Hello,
@@ -183,7 +183,7 @@ impl Hello {
 }
 
 async fn write_hello(io: &mut Box<dyn ByteStream>, hello: &Hello) -> io::Result<()> {
-    let detail = hello.identity.as_ref().map_or(0, |_| IDENTIFIED);
+    let detail = hello.identity.as_ref().map_or(0, |_| IDENTITY_FOLLOWS);
     let mut frames = vec![Frame::new(FrameKind::Hello, detail, 0, hello.encode())];
     let identity = hello.identity.as_ref().map(ClusterIdentity::encode);
     frames.extend(identity.map(|payload| Frame::new(FrameKind::Ping, 0, 0, payload)));
@@ -205,14 +205,16 @@ async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), Ha
     let hello = match frame.kind {
         FrameKind::Hello => {
             let mut hello = Hello::decode(frame.payload)?;
-            if frame.detail == IDENTIFIED {
+            if frame.detail == IDENTITY_FOLLOWS {
                 let identity = read_frame(io, &mut decoder).await?;
                 hello.identity =
                     Some(ClusterIdentity::decode(identity.payload).map_err(HelloError::from)?);
             }
             hello
         }
-        FrameKind::Goodbye if frame.detail == REMOVED => return Err(HandshakeError::Expelled),
+        FrameKind::Goodbye if frame.detail == REMOVED => {
+            return Err(HandshakeError::LocalNodeRemoved);
+        }
         FrameKind::Goodbye => {
             let reason = String::from_utf8_lossy(&frame.payload);
             return Err(HandshakeError::Refused(

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_named_even_if_the_rest_is_unknown() {
+    fn an_unknown_protocol_version_is_reported_before_the_rest_is_decoded() {
         let mut bytes = hello().encode().to_vec();
         bytes.truncate(6);
         bytes[4] = 9;

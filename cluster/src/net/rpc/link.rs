@@ -139,7 +139,7 @@ impl Link {
             .run_until_cancelled(self.reconnect_loop(&core))
             .await;
         self.close();
-        core.board.down(self.to, self.id);
+        core.link_registry.down(self.to, self.id);
     }
 
     /// Closes the current connection. The link dials again.
@@ -173,7 +173,7 @@ impl Link {
                     .wait_for(|suspended| !suspended)
                     .await;
             }
-            match core.greet(self.to, address, self.lane).await {
+            match core.initiate_handshake(self.to, address, self.lane).await {
                 Ok(established) => {
                     failures.clear();
                     let since = Instant::now();
@@ -191,7 +191,7 @@ impl Link {
                     if !(is_restarting && error.is_peer_down()) {
                         self.log_failure(address, &error, &mut failures);
                     }
-                    if matches!(error, HandshakeError::Expelled) {
+                    if matches!(error, HandshakeError::LocalNodeRemoved) {
                         core.expelled.send_replace(true);
                     }
                     address = addresses.next().unwrap_or_default();
@@ -242,7 +242,7 @@ impl Link {
         if control {
             let release = hello.identity.as_ref();
             let newest_level = release.map_or(Level::FIRST, |release| release.newest_level);
-            core.board
+            core.link_registry
                 .up(self.to, self.id, hello.incarnation, newest_level);
         }
         tracing::info!(
@@ -259,7 +259,7 @@ impl Link {
         .await;
         self.set(State::Down);
         if control {
-            core.board.down(self.to, self.id);
+            core.link_registry.down(self.to, self.id);
         }
         let lane = self.lane.name();
         match &ended {

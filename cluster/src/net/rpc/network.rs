@@ -136,21 +136,23 @@ impl Network {
         *self.inner.core.identity.write() = identity;
     }
 
-    /// Handshakes with a node outside the address book, to check that it is up and accepts this node. Returns its
-    /// identity.
+    /// Performs a handshake with a node outside the address book, to check that it is up and accepts this node. Returns
+    /// its identity.
     ///
     /// # Errors
     /// A human-readable reason for the failure.
     pub async fn meet(&self, node: NodeId, address: &str) -> Result<ClusterIdentity, String> {
         let core = &self.inner.core;
-        let established = core.greet(node, address, LinkLane::Control).await;
+        let established = core
+            .initiate_handshake(node, address, LinkLane::Control)
+            .await;
         let established = established.map_err(|error| error.to_string())?;
         Ok(established.hello.identity.unwrap_or_default())
     }
 
     /// The highest level that a node's release supports, if the node can be reached.
     pub fn newest_level(&self, node: NodeId) -> Option<Level> {
-        self.inner.core.board.newest_level(node)
+        self.inner.core.link_registry.newest_level(node)
     }
 
     /// Becomes true when a peer reports that this node was removed from the cluster.
@@ -224,22 +226,22 @@ impl Network {
 
     /// Whether the control link that this node dialed to a peer is up.
     pub fn is_up(&self, node: NodeId) -> bool {
-        self.inner.core.board.is_up(node)
+        self.inner.core.link_registry.is_up(node)
     }
 
     /// Returns when the link to `node` came up, or `None` if it is down.
     pub(crate) fn up_since(&self, node: NodeId) -> Option<Instant> {
-        self.inner.core.board.up_since(node)
+        self.inner.core.link_registry.up_since(node)
     }
 
     /// Watches the connected peers and their incarnations. A link that breaks and recovers between two reads is missed.
     pub fn links(&self) -> watch::Receiver<BTreeMap<NodeId, Incarnation>> {
-        self.inner.core.board.links()
+        self.inner.core.link_registry.links()
     }
 
     /// Subscribes to link changes.
     pub fn link_events(&self) -> broadcast::Receiver<LinkEvent> {
-        self.inner.core.board.events()
+        self.inner.core.link_registry.events()
     }
 
     /// Closes all connections and waits until every task has ended. Calls and streams in flight fail.

@@ -20,7 +20,7 @@ use crate::net::transport::ByteStream;
 /// Bytes by which the read buffer grows.
 const CHUNK: usize = 32 * 1024;
 /// With less spare room than this, the buffer grows before the next read.
-const SPARE: usize = 4 * 1024;
+const MIN_SPARE_BYTES: usize = 4 * 1024;
 /// How long a graceful close waits for the peer to close its side.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -141,7 +141,7 @@ async fn read(
             Err(violation) => return Ended::Violation(violation),
         }
         let buffer = decoder.buffer();
-        if buffer.capacity() - buffer.len() < SPARE {
+        if buffer.capacity() - buffer.len() < MIN_SPARE_BYTES {
             buffer.reserve(CHUNK);
         }
         tokio::select! {

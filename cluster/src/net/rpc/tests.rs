@@ -1,4 +1,4 @@
-//! The mux end to end, on both transports.
+//! The RPC multiplexer end to end, on both transports.
 
 mod calls;
 mod hostile;

@@ -80,7 +80,7 @@ mod tests {
     use crate::observe::survey::tests::status;
 
     #[test]
-    fn differences_are_problems_and_earlier_releases_are_named() {
+    fn differing_replicas_are_problems_and_each_node_shows_its_release() {
         let disk = |free_bytes| NodeReport {
             release: "9.9.9".to_owned(),
             free_bytes,

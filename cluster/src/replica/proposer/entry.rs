@@ -218,7 +218,7 @@ impl Entry {
         }
     }
 
-    /// Ends the run of appends: they become one command, and one stored batch.
+    /// Merges the pending consecutive appends into one command, which is stored as one batch.
     fn close_append(&mut self) {
         if self.count > 0 {
             let records: Bytes = self.records.split().freeze();

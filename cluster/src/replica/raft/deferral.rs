@@ -60,8 +60,8 @@ impl Deferral {
             }
             return;
         };
-        let is_second = index == highest && follower != first;
-        if is_second && state.period_end <= Some(now) && !state.has_readers(follower, now) {
+        let is_later_ack = index == highest && follower != first;
+        if is_later_ack && state.period_end <= Some(now) && !state.has_readers(follower, now) {
             state.standby = Some(follower);
             state.period_end = Some(now + STANDBY_PERIOD);
         }

@@ -23,7 +23,7 @@ const SAMPLED_ENTRIES: usize = 8;
 /// A sample of one replica's log: its last committed entries, and its last entries overall.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct History {
-    marks: Vec<Mark>,
+    samples: Vec<SampledEntry>,
     /// The term of the replica's vote. It is read after the sampled entries, so none of them was committed in a later
     /// term.
     term: u64,
@@ -34,7 +34,7 @@ pub(crate) struct History {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-struct Mark {
+struct SampledEntry {
     at: Position,
     /// None for an entry that was purged.
     checksum: Option<u32>,
@@ -45,7 +45,7 @@ impl History {
     pub(crate) fn of(log: &LogStore) -> io::Result<History> {
         let committed = committed(log)?;
         let is_committed = |at: Position| committed.is_some_and(|end| at.index <= end.index);
-        let mut marks = Vec::from_iter(committed.map(|at| Mark {
+        let mut samples = Vec::from_iter(committed.map(|at| SampledEntry {
             at,
             checksum: None,
             is_committed: true,
@@ -58,7 +58,7 @@ impl History {
                 let Some(entry) = read(log, index)? else {
                     break;
                 };
-                marks.push(Mark {
+                samples.push(SampledEntry {
                     at: entry.at,
                     checksum: Some(entry.checksum),
                     is_committed: is_committed(entry.at),
@@ -70,7 +70,7 @@ impl History {
         }
         let (term, leader) = term_and_leader(log)?;
         Ok(History {
-            marks,
+            samples,
             term,
             leader,
             purged: log.purged()?.map(|id| id.index),
@@ -81,15 +81,15 @@ impl History {
     pub(crate) fn has_purged_past(&self, log: &LogStore) -> bool {
         let last = end_of(log);
         self.purged.is_some_and(|purged| purged >= last)
-            && self.marks.iter().any(|mark| mark.at.index > last)
+            && self.samples.iter().any(|sample| sample.at.index > last)
     }
 
     /// Returns whether `log` is longer than this history, and has purged every entry that this history samples.
     pub(crate) fn ends_in_purged_range_of(&self, log: &LogStore) -> bool {
         let last = self
-            .marks
+            .samples
             .iter()
-            .map(|mark| mark.at.index)
+            .map(|sample| sample.at.index)
             .max()
             .unwrap_or(0);
         let purged = log.purged().ok().flatten();
@@ -101,21 +101,22 @@ impl History {
     pub(crate) fn contradiction(&self, log: &LogStore) -> io::Result<Option<u64>> {
         let committed = committed(log)?;
         let own_committed = [committed, log.purged()?.as_ref().map(position)];
-        for mark in &self.marks {
-            let is_out_of_order = |own: &Position| !can_be_in_one_log(*own, mark.at);
-            if mark.is_committed && own_committed.iter().flatten().any(is_out_of_order) {
-                return Ok(Some(mark.at.index));
+        for sample in &self.samples {
+            let is_out_of_order = |own: &Position| !can_be_in_one_log(*own, sample.at);
+            if sample.is_committed && own_committed.iter().flatten().any(is_out_of_order) {
+                return Ok(Some(sample.at.index));
             }
-            let differs = read(log, mark.at.index)?.is_some_and(|own| {
-                if own.at == mark.at {
-                    mark.checksum
+            let differs = read(log, sample.at.index)?.is_some_and(|own| {
+                if own.at == sample.at {
+                    sample
+                        .checksum
                         .is_some_and(|checksum| checksum != own.checksum)
                 } else {
-                    mark.is_committed && committed.is_some_and(|end| own.at.index <= end.index)
+                    sample.is_committed && committed.is_some_and(|end| own.at.index <= end.index)
                 }
             });
             if differs {
-                return Ok(Some(mark.at.index));
+                return Ok(Some(sample.at.index));
             }
         }
         // Two leaders of one term never depose each other, even if one log only continues the other.
@@ -132,14 +133,14 @@ impl History {
         if self.term > term {
             return Ok(None);
         }
-        for mark in self
-            .marks
+        for sample in self
+            .samples
             .iter()
-            .filter(|mark| mark.is_committed || mark.at.term == term)
+            .filter(|sample| sample.is_committed || sample.at.term == term)
         {
-            let index = mark.at.index;
+            let index = sample.at.index;
             let is_present = match read(log, index)? {
-                Some(own) => own.at == mark.at,
+                Some(own) => own.at == sample.at,
                 None => log.purged()?.is_some_and(|purged| index <= purged.index),
             };
             if !is_present {
@@ -176,10 +177,10 @@ fn end_of(log: &LogStore) -> u64 {
 /// Returns the last position known to be committed. The stored commit position counts only if the log has its entry:
 /// while a snapshot is installed, that position is ahead of entries that are about to be discarded.
 fn committed(log: &LogStore) -> io::Result<Option<Position>> {
-    if let Some(mark) = log.committed()?.as_ref().map(position)
-        && read(log, mark.index)?.is_some_and(|entry| entry.at == mark)
+    if let Some(stored) = log.committed()?.as_ref().map(position)
+        && read(log, stored.index)?.is_some_and(|entry| entry.at == stored)
     {
-        return Ok(Some(mark));
+        return Ok(Some(stored));
     }
     Ok(log.purged()?.as_ref().map(position))
 }
@@ -290,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_purged_log_still_contradicts_by_the_order_of_terms() {
+    async fn a_contradiction_with_a_purged_log_is_detected_from_the_terms() {
         let mut logs = Logs::new();
         let mut purged = logs.of("1 1a 2 2b |").await;
         purged.purge(log_id(2, 4)).await.unwrap();

@@ -42,7 +42,8 @@ use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamRecei
 /// liveness.
 const MAX_MATCH_AGE: Duration = Duration::from_millis(500);
 
-/// Limits of a new leader's probe. They cover the entries that its predecessor held back from the standby.
+/// Limits on the entries that a new leader sends to find a follower's match position. They cover the entries that its
+/// predecessor held back from the standby (a follower that is updated in batches).
 const PROBE_ENTRIES: u64 = 2 * STANDBY_BATCH_ENTRIES;
 const PROBE_BYTES: usize = 256 << 10;
 
@@ -229,12 +230,12 @@ async fn stream_export(stream: RpcStream, mut export: Export) -> Result<Bytes, i
     let (mut sender, mut receiver) = stream.split();
     loop {
         // The next chunk is read from disk; the peer's flow control limits how many chunks are in memory.
-        let (rest, chunk) = blocking::run_in_background(move || {
+        let (returned_export, chunk) = blocking::run_in_background(move || {
             let chunk = export.next_chunk();
             (export, chunk)
         })
         .await?;
-        export = rest;
+        export = returned_export;
         match chunk? {
             Some(chunk) => sender.send(chunk).await.map_err(io::Error::other)?,
             None => break,

@@ -68,7 +68,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Meta {
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for OnePartition {
     async fn build(&self) -> Result<(Guard, LogStore, StateMachine), StorageError<TypeConfig>> {
         build(|state, group| {
-            // The suite applies logs with holes, which Raft never does.
+            // The suite applies logs with gaps in their indexes, which Raft never does.
             let settings = PartitionSettings {
                 allow_gaps: true,
                 ..PartitionSettings::default()

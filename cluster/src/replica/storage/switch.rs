@@ -5,7 +5,7 @@
 //!                                  (the commit point)         replacement/log and state take their places
 //! ```
 //!
-//! The next opening of the folder finishes a switch that a power cut has interrupted.
+//! If a power cut interrupts the switch, it is completed when the folder is next opened.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,22 +14,22 @@ use std::path::Path;
 use super::{LOG, STAGING, STATE};
 
 /// Where new databases are assembled.
-pub(crate) const UNFINISHED: &str = "replacement.part";
+pub(crate) const UNFINISHED_FOLDER: &str = "replacement.part";
 /// Where the replaced databases are kept.
-pub(crate) const BEFORE: &str = "before-rescue";
-const FINISHED: &str = "replacement";
+pub(crate) const REPLACED_FOLDER: &str = "before-rescue";
+const FINISHED_FOLDER: &str = "replacement";
 
-/// Moves the closed databases in [`UNFINISHED`] into place.
+/// Moves the closed databases in [`UNFINISHED_FOLDER`] into place.
 pub(crate) fn commit(dir: &Path) -> io::Result<()> {
-    File::open(dir.join(UNFINISHED))?.sync_all()?;
-    rename(&dir.join(UNFINISHED), &dir.join(FINISHED))?;
+    File::open(dir.join(UNFINISHED_FOLDER))?.sync_all()?;
+    rename(&dir.join(UNFINISHED_FOLDER), &dir.join(FINISHED_FOLDER))?;
     complete(dir)
 }
 
 /// Finishes a commit that has begun, if any.
 pub(crate) fn complete(dir: &Path) -> io::Result<()> {
     refuse_foreign_content(dir)?;
-    let finished = dir.join(FINISHED);
+    let finished = dir.join(FINISHED_FOLDER);
     if !finished.try_exists()? {
         return Ok(());
     }
@@ -38,8 +38,8 @@ pub(crate) fn complete(dir: &Path) -> io::Result<()> {
             continue;
         }
         if dir.join(name).try_exists()? {
-            fs::create_dir_all(dir.join(BEFORE))?;
-            rename(&dir.join(name), &dir.join(BEFORE).join(name))?;
+            fs::create_dir_all(dir.join(REPLACED_FOLDER))?;
+            rename(&dir.join(name), &dir.join(REPLACED_FOLDER).join(name))?;
         }
         rename(&finished.join(name), &dir.join(name))?;
     }
@@ -49,7 +49,7 @@ pub(crate) fn complete(dir: &Path) -> io::Result<()> {
 /// Completes a commit, and keeps a node from forming an empty hub where a restore was interrupted.
 pub(super) fn before_start(dir: &Path) -> io::Result<()> {
     complete(dir)?;
-    if dir.join(UNFINISHED).try_exists()? && !dir.join(STATE).try_exists()? {
+    if dir.join(UNFINISHED_FOLDER).try_exists()? && !dir.join(STATE).try_exists()? {
         return Err(io::Error::other(
             "a restore into it was interrupted: run `roost restore` again, or empty it",
         ));
@@ -65,10 +65,10 @@ fn refuse_foreign_content(dir: &Path) -> io::Result<()> {
             .iter()
             .any(|name| folder.join(name).exists())
     };
-    if is_database(&dir.join(STATE)) || is_database(&dir.join(FINISHED).join(STATE)) {
+    if is_database(&dir.join(STATE)) || is_database(&dir.join(FINISHED_FOLDER).join(STATE)) {
         return Ok(());
     }
-    for folder in [LOG, STATE, STAGING, FINISHED].map(|name| dir.join(name)) {
+    for folder in [LOG, STATE, STAGING, FINISHED_FOLDER].map(|name| dir.join(name)) {
         let mut entries = fs::read_dir(&folder).into_iter().flatten().flatten();
         if !is_database(&folder) && entries.any(|entry| entry.file_name() != "lost+found") {
             return Err(io::Error::other(format!(
@@ -91,9 +91,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_that_stops_after_any_step_leaves_both_old_databases_or_both_new_ones() {
+    fn an_interrupted_commit_leaves_both_old_databases_or_both_new_ones() {
         let steps = [
-            (UNFINISHED, FINISHED),
+            (UNFINISHED_FOLDER, FINISHED_FOLDER),
             ("log", "before-rescue/log"),
             ("replacement/log", "log"),
             ("state", "before-rescue/state"),
@@ -102,12 +102,12 @@ mod tests {
         for done in 0..=steps.len() {
             let folder = tempfile::tempdir().unwrap();
             let dir = folder.path();
-            fs::create_dir(dir.join(BEFORE)).unwrap();
+            fs::create_dir(dir.join(REPLACED_FOLDER)).unwrap();
             for name in [LOG, STATE] {
                 fs::create_dir_all(dir.join(name).join("old")).unwrap();
                 fs::write(dir.join(name).join("CURRENT"), "").unwrap();
-                fs::create_dir_all(dir.join(UNFINISHED).join(name).join("new")).unwrap();
-                fs::write(dir.join(UNFINISHED).join(name).join("CURRENT"), "").unwrap();
+                fs::create_dir_all(dir.join(UNFINISHED_FOLDER).join(name).join("new")).unwrap();
+                fs::write(dir.join(UNFINISHED_FOLDER).join(name).join("CURRENT"), "").unwrap();
             }
             for (from, to) in &steps[..done] {
                 fs::rename(dir.join(from), dir.join(to)).unwrap();
@@ -116,16 +116,16 @@ mod tests {
             for name in [LOG, STATE] {
                 let is_switched = done > 0;
                 assert_eq!(dir.join(name).join("new").exists(), is_switched, "{done}");
-                let old = dir.join(if is_switched { BEFORE } else { "." });
+                let old = dir.join(if is_switched { REPLACED_FOLDER } else { "." });
                 assert!(old.join(name).join("old").exists(), "{done}");
             }
         }
     }
 
     #[test]
-    fn no_node_starts_on_half_a_restore() {
+    fn a_node_refuses_to_start_after_an_interrupted_restore() {
         let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join(UNFINISHED)).unwrap();
+        fs::create_dir(folder.path().join(UNFINISHED_FOLDER)).unwrap();
         let refused = before_start(folder.path()).unwrap_err().to_string();
         assert!(refused.contains("roost restore"), "{refused}");
     }

@@ -39,9 +39,9 @@ pub struct RestorePlan {
     records_until: Timestamp,
 }
 
-/// An item of the log.
+/// An item read from an archive's log segments.
 #[derive(Debug)]
-pub enum Shipped {
+pub enum LogItem {
     /// The hub's record after a change.
     Hub(Box<HubRecord>),
     /// The first hub record captured after the restore time. Reported only if it may contain changes made before that
@@ -236,28 +236,28 @@ impl RestorePlan {
         &self,
         key: Option<&Path>,
         progress: impl Fn(u64),
-        mut visit: impl FnMut(Shipped) -> anyhow::Result<()>,
+        mut visit: impl FnMut(LogItem) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let base_time = self.base.footer.time;
         // The first segment may begin inside a file, in which case the base contains that file.
         let mut has_file_begun = false;
         // Whether the writer has checked the hub's revision since the planned time.
         let mut is_record_checked = false;
-        let mut filter = |item: Shipped| {
-            has_file_begun |= matches!(item, Shipped::File(_, FilePiece::Begin(_)));
+        let mut filter = |item: LogItem| {
+            has_file_begun |= matches!(item, LogItem::File(_, FilePiece::Begin(_)));
             match &item {
-                Shipped::Hub(hub) if hub.at.0 < base_time => Ok(()),
-                Shipped::Hub(hub) if hub.at > self.records_until => {
+                LogItem::Hub(hub) if hub.at.0 < base_time => Ok(()),
+                LogItem::Hub(hub) if hub.at > self.records_until => {
                     if std::mem::replace(&mut is_record_checked, true) {
                         return Ok(());
                     }
-                    visit(Shipped::LaterHub(hub.clone()))
+                    visit(LogItem::LaterHub(hub.clone()))
                 }
-                Shipped::Page(_, page) => {
+                LogItem::Page(_, page) => {
                     is_record_checked |= page.replicated_at >= Some(self.at);
                     visit(item)
                 }
-                Shipped::File(..) if !has_file_begun => Ok(()),
+                LogItem::File(..) if !has_file_begun => Ok(()),
                 _ => visit(item),
             }
         };
@@ -297,7 +297,7 @@ impl RestorePlan {
 pub(super) fn read_segment(
     segment: &Object,
     key: Option<&Path>,
-    mut visit: impl FnMut(Shipped) -> anyhow::Result<()>,
+    mut visit: impl FnMut(LogItem) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut frames = FrameReader::new(decode(segment.body(), key)?)?;
     let mut records = HubRecordReader::default();
@@ -311,18 +311,18 @@ pub(super) fn read_segment(
             Kind::Hub => {
                 if let Some(hub) = records.push(&frame.payload)? {
                     hub.validate()?;
-                    visit(Shipped::Hub(Box::new(hub)))?;
+                    visit(LogItem::Hub(Box::new(hub)))?;
                 }
             }
             Kind::Files => {
                 let piece =
                     FilePiece::decode(frame.payload).context("a file chunk is malformed")?;
-                visit(Shipped::File(id, piece))?;
+                visit(LogItem::File(id, piece))?;
             }
             Kind::Log => {
                 let page = LogPage::decode(&frame.payload)?;
                 *position = advance(*position, &page)?;
-                visit(Shipped::Page(id, page))?;
+                visit(LogItem::Page(id, page))?;
             }
             _ => bail!("it is not a log segment"),
         }

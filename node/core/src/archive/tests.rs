@@ -10,7 +10,7 @@ use super::object::{BASE, Footer, LOG, hash_recipients, key, write_body};
 use super::*;
 use crate::backup::{Frame, Kind, Recipient, generate_key};
 
-/// An archive of one partition, whose entry N completes the log up to second N.
+/// An archive of one partition. After entry N, the log is restorable up to N seconds after the epoch.
 struct Fixture {
     folder: TempDir,
     writer: TimelineWriter,
@@ -92,7 +92,7 @@ impl Fixture {
             key,
             |_| {},
             |item| {
-                if let Shipped::Page(_, page) = item {
+                if let LogItem::Page(_, page) = item {
                     indexes.extend(page.entries.iter().map(|entry| entry.position.index));
                 }
                 Ok(())
@@ -178,7 +178,7 @@ async fn an_empty_folder_is_refused_if_the_slot_has_an_archive() {
 }
 
 #[tokio::test]
-async fn a_time_outside_the_ranges_is_refused_with_the_ranges() {
+async fn the_error_for_an_unrestorable_time_lists_the_restorable_ranges() {
     let fixture = Fixture::new();
     fixture.ship(0, 3).await;
     fixture.add_base(1, 2);
@@ -201,7 +201,7 @@ async fn a_time_outside_the_ranges_is_refused_with_the_ranges() {
 }
 
 #[tokio::test]
-async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restorable_time() {
+async fn the_error_for_a_missing_or_bad_segment_names_it_and_the_last_restorable_time() {
     let mut other = Fixture::new();
     other.writer.hub = "other".to_owned();
     other.ship(0, 4).await;
@@ -240,7 +240,7 @@ async fn a_missing_cut_changed_or_foreign_segment_is_named_with_the_last_restora
 }
 
 #[tokio::test]
-async fn a_time_that_two_timelines_have_needs_a_choice() {
+async fn a_restore_time_in_two_timelines_requires_the_timeline_option() {
     let mut fixture = Fixture::new();
     for id in ["a", "b"] {
         fixture.writer.timeline = id.repeat(32);
@@ -310,7 +310,7 @@ async fn an_abandoned_base_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_time_needs_a_zone() {
+fn a_restore_time_without_a_time_zone_is_rejected() {
     assert_eq!(
         "1970-01-01T01:00:09+01:00".parse::<RestoreTime>(),
         Ok(second(9))

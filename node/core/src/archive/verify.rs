@@ -9,7 +9,7 @@ use roost_model::file::FilePiece;
 use roost_partition::BackupRow;
 
 use super::object::{self, Damaged, LOG, Object, decode};
-use super::plan::{Shipped, read_segment};
+use super::plan::{LogItem, read_segment};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
 use crate::backup::{Found, read_frames};
@@ -140,7 +140,7 @@ impl Verifier<'_> {
             self.check_checksum(&segment)?;
         } else {
             read_segment(&segment, self.key, |item| {
-                if matches!(item, Shipped::File(_, FilePiece::Unreadable(_))) {
+                if matches!(item, LogItem::File(_, FilePiece::Unreadable(_))) {
                     self.result.unreadable_files += 1;
                 }
                 Ok(())

@@ -73,7 +73,8 @@ impl TimelineWriter {
     pub async fn check_target(&self, archived_slot: Option<&str>) -> anyhow::Result<()> {
         let timelines = self.archive.run(|archive| archive.scan(None)).await?;
         if let Some(slot) = archived_slot {
-            // Starting again would advance the slot, and so leave a gap in the real archive.
+            // The path may be wrong or unmounted. Starting a new archive here would advance the slot, and leave a gap
+            // in the existing archive.
             ensure!(
                 timelines
                     .iter()
@@ -211,7 +212,8 @@ impl TimelineWriter {
                         .with_context(|| format!("cannot use {}", base.footer.key))?;
                 }
                 let mut deleted = 0;
-                // In this order, an interruption leaves no base without its log, and no hole in the log.
+                // Delete in this order, so that an interruption leaves neither a base without its log nor a gap in the
+                // log.
                 for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
                     for (&number, _) in sizes.range(..kept) {
                         let name = key(&timeline.id, kind, number);

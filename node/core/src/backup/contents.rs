@@ -41,7 +41,7 @@ pub struct Backup {
     pub partitions: Vec<PartitionBackup>,
 }
 
-/// The effect of a frame.
+/// The decoded content of a frame.
 #[derive(Debug)]
 pub enum Found {
     /// The hub's first record, before any rows.
@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hub_record_of_a_later_version_asks_for_its_release() {
+    fn a_hub_record_from_a_newer_release_is_rejected_with_advice_to_use_that_release() {
         let frame = Frame {
             kind: Kind::Hub,
             partition: PartitionId(0),

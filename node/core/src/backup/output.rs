@@ -75,7 +75,7 @@ impl Output {
     pub async fn close(self) -> anyhow::Result<()> {
         drop(self.frames);
         match self.writer.await? {
-            // The sender has given up, and reports its own error.
+            // The sender aborted before the end marker, and reports its own error.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
             written => Ok(written.map_err(|error| FileError::new("write", &self.path, error))?),
         }

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_is_not_higher_or_too_high_is_refused_with_the_range() {
+    fn a_partition_count_out_of_range_is_rejected_with_the_valid_range() {
         for count in [0, 3, 4, 129] {
             let error = check_count(4, count).unwrap_err().to_string();
             assert!(

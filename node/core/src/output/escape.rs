@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_any_type_is_shown() {
+    fn value_text_formats_numbers_strings_null_and_arrays() {
         let values = [value!(1), value!("a\nb"), value!(null), value!(["x"])];
         assert_eq!(
             values.each_ref().map(value_text),

@@ -61,14 +61,14 @@ fn bounds(log: &GroupLog) -> Option<(u64, u64)> {
 /// Makes the flusher wait inside a completion until the sender is dropped.
 fn block_flusher(store: &LogStore) -> SyncSender<()> {
     let (release, held) = sync_channel::<()>(0);
-    let (entered, inside) = sync_channel(1);
+    let (entered_tx, entered_rx) = sync_channel(1);
     let log = store.group(GroupId(u32::MAX)).unwrap();
     let hold = Box::new(move |_| {
-        entered.send(()).unwrap();
+        entered_tx.send(()).unwrap();
         assert!(held.recv().is_err());
     });
     log.save_vote(Bytes::new(), hold);
-    inside.recv_timeout(TEST_TIMEOUT).unwrap();
+    entered_rx.recv_timeout(TEST_TIMEOUT).unwrap();
     release
 }
 
@@ -100,7 +100,7 @@ fn all_groups_survive_reopening() {
 }
 
 #[test]
-fn a_purge_removes_the_front_and_leaves_its_marker() {
+fn a_purge_removes_the_oldest_entries_and_stores_its_marker() {
     let dir = TempDir::new().unwrap();
     {
         let log = open(dir.path()).group(GroupId(1)).unwrap();

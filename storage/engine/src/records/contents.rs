@@ -1,6 +1,6 @@
 //! Parses records just far enough to decide whether two of them belong to one write.
 
-// Tags of the fields of an edit, from RocksDB's `version_edit.h`.
+// Field tags of a manifest record (an "edit"), from RocksDB's `version_edit.h`.
 const COMPARATOR: u64 = 1;
 const LOG_NUMBER: u64 = 2;
 const NEXT_FILE_NUMBER: u64 = 3;
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_edit_names_the_next_file() {
+    fn the_next_file_number_is_parsed_from_a_manifest_edit() {
         let number = |edit: &[u8]| Contents::Edits.number(edit);
         assert_eq!(number(&[2, 0x80, 1, 9, 0, 3, 0xac, 2, 4, 7]), Some(300));
         assert_eq!(

@@ -26,8 +26,8 @@ impl<'a> Fragment<'a> {
     pub(super) fn read(block: &'a [u8]) -> Option<Fragment<'a>> {
         let header = Header::read(block)?;
         let body = header.body(header.length)?;
-        let known = matches!(header.kind, WHOLE | FIRST | MIDDLE | LAST);
-        (known && checksum(header.kind, body) == header.checksum).then_some(Fragment {
+        let is_known_kind = matches!(header.kind, WHOLE | FIRST | MIDDLE | LAST);
+        (is_known_kind && checksum(header.kind, body) == header.checksum).then_some(Fragment {
             kind: header.kind,
             body,
         })

@@ -1,4 +1,4 @@
-//! Walking a table without copying its rows.
+//! Iterates over a table without copying its rows.
 
 use rocksdb::{DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
 

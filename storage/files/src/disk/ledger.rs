@@ -94,7 +94,8 @@ impl Ledger {
         self.manifest_bytes += length.max(PAGE_BYTES);
     }
 
-    /// Resets the unlisted total, so that the file's next version starts from zero.
+    /// Forgets the blocks written since the last block list, so that the file's next version starts with a size of
+    /// zero.
     pub(super) fn mark_listed(&mut self) {
         self.unlisted.clear();
         self.unlisted_bytes = 0;

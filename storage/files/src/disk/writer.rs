@@ -66,7 +66,7 @@ impl BlockWriter {
         let is_chunk_aligned = self.size.is_multiple_of(CHUNK_BYTES as u64);
         let is_backlog =
             self.unsynced.total() >= disk.sync_bytes.saturating_mul(MAX_UNSYNCED_FACTOR);
-        // A short chunk is the last one, and the sync of `finish` follows it.
+        // Only the last chunk can be short, and `finish` syncs the block right after it.
         is_chunk_aligned && (self.unsynced.amount >= disk.sync_bytes || is_backlog)
     }
 

@@ -60,7 +60,7 @@ async fn the_newest_block_wins_although_one_of_the_majority_missed_it() {
 }
 
 #[tokio::test]
-async fn a_list_is_refused_for_unknown_blocks_and_for_its_size() {
+async fn a_block_list_with_unknown_blocks_or_over_the_size_limit_is_rejected() {
     let network = Network::new();
     let store = network.store(1);
     put_block(&store, "a", &data(1, 600), expect(1000, 1))
@@ -183,7 +183,7 @@ async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
 }
 
 #[tokio::test]
-async fn an_older_block_never_stands_in_for_a_lost_one() {
+async fn an_older_version_is_never_substituted_for_a_lost_block() {
     let network = Network::new();
     let store = network.store(4);
     network.set(3, State::Dead);

@@ -12,7 +12,7 @@ async fn assert_bytes_used(network: &Network) -> u64 {
 }
 
 #[tokio::test]
-async fn trimming_keeps_exactly_the_kept_contents() {
+async fn trimming_an_upload_keeps_only_the_listed_contents() {
     let network = Network::new();
     network.set_voters(&[&[1]]);
     let store = network.store(1);

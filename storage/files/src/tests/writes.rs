@@ -95,7 +95,7 @@ async fn ranges_cross_chunks_and_blocks() {
 }
 
 #[tokio::test]
-async fn a_body_that_fails_its_md5_or_breaks_leaves_nothing() {
+async fn an_md5_mismatch_or_interrupted_body_stores_nothing() {
     let network = Network::new();
     let store = network.store(1);
     let bytes = data(1, 3 * CHUNK_BYTES);
@@ -130,7 +130,7 @@ async fn a_body_that_fails_its_md5_or_breaks_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn the_stored_bytes_are_pinned() {
+async fn the_on_disk_format_is_stable() {
     let network = Network::new();
     put_block(
         &network.store(1),

@@ -100,7 +100,7 @@ fn a_hub_allows_sixteen_policies_and_ten_with_service_connect() {
 }
 
 #[test]
-fn one_policy_with_all_permissions_stays() {
+fn the_last_policy_with_all_permissions_cannot_be_removed() {
     let mut state = hub();
     assert_eq!(delete(&mut state, "owner"), Err(MetaRejection::LastOwner));
     let reduced = policy("owner", Permissions::REGISTRY_WRITE);

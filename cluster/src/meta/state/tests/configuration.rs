@@ -42,7 +42,7 @@ fn a_change_based_on_a_stale_version_is_rejected() {
 }
 
 #[test]
-fn the_version_is_that_of_the_configuration_alone() {
+fn a_policy_change_keeps_the_configuration_etag() {
     let mut state = formed(&[1]);
     let read = hub(&state).etag;
     let policy = SharedAccessPolicy {

@@ -57,7 +57,7 @@ fn a_creation_that_is_proposed_twice_makes_one_hub() {
 }
 
 #[test]
-fn a_deleted_hub_frees_its_name_and_never_its_number() {
+fn a_deleted_hub_frees_its_name_but_not_its_id() {
     let mut state = with_hubs(&[1, 1]);
     state.try_apply(MetaCommand::DeleteUnit(UnitId(1))).unwrap();
     state.try_apply(create("hub1.local", 4)).unwrap();
@@ -78,7 +78,7 @@ fn a_deleted_hub_frees_its_name_and_never_its_number() {
 }
 
 #[test]
-fn hubs_partitions_and_numbers_have_limits() {
+fn hub_count_partition_count_and_hub_ids_have_limits() {
     let one = || create("b.local", 1);
     assert_refused(
         &with_hubs(&[1; 100]),

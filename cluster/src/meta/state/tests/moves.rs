@@ -26,7 +26,7 @@ fn first_partition(state: &MetaState) -> [BTreeSet<NodeId>; 2] {
 }
 
 #[test]
-fn a_move_copies_before_it_switches_and_drops_last() {
+fn a_move_copies_then_switches_placement_then_drops_the_old_replicas() {
     let mut state = with_spare_nodes();
     let old = nodes(&[1, 2, 3]);
     let new = nodes(&[4, 5, 6]);

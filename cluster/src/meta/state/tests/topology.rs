@@ -118,7 +118,7 @@ fn a_lost_zone_is_healed_in_the_others_and_used_again_when_it_is_back() {
 }
 
 #[test]
-fn nothing_moves_without_a_spare_node_room_a_quorum_or_the_setting() {
+fn evacuation_needs_a_spare_node_disk_space_a_quorum_and_healing_enabled() {
     assert_eq!(count_copies(&mut in_zones(&[""; 3], 4), evacuate(&[3])), 0);
     assert_eq!(
         count_copies(&mut in_zones(&SIX_NODE_ZONES, 4), evacuate(&[1, 2, 3, 4])),
@@ -143,7 +143,7 @@ fn nothing_moves_without_a_spare_node_room_a_quorum_or_the_setting() {
 }
 
 #[test]
-fn the_default_of_a_new_cluster_does_not_override_its_operator() {
+fn initializing_healing_keeps_a_setting_made_by_the_operator() {
     let mut state = in_zones(&[""; 3], 1);
     for change in [
         TopologyCommand::SetHealing {
@@ -165,8 +165,11 @@ fn no_zone_has_a_majority_of_the_meta_voters_and_an_evacuated_voter_is_replaced(
         let present = Vec::from_iter(nodes(present));
         BTreeSet::from_iter(state.meta_voters(NodeId(1), &present))
     };
-    let nine = in_zones(&["a", "a", "a", "b", "b", "b", "c", "c", "c"], 1);
-    assert_eq!(voters(&nine, &[1, 2, 3, 4, 5]), nodes(&[1, 2, 4, 5, 7]));
+    let nine_nodes = in_zones(&["a", "a", "a", "b", "b", "b", "c", "c", "c"], 1);
+    assert_eq!(
+        voters(&nine_nodes, &[1, 2, 3, 4, 5]),
+        nodes(&[1, 2, 4, 5, 7])
+    );
     let uneven = in_zones(&["a", "a", "a", "b", "c"], 1);
     assert_eq!(voters(&uneven, &[1, 2, 3, 4, 5]), nodes(&[1, 4, 5]));
     let mut four = in_zones(&[""; 4], 1);

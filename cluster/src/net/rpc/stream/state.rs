@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_exceeds_its_window_is_caught() {
+    fn exceeding_the_receive_window_is_a_violation() {
         let stream = stream();
         let message = Bytes::from(vec![0; 10_000]);
         for _ in 0..6 {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_beyond_the_window_is_caught() {
+    fn credit_beyond_the_window_is_a_violation() {
         assert_eq!(stream().add_credit(1), Err(Violation::ExcessCredit(1)));
         assert_eq!(
             stream().add_credit(u32::MAX),
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_direction_ends_once() {
+    fn a_frame_after_the_end_of_a_direction_is_a_violation() {
         let stream = stream();
         let ended = stream.end_by_peer(Ending::Finished).unwrap();
         assert!(ended.was_open && !ended.both_ended);

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::net::rpc::frame::{Frame, FrameKind};
-use crate::net::rpc::handshake::{Established, HandshakeError, greet};
+use crate::net::rpc::handshake::{Established, HandshakeError, initiate_handshake};
 use crate::net::rpc::hello::{Hello, LinkLane, MIN_WINDOW};
 use crate::net::transport::memory::MemoryTransport;
 
@@ -43,7 +43,7 @@ fn fixture() -> Fixture {
 impl Fixture {
     async fn try_handshake(&self, hello: &Hello) -> Result<Established, HandshakeError> {
         let stream = self.hostile.dial(B, &address(B)).await.unwrap();
-        within(greet(stream, B, hello)).await
+        within(initiate_handshake(stream, B, hello)).await
     }
 
     /// Sends bytes after a proper hello; returns once the node has closed the connection.
@@ -185,7 +185,7 @@ fn random_frames_never_bring_the_node_down() {
             let mut wire = Vec::new();
             for (kind, detail, id, payload) in frames {
                 wire.extend_from_slice(&(10 + payload.len() as u32).to_le_bytes());
-                // Asking the acceptor to panic is another test.
+                // Avoid the kind that makes the acceptor panic; a separate test covers it.
                 wire.extend_from_slice(&[kind, detail & 63]);
                 wire.extend_from_slice(&id.to_le_bytes());
                 wire.extend_from_slice(&payload);

@@ -46,7 +46,7 @@ async fn a_broken_link_fails_pending_calls_and_is_reported_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_peer_is_down_after_a_while_and_an_idle_one_is_not() {
+async fn a_silent_peer_times_out_but_an_idle_one_stays_up() {
     let short_timeouts = NetworkOptions {
         ping_every: Duration::from_millis(100),
         dead_after: Duration::from_secs(1),
@@ -122,8 +122,8 @@ async fn a_node_that_leaves_the_address_book_is_down() {
     connect(&a.network, B, "moved".into()).await;
     // Setting the same address again is a no-op.
     while events.try_recv().is_ok() {}
-    let book = [(A, vec![address(A)]), (B, vec!["moved".into()])];
-    a.network.set_peers(BTreeMap::from(book));
+    let address_book = [(A, vec![address(A)]), (B, vec!["moved".into()])];
+    a.network.set_peers(BTreeMap::from(address_book));
     assert!(a.network.is_up(B) && events.try_recv().is_err());
 }
 
@@ -132,8 +132,8 @@ async fn every_address_of_a_peer_is_dialed() {
     let net = MemoryNetwork::new();
     let a = memory_node(&net, A, options());
     let _b = memory_node(&net, B, options());
-    let book = [(B, vec!["former".into(), address(B)])];
-    a.network.set_peers(BTreeMap::from(book));
+    let address_book = [(B, vec!["former".into(), address(B)])];
+    a.network.set_peers(BTreeMap::from(address_book));
     wait_until_up(&a.network, B).await;
 }
 
@@ -152,9 +152,9 @@ async fn a_removed_node_is_disconnected_and_notified() {
     assert_eq!(response, Err(CallError::Unreachable));
     // A new process with the same identity is refused too, but other nodes are accepted.
     a.network.shutdown().await;
-    let again = memory_node(&net, A, options());
-    let mut expelled = again.network.expelled();
-    again
+    let restarted = memory_node(&net, A, options());
+    let mut expelled = restarted.network.expelled();
+    restarted
         .network
         .set_peers(BTreeMap::from([(B, vec![address(B)])]));
     within(expelled.wait_for(|is_expelled| *is_expelled))
@@ -166,7 +166,7 @@ async fn a_removed_node_is_disconnected_and_notified() {
 }
 
 #[tokio::test]
-async fn the_bulk_lane_comes_back_after_a_cut() {
+async fn the_bulk_lane_reconnects_after_its_connection_breaks() {
     let (net, a, mut b) = pair(options(), options()).await;
     let mut local = a
         .network
@@ -176,7 +176,7 @@ async fn the_bulk_lane_comes_back_after_a_cut() {
     let _remote = b.next_stream().await;
     net.break_connections(A, B);
     within(local.recv()).await.unwrap_err();
-    let again = async {
+    let reopen = async {
         loop {
             if a.network.open(B, Lane::Bulk, 2, Bytes::new()).await.is_ok() {
                 return;
@@ -184,7 +184,7 @@ async fn the_bulk_lane_comes_back_after_a_cut() {
             tokio::task::yield_now().await;
         }
     };
-    within(again).await;
+    within(reopen).await;
     assert_eq!(b.next_stream().await.kind, 2);
 }
 

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::net::rpc::handshake::{HandshakeError, greet};
+use crate::net::rpc::handshake::{HandshakeError, initiate_handshake};
 use crate::net::rpc::hello::{Hello, MIN_WINDOW};
 use crate::net::rpc::{CallError, Lane, LinkEvent};
 use crate::net::transport::tcp::{CertificatePaths, TcpTransport};
@@ -202,7 +202,7 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
 }
 
 #[tokio::test]
-async fn a_dialer_refuses_a_listener_of_another_authority() {
+async fn a_dialer_refuses_a_listener_certified_by_another_ca() {
     let fixture = Fixture::new();
     let foreign = Authority::new("foreign");
     let paths = foreign.issue(fixture.dir.path(), B, &[&foreign, &fixture.authority]);
@@ -220,7 +220,7 @@ async fn a_dialer_refuses_a_listener_of_another_authority() {
 }
 
 #[tokio::test]
-async fn a_listener_refuses_a_dialer_of_another_authority() {
+async fn a_listener_refuses_a_dialer_certified_by_another_ca() {
     let fixture = Fixture::new();
     let foreign = Authority::new("foreign");
     let listener = fixture.transport(B);
@@ -259,12 +259,16 @@ async fn a_listener_refuses_a_dialer_that_claims_to_be_another_node() {
     let (_b, address) = fixture.node(B, options());
     let dialer = fixture.transport(A);
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
-    match within(greet(stream, B, &hello(NodeId(11)))).await {
+    match within(initiate_handshake(stream, B, &hello(NodeId(11)))).await {
         Err(HandshakeError::Refused(reason)) => assert!(reason.contains("node 11"), "{reason}"),
         other => panic!("{:?}", other.err()),
     }
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
-    assert!(within(greet(stream, B, &hello(A))).await.is_ok());
+    assert!(
+        within(initiate_handshake(stream, B, &hello(A)))
+            .await
+            .is_ok()
+    );
 }
 
 #[tokio::test]
@@ -290,7 +294,7 @@ async fn plaintext_is_refused_and_others_are_served_meanwhile() {
 }
 
 #[tokio::test]
-async fn unusable_certificate_files_are_named() {
+async fn the_error_names_an_unusable_certificate_file() {
     let fixture = Fixture::new();
     let good = fixture
         .authority
@@ -337,8 +341,11 @@ async fn a_stopping_node_closes_tls_cleanly() {
     let (b, address) = fixture.node(B, options());
     let dialer = fixture.transport(A);
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
-    let mut io = within(greet(stream, B, &hello(A))).await.unwrap().io;
-    // The first ping: the connection is served.
+    let mut io = within(initiate_handshake(stream, B, &hello(A)))
+        .await
+        .unwrap()
+        .io;
+    // The first ping shows that the node is serving the connection.
     within(io.read_u8()).await.unwrap();
     let mut rest = Vec::new();
     let reading = async {

@@ -113,7 +113,7 @@ async fn the_standby_gets_small_entries_together_and_large_ones_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commits_wait_only_once_when_the_other_follower_fails() {
+async fn entries_for_the_standby_are_delayed_only_once_when_the_other_follower_fails() {
     let mut leader = Leader::with_standby().await;
     leader.push(100..101, 99);
     assert_eq!(leader.next().await, (vec![100], 99, MAX_DEFERRAL));

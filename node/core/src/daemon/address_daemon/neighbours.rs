@@ -192,7 +192,7 @@ mod tests {
     const MAC: Mac = [2, 0, 0, 0, 0xab, 1];
 
     #[test]
-    fn an_announcement_names_an_owner_and_a_probe_names_none() {
+    fn arp_owner_returns_the_sender_of_an_announcement_but_not_of_a_probe() {
         let ip = Ipv4Addr::new(10, 0, 0, 61);
         let announcement = arp_request(MAC, ip, ip);
         assert_eq!(
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn an_advertisement_names_an_owner_and_a_solicitation_names_none() {
+    fn advertised_owner_accepts_an_advertisement_but_not_a_solicitation() {
         let ip = "fd00::61".parse().unwrap();
         let advertisement = discovery(ADVERTISEMENT, OVERRIDE, ip, TARGET_MAC, MAC);
         assert_eq!(

@@ -41,11 +41,19 @@ pub(super) fn start(ip: IpAddr, connections: Vec<ClientConnection>) -> io::Resul
 
 /// Builds a TCP header with sequence and acknowledgement number 0 (RFC 9293, 3.1).
 fn bare_ack(local: IpAddr, ClientConnection { peer, port }: ClientConnection) -> Vec<u8> {
-    const FIVE_WORDS_AND_ACK: [u8; 2] = [5 << 4, 0x10];
+    // A header of five 32-bit words, with only the ACK flag set.
+    const DATA_OFFSET_AND_FLAGS: [u8; 2] = [5 << 4, 0x10];
     const WINDOW: [u8; 2] = [0x04, 0];
     const CHECKSUM: usize = 16;
     let ports = [port.to_be_bytes(), peer.port().to_be_bytes()].concat();
-    let mut header = [&ports[..], &[0; 8], &FIVE_WORDS_AND_ACK, &WINDOW, &[0; 4]].concat();
+    let mut header = [
+        &ports[..],
+        &[0; 8],
+        &DATA_OFFSET_AND_FLAGS,
+        &WINDOW,
+        &[0; 4],
+    ]
+    .concat();
     // The pseudo headers of both families reduce to the addresses, the protocol and the length.
     let summed = [
         octets(local),

@@ -120,7 +120,7 @@ fn the_environment_overrides_the_file() {
 }
 
 #[test]
-fn a_variable_that_looks_like_a_number_may_be_text() {
+fn a_numeric_environment_variable_is_accepted_for_a_string_setting() {
     with_file(EXAMPLE, |jail, file| {
         jail.set_env("ROOST_NODE__ZONE", "01");
         jail.set_env("ROOST_NODE__CONSENSUS_THREADS", "3");
@@ -319,7 +319,7 @@ fn a_single_value_is_accepted_for_a_list() {
 }
 
 #[test]
-fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
+fn a_duration_with_an_ambiguous_unit_is_rejected() {
     let grace = "# session_grace = \"10s\"";
     let age = "# age = \"1day\"";
     for (from, to, expected) in [
@@ -384,7 +384,7 @@ fn a_duration_needs_a_unit_that_cannot_be_mistaken() {
 }
 
 #[test]
-fn a_path_may_begin_at_the_home_folder() {
+fn a_leading_tilde_expands_to_the_home_folder() {
     let file = EXAMPLE.replacen("/var/lib/roost", "~/roost", 1);
     with_file(&file, |jail, file| {
         jail.set_env("HOME", "/home/olga");

@@ -18,10 +18,10 @@ pub(super) fn complete(config: &mut NodeConfig, sources: &Figment) {
 
 /// Returns `None` if `section` sets the number of workers, or a limit that more workers would multiply.
 fn default_workers(sources: &Figment, section: &str, cores: usize) -> Option<usize> {
-    let is_fixed = ["workers", "max_connections", "max_handshakes"]
+    let is_configured = ["workers", "max_connections", "max_handshakes"]
         .iter()
         .any(|key| sources.contains(&format!("{section}.{key}")));
-    (!is_fixed).then_some((cores / 2).clamp(1, MAX_DEFAULT_WORKERS))
+    (!is_configured).then_some((cores / 2).clamp(1, MAX_DEFAULT_WORKERS))
 }
 
 #[cfg(test)]

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_has_whole_lines() {
+    fn a_write_never_splits_a_line() {
         let queue = Queue::new(|_| ());
         for length in [3000, 1000, 3000, 9000] {
             queue.push(("x".repeat(length - 1) + "\n").as_bytes(), false);

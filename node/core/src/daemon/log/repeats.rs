@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_writes_its_burst_and_then_one_summary_an_interval() {
+    fn a_flood_writes_its_burst_and_then_one_summary_per_interval() {
         let repeats = Repeats::default();
         let site = site!();
         assert_eq!(offer(&repeats, site, 1, BURST + 500), BURST);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_that_is_rare_again_is_written_again() {
+    fn suppression_of_a_cause_ends_after_a_quiet_interval() {
         let repeats = Repeats::default();
         let site = site!();
         offer(&repeats, site, 1, 2 * BURST);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn floods_hide_no_other_cause_and_no_other_site() {
+    fn a_flood_does_not_suppress_other_causes_or_call_sites() {
         let repeats = Repeats::default();
         let site = site!();
         for key in 0..20 {

@@ -79,7 +79,7 @@ impl NodeAdmin {
         let surveys = async move { tokio::join!(hub.survey(), certificates.survey()) };
         let (mut status, expiring) = self.run(surveys).await?;
         for expiry in expiring {
-            if expiry.stops_nodes() {
+            if expiry.has_node_or_server_certificate_expired() {
                 status.problems.push(expiry.to_string())
             } else {
                 status.notes.push(expiry.to_string())
@@ -162,6 +162,7 @@ impl Admin for NodeAdmin {
                 match error {
                     RemovalError::Rejected(rejection) => rejection_error(&rejection),
                     RemovalError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
+                    // `NeedsIt`: a group would have no majority without the node.
                     RemovalError::NeedsIt { .. }
                     | RemovalError::NoLeader(_)
                     | RemovalError::FilesIncomplete(_)
@@ -181,6 +182,7 @@ impl Admin for NodeAdmin {
             let level = finished.map_err(|error| match &error {
                 UpgradeError::Rejected(rejection) => rejection_error(rejection),
                 UpgradeError::Unavailable(_) => AdminError::Unavailable(error.to_string()),
+                // Some nodes run an older release (`Older`) or are unreachable (`Away`).
                 UpgradeError::Older(_) | UpgradeError::Away(_) => {
                     AdminError::Conflict(error.to_string())
                 }

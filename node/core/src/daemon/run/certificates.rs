@@ -215,9 +215,9 @@ impl Expiry {
         })
     }
 
-    /// Returns whether the expiry breaks links between nodes or connections to them. A hub's own certificates do not
-    /// count, as they are its owner's responsibility.
-    pub(super) fn stops_nodes(&self) -> bool {
+    /// Returns whether this is an expired node or server certificate, which breaks links between nodes or client
+    /// connections. A hub's own certificates do not count, as they are its owner's responsibility.
+    pub(super) fn has_node_or_server_certificate_expired(&self) -> bool {
         self.days_left.is_none()
             && matches!(self.holder, Holder::Node { .. } | Holder::Server { .. })
     }
@@ -280,7 +280,7 @@ mod tests {
                 .to_string()
                 .starts_with("the devices' CA factory expires in 29 days")
         );
-        assert!(!month.is_urgent() && !month.stops_nodes());
+        assert!(!month.is_urgent() && !month.has_node_or_server_certificate_expired());
         assert!(expiry_in(6).unwrap().is_urgent());
     }
 
@@ -292,7 +292,7 @@ mod tests {
             is_own: true,
         };
         let expired = Expiry::of(holder, now.saturating_sub(DAY), now).unwrap();
-        assert!(expired.is_urgent() && expired.stops_nodes());
+        assert!(expired.is_urgent() && expired.has_node_or_server_certificate_expired());
         let text = expired.to_string();
         assert!(
             text.starts_with("the certificate of node 3 has expired: "),

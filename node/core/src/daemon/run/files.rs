@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_get_most_of_an_ordinary_limit() {
+    fn connections_get_most_of_a_typical_open_file_limit() {
         let connection_limit = |limit| FileLimit(limit).connection_limit(70);
         assert_eq!(connection_limit(100), 0);
         assert_eq!(connection_limit(300), 142);

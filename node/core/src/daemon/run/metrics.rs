@@ -131,7 +131,7 @@ mod tests {
         }
 
         fn describe_histogram(&self, name: KeyName, _: Option<Unit>, _: SharedString) {
-            // Only these have buckets (see `telemetry`).
+            // Only `_seconds` histograms have buckets (see `telemetry`).
             let has_buckets = name.as_str().ends_with("_seconds");
             self.add(&name, if has_buckets { "histogram" } else { "summary" });
         }
@@ -149,7 +149,8 @@ mod tests {
         }
     }
 
-    /// Returns the first two cells of rows that have five: name, type, unit, labels, meaning.
+    /// Returns the name and type of each metric in the reference page's tables, whose columns are name, type, unit,
+    /// labels and meaning.
     fn documented_metrics() -> BTreeSet<(String, String)> {
         let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
         let text = std::fs::read_to_string(page).unwrap();
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_every_metric_and_no_other() {
+    fn the_reference_page_lists_exactly_the_described_metrics() {
         let described = Described::default();
         metrics::with_local_recorder(&described, super::describe);
         let described = described.0.into_inner();

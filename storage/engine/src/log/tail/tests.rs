@@ -8,7 +8,7 @@ enum Step {
     Append(u8),
     Truncate(u8),
     Purge(u8),
-    /// The flusher reports this many more appends.
+    /// The flusher reports this many more appends as durable.
     Durable(u8),
 }
 

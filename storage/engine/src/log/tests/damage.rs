@@ -40,7 +40,7 @@ fn fill(dir: &Path) {
 }
 
 #[test]
-fn a_torn_end_is_cut_off() {
+fn a_torn_last_write_is_truncated() {
     let dir = TempDir::new().unwrap();
     fill(dir.path());
     let newest = files(dir.path()).pop().unwrap();

@@ -55,7 +55,7 @@ fn a_late_completion_does_not_mark_a_replacement_entry_durable() {
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
     let held = block_flusher(&store);
-    // Large enough to be a batch of its own: it is on disk before its truncation is.
+    // This entry fills a batch by itself, so it reaches the disk before its truncation does.
     let old = Bytes::from(vec![b'o'; 2 << 20]);
     let (sender, receiver) = sync_channel(1);
     let reader = log.clone();
@@ -136,7 +136,7 @@ fn handles_of_one_group_may_be_used_by_many_threads() {
         for _ in 0..4 {
             scope.spawn(|| {
                 for _ in 0..50 {
-                    // Two threads may see the same end; one of them is refused then.
+                    // Two threads may read the same last index, in which case one of their appends is refused.
                     let next = log.last_index().unwrap() + 1;
                     let outcome = outcome(|done| log.append(next, entries(&["entry"]), done));
                     assert!(matches!(outcome, Ok(()) | Err(EngineError::Refused(_))));
@@ -204,7 +204,7 @@ fn reads_that_race_with_truncations_never_mix_two_histories() {
     };
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
-    // Every history writes its number into all entries from 5 on.
+    // Each version of the log (a "history") stores its own number in all entries from index 5 on.
     append(&log, 1, &["0"; 12]);
     std::thread::scope(|scope| {
         let reader = scope.spawn(|| {

@@ -36,7 +36,7 @@ fn compaction_frees_only_purged_entries() {
 }
 
 #[test]
-fn removed_groups_leave_neither_marks_nor_bytes_and_their_neighbours_stay() {
+fn removing_groups_frees_their_metadata_and_disk_space_and_keeps_other_groups() {
     let dir = TempDir::new().unwrap();
     let store = LogStore::open(dir.path(), LogOptions::default()).unwrap();
     let mark = || Bytes::from_static(b"mark");

@@ -153,7 +153,7 @@ fn the_size_of_a_range_counts_its_large_values() {
 }
 
 #[test]
-fn a_checkpoint_is_a_database_of_its_own() {
+fn a_checkpoint_is_an_independent_copy() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     put(
