@@ -185,15 +185,15 @@ fn committed(log: &LogStore) -> io::Result<Option<Position>> {
     Ok(log.purged()?.as_ref().map(position))
 }
 
-struct Sampled {
+struct LocalEntry {
     at: Position,
     checksum: u32,
     is_command: bool,
 }
 
-fn read(log: &LogStore, index: u64) -> io::Result<Option<Sampled>> {
+fn read(log: &LogStore, index: u64) -> io::Result<Option<LocalEntry>> {
     let entry = log.read(index..index + 1)?.pop();
-    Ok(entry.map(|entry| Sampled {
+    Ok(entry.map(|entry| LocalEntry {
         at: position(&entry.log_id()),
         checksum: crc32c::crc32c(&entry_bytes(&entry)),
         is_command: matches!(entry.payload, EntryPayload::Normal(_)),
