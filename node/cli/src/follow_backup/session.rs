@@ -11,7 +11,7 @@ use roost::backup::Recipient;
 use roost::clock;
 use roost::output::{one_line, reasons};
 use roost_admin::slot::SlotRequest;
-use roost_model::{ByteSize, Timestamp};
+use roost_model::{ByteSize, Timestamp, exponential_backoff};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -54,7 +54,9 @@ pub(super) struct Progress {
 
 /// Exponential backoff that logs each failure.
 #[derive(Debug, Default)]
-pub(super) struct Backoff(Duration);
+pub(super) struct Backoff {
+    failures: u32,
+}
 
 impl Progress {
     pub(super) fn restorable_time(&self) -> Option<Timestamp> {
@@ -115,14 +117,15 @@ impl Backoff {
     }
 
     pub(super) async fn wait_up_to(&mut self, limit: Duration, error: &anyhow::Error) {
-        self.0 = (self.0 * 2).clamp(Self::MIN, limit);
-        log(format!("{}; retrying in {:?}", reasons(error), self.0));
-        sleep(self.0).await;
+        let delay = exponential_backoff(Self::MIN, limit, self.failures);
+        self.failures = self.failures.saturating_add(1);
+        log(format!("{}; retrying in {delay:?}", reasons(error)));
+        sleep(delay).await;
     }
 
     /// Resets the delay after a success, and logs `recovery` if there were failures.
     pub(super) fn reset(&mut self, recovery: &str) {
-        if !std::mem::take(&mut self.0).is_zero() {
+        if std::mem::take(&mut self.failures) > 0 {
             log(recovery);
         }
     }
