@@ -53,7 +53,7 @@ use roost_partition::{PartitionError, Reader, SessionState};
 use crate::node::Context;
 use crate::node::oidc::IssuerLocks;
 use crate::node::settings::Settings;
-use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::request::{Answer, AtLeader, Request};
 use device::Device;
 use partition::PartitionMessage;
@@ -139,7 +139,7 @@ impl Leadership {
     ) -> Result<T, Refused> {
         let reader = self.reader().clone();
         let result = blocking::run(move || work(&reader)).await;
-        result.map_err(|_| Refused::Unknown)?.map_err(damaged)
+        result.map_err(|_| Refused::Unknown)?.map_err(storage_error)
     }
 
     pub(crate) fn now(&self) -> Timestamp {
@@ -187,7 +187,7 @@ impl Leadership {
 
     /// Reads an identity's record from the local tables.
     pub(crate) fn identity(&self, identity: &Identity) -> Result<Option<IdentityRecord>, Refused> {
-        self.reader().identity(identity).map_err(damaged)
+        self.reader().identity(identity).map_err(storage_error)
     }
 
     /// Reads an identity's record and session from one snapshot.
@@ -196,7 +196,7 @@ impl Leadership {
         identity: &Identity,
     ) -> Result<Option<(IdentityRecord, Option<SessionState>)>, Refused> {
         let found = self.reader().identity_with_session(identity);
-        found.map_err(damaged)
+        found.map_err(storage_error)
     }
 
     /// Returns an identity's record, or fails with 404001 or 404010.

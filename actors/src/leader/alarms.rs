@@ -14,7 +14,7 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::alarms::OpenAlarmsGauge;
 use crate::node::offload;
 use crate::wire::alarms::{CountAlarms, ReadLastMessages};
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -82,7 +82,7 @@ impl AlarmDuty {
         let first = leadership
             .reader()
             .entries(&Key::new(Keyspace::Alarm, ""), None, 1);
-        if first.map_err(damaged)?.is_empty() && stored.is_none() {
+        if first.map_err(storage_error)?.is_empty() && stored.is_none() {
             return Ok(());
         }
         leadership.barrier().await?;
@@ -165,7 +165,7 @@ impl ServeAtLeader for ReadLastMessages {
         let read = move || {
             self.0
                 .iter()
-                .map(|device| reader.last_message_at(device).map_err(damaged))
+                .map(|device| reader.last_message_at(device).map_err(storage_error))
                 .collect()
         };
         offload::run(count, read).await?

@@ -28,7 +28,7 @@ use super::deployments::{self, applies};
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::{stored_configurations, twins_reconciled};
-use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::jobs::{CountConfigurations, ReadAppliedConfigurations};
 use crate::wire::request::Answer;
 
@@ -95,7 +95,12 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     let mut meta = context.meta.clone();
     let state = meta.borrow_and_update().clone();
     let inputs = read_inputs(leadership, &state);
-    if inputs.etags.is_empty() && reader.configuration_counts().map_err(damaged)?.is_empty() {
+    if inputs.etags.is_empty()
+        && reader
+            .configuration_counts()
+            .map_err(storage_error)?
+            .is_empty()
+    {
         return Ok(false);
     }
     let feed = reader.follow_changes(false);
@@ -104,7 +109,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
         .units
         .get(&context.hub.id())
         .map_or(0, |hub| hub.settings.revision);
-    let is_current = revision >= reader.reconciled_revision().map_err(damaged)?;
+    let is_current = revision >= reader.reconciled_revision().map_err(storage_error)?;
     let shared = Arc::clone(context);
     let compiled = leadership
         .read(move |_| Ok(shared.layering.get(&state, shared.hub.id())))
@@ -333,11 +338,11 @@ impl Reconciler {
                 &self.limits,
                 self.registry,
             );
-            return Some((repair.map_err(damaged).ok()?, after));
+            return Some((repair.map_err(storage_error).ok()?, after));
         }
         if !withdrawn.is_empty() {
             let versions = deployments::desired_versions(reader, row.identity());
-            expected.extend(versions.map_err(damaged).ok()?);
+            expected.extend(versions.map_err(storage_error).ok()?);
         }
         let content = Deployment::combine(&matches);
         let planned = deployments::plan(
@@ -348,7 +353,7 @@ impl Reconciler {
             &self.limits,
             self.registry,
         );
-        let planned = planned.map_err(damaged).ok()?;
+        let planned = planned.map_err(storage_error).ok()?;
         for one in after
             .iter_mut()
             .filter(|one| planned.is_err() && applies(one))
@@ -452,11 +457,11 @@ impl ServeAtLeader for ReadAppliedConfigurations {
             row.map(TwinRow::configurations)
         });
         let applied = found
-            .map_err(damaged)?
+            .map_err(storage_error)?
             .pop()
             .flatten()
             .ok_or_else(|| not_found(&identity))?;
-        let twin = reader.twin(&identity).map_err(damaged)?;
+        let twin = reader.twin(&identity).map_err(storage_error)?;
         Ok((applied, twin.bytes().map(|bytes| bytes.to_vec())))
     }
 }

@@ -10,7 +10,7 @@ use roost_partition::{FileCommand, PartitionError, Reader, SessionState};
 use super::admission::{admit_to_endpoint, enabled_record};
 use super::{Leadership, ServeAtLeader, gateway};
 use crate::wire::credential::{BindUpload, Credential};
-use crate::wire::error::{HubError, Refused, damaged, not_found};
+use crate::wire::error::{HubError, Refused, not_found, storage_error};
 use crate::wire::request::Answer;
 
 /// Returns the credential of an identity's session.
@@ -45,7 +45,7 @@ pub(super) async fn request_credential(
         proof.method,
         expires_at,
     )
-    .map_err(damaged)
+    .map_err(storage_error)
 }
 
 /// Fills in the fields that depend on the method of authentication.
@@ -103,7 +103,7 @@ pub(super) async fn revalidate_device(
             let login = leadership
                 .reader()
                 .login(&identity.device)
-                .map_err(damaged)?;
+                .map_err(storage_error)?;
             login.is_some_and(|login| login.admits(login.profile.as_deref(), credential.key))
         }
         (Grant::Gateway(grant), _) => {
@@ -140,13 +140,13 @@ pub(super) async fn is_upload_revoked(
     id: UploadId,
 ) -> Result<bool, Refused> {
     let reader = leadership.reader();
-    let Some(credential) = reader.upload_credential(id).map_err(damaged)? else {
+    let Some(credential) = reader.upload_credential(id).map_err(storage_error)? else {
         return Ok(false);
     };
     let Some(Upload {
         uploader: Some(uploader),
         ..
-    }) = reader.upload(id).map_err(damaged)?
+    }) = reader.upload(id).map_err(storage_error)?
     else {
         return Ok(false);
     };

@@ -12,7 +12,7 @@ use roost_partition::{DeployModules, JobCommand, PartitionError, Reader, Registr
 
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
-use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::gateway::ApplyContent;
 use crate::wire::request::Answer;
 
@@ -188,7 +188,7 @@ impl ApplyContent {
             })
         });
         let (generation, is_edge, deployed) = found
-            .map_err(damaged)?
+            .map_err(storage_error)?
             .pop()
             .flatten()
             .ok_or_else(|| not_found(&device))?;
@@ -210,6 +210,6 @@ impl ApplyContent {
             &context.limits(),
             registry,
         );
-        planned.map_err(damaged)?.map_err(invalid)
+        planned.map_err(storage_error)?.map_err(invalid)
     }
 }

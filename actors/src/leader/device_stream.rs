@@ -16,7 +16,7 @@ use crate::ask;
 use crate::wire::device_stream::{
     FindStreamSession, RevalidateStreams, StoreStreamEvent, StreamSession, VerifyStreamCredential,
 };
-use crate::wire::error::damaged;
+use crate::wire::error::storage_error;
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Answer;
 
@@ -64,7 +64,8 @@ fn subscribed_session(leadership: &Leadership, identity: &Identity) -> Answer<Fi
     Ok(Some(StreamSession {
         node: session.node,
         epoch: session.epoch,
-        credential: session_credential(leadership.reader(), identity, &session).map_err(damaged)?,
+        credential: session_credential(leadership.reader(), identity, &session)
+            .map_err(storage_error)?,
     }))
 }
 

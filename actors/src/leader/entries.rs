@@ -3,7 +3,7 @@
 use super::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, ReadHistory, WriteEntries};
-use crate::wire::error::{damaged, not_found};
+use crate::wire::error::{not_found, storage_error};
 use crate::wire::request::Answer;
 
 impl ServeAtLeader for ReadEntries {
@@ -14,7 +14,7 @@ impl ServeAtLeader for ReadEntries {
         let read = move || {
             self.0
                 .iter()
-                .map(|key| reader.entry(key).map_err(damaged))
+                .map(|key| reader.entry(key).map_err(storage_error))
                 .collect()
         };
         offload::run(count, read).await?
@@ -53,7 +53,10 @@ impl ServeAtLeader for WriteEntries {
 impl ServeAtLeader for ReadHistory {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let connections = leadership.reader().connections(&self.0).map_err(damaged)?;
+        let connections = leadership
+            .reader()
+            .connections(&self.0)
+            .map_err(storage_error)?;
         connections.ok_or_else(|| not_found(&self.0))
     }
 }

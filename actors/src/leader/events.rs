@@ -5,7 +5,7 @@ pub(super) mod retention;
 use roost_partition::{DeleteCheckpoint, SetCheckpoint};
 
 use super::{Leadership, ServeAtLeader};
-use crate::wire::error::damaged;
+use crate::wire::error::storage_error;
 use crate::wire::events::{
     Checkpoint, ReadCheckpoint, ReadPartitionInfo, RemoveCheckpoint, WriteCheckpoint,
 };
@@ -22,7 +22,7 @@ impl ServeAtLeader for ReadCheckpoint {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let stored = leadership.reader().checkpoint(&self.group);
-        Ok(stored.map_err(damaged)?.map(Checkpoint::from))
+        Ok(stored.map_err(storage_error)?.map(Checkpoint::from))
     }
 }
 

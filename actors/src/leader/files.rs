@@ -10,7 +10,7 @@ use roost_partition::{FileCommand, FileOutcome};
 use super::credential::is_upload_revoked;
 use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::files::{
     ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ListStagedUploads,
     ReadAppliedIndex, ReadFile, ReadFileFootprint, ReadFileUsage, ReadUpload, UploadView,
@@ -31,7 +31,7 @@ impl ServeAtLeader for ChangeFiles {
             if !leadership
                 .reader()
                 .has_file_notification(is_available)
-                .map_err(damaged)?
+                .map_err(storage_error)?
             {
                 return Ok(FileOutcome::Done);
             }
@@ -58,14 +58,17 @@ impl ServeAtLeader for ChangeFiles {
 impl ServeAtLeader for ReadUpload {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let Some(upload) = leadership.reader().upload(self.0).map_err(damaged)? else {
+        let Some(upload) = leadership.reader().upload(self.0).map_err(storage_error)? else {
             return Ok(None);
         };
         let mut refusal = refusal(leadership, &upload)?;
         if refusal.is_none() && is_upload_revoked(leadership, upload.id).await? {
             refusal = Some(FileRefusal::Revoked);
         }
-        let file = leadership.reader().file(&upload.name).map_err(damaged)?;
+        let file = leadership
+            .reader()
+            .file(&upload.name)
+            .map_err(storage_error)?;
         Ok(Some(UploadView {
             refusal,
             // Hide a file that a back end stored from the device.
@@ -104,7 +107,7 @@ impl ServeAtLeader for ListStagedUploads {
 impl ServeAtLeader for ReadFile {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        leadership.reader().file(&self.0).map_err(damaged)
+        leadership.reader().file(&self.0).map_err(storage_error)
     }
 }
 
@@ -151,7 +154,10 @@ impl ServeAtLeader for ReadAppliedIndex {
 impl ServeAtLeader for ReadFileFootprint {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let usage = ReadFileUsage.serve(leadership).await?;
-        Ok((usage, leadership.reader().file_overhead().map_err(damaged)?))
+        Ok((
+            usage,
+            leadership.reader().file_overhead().map_err(storage_error)?,
+        ))
     }
 }
 
@@ -159,7 +165,7 @@ impl ServeAtLeader for ReadFileUsage {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(FileUsage {
-            totals: leadership.reader().file_totals().map_err(damaged)?,
+            totals: leadership.reader().file_totals().map_err(storage_error)?,
             is_disk_full: leadership
                 .context
                 .lacks_space_for_files(leadership.partition())
@@ -172,7 +178,7 @@ impl ServeAtLeader for ReadFileUsage {
 /// Returns why an upload's token is no longer valid, or `None` if it is valid.
 fn refusal(leadership: &Leadership, upload: &Upload) -> Result<Option<FileRefusal>, Refused> {
     let expiry = leadership.reader().upload_url_expiry(upload);
-    if leadership.now() >= expiry.map_err(damaged)? {
+    if leadership.now() >= expiry.map_err(storage_error)? {
         return Ok(Some(FileRefusal::Expired));
     }
     let Some(uploader) = &upload.uploader else {

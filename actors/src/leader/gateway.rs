@@ -20,7 +20,7 @@ use crate::ask;
 use crate::ask::gateway::{Gateways, not_descendant_error};
 use crate::node::auth::{self, Proof};
 use crate::wire::credential::Credential;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::gateway::{GatewayView, ReadGateway, RevalidateChildren};
 use crate::wire::request::Answer;
 
@@ -229,7 +229,7 @@ impl ServeAtLeader for ReadGateway {
         let Some(device) = found.filter(|device| device.iot_edge && device.is_enabled()) else {
             return Ok(None);
         };
-        let modules = reader.modules(&self.0).map_err(damaged)?;
+        let modules = reader.modules(&self.0).map_err(storage_error)?;
         let sessions = modules
             .iter()
             .chain([&device])

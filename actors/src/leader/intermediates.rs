@@ -8,7 +8,7 @@ use roost_model::{Authentication, IdentityRecord};
 
 use super::Leadership;
 use crate::wire::credential::Credential;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 /// Returns the credential with the completed chain, or `None` if there is nothing to add.
 pub(super) fn complete_chain(
@@ -22,7 +22,7 @@ pub(super) fn complete_chain(
         return Ok(None);
     };
     let key = Key::of_intermediates(&record.identity.device);
-    let stored = leadership.reader().entry(&key).map_err(damaged)?;
+    let stored = leadership.reader().entry(&key).map_err(storage_error)?;
     let completed = stored.and_then(|entry| chain.with_intermediates(&entry.value));
     Ok(completed.map(Credential::Certificate))
 }

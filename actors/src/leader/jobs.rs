@@ -48,7 +48,7 @@ use self::steps::{is_patch, propose_or_fail};
 use super::desired::notify_desired;
 use super::{Leadership, ServeAtLeader};
 use crate::node::jobs::targets_ended;
-use crate::wire::error::{HubError, Refused, damaged};
+use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::jobs::{
     CatalogResponse, ChangeCatalog, CheckJobQuota, JobView, ListHaltedJobs, ListJobFiles, ListJobs,
     ListTransfers, ReadJob, RemoveShare, SyncShares,
@@ -198,9 +198,9 @@ impl ServeAtLeader for ReadJob {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let reader = leadership.reader();
-        let job = reader.job(&self.0).map_err(damaged)?;
+        let job = reader.job(&self.0).map_err(storage_error)?;
         job.map_or(Ok(None), |job| with_spec(reader, job))
-            .map_err(damaged)
+            .map_err(storage_error)
     }
 }
 
@@ -273,7 +273,7 @@ impl ServeAtLeader for SyncShares {
         let table = &leadership.state.jobs;
         let reader = leadership.reader();
         let read = |id, number| {
-            let share = reader.job_share(id).map_err(damaged);
+            let share = reader.job_share(id).map_err(storage_error);
             share.map(|share| share.filter(|share| share.number == number))
         };
         let mut newer = Vec::new();

@@ -15,7 +15,7 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::auth::{Proof, own_scope};
 use crate::wire::credential::Credential;
 use crate::wire::entries::{LoginView, ReadLogin, SetLogins};
-use crate::wire::error::{ItemFailure, Refused, damaged};
+use crate::wire::error::{ItemFailure, Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::session::CloseReason;
 
@@ -31,7 +31,7 @@ pub(super) async fn admit_login(
     let login = leadership
         .reader()
         .login(&identity.device)
-        .map_err(damaged)?;
+        .map_err(storage_error)?;
     if !login.is_some_and(|login| login.admits(Some(profile), password)) {
         let reason = "the login was changed while the device connected";
         return Err(Refused::rejected(ErrorCode::ServiceUnavailable, reason));
@@ -65,7 +65,7 @@ pub(super) fn check_has_topic(
     let login = leadership
         .reader()
         .login(&identity.device)
-        .map_err(damaged)?;
+        .map_err(storage_error)?;
     match login.and_then(|login| login.profile) {
         Some(profile) => Err(Refused::rejected(
             ErrorCode::ArgumentInvalid,
@@ -83,7 +83,10 @@ pub(super) async fn store_retained_limits(leadership: &Leadership) -> Result<(),
         .context
         .stored::<MqttSettings>()
         .retained_limits();
-    let stored = leadership.reader().retained_limits().map_err(damaged)?;
+    let stored = leadership
+        .reader()
+        .retained_limits()
+        .map_err(storage_error)?;
     if stored.unwrap_or_else(|| MqttSettings::default().retained_limits()) != configured {
         leadership
             .propose(EntryCommand::SetRetainedLimits(configured))
@@ -97,7 +100,7 @@ impl ServeAtLeader for ReadLogin {
         leadership.barrier().await?;
         let record = leadership.registered(&Identity::device(self.0.clone()))?;
         Ok(LoginView {
-            login: leadership.reader().login(&self.0).map_err(damaged)?,
+            login: leadership.reader().login(&self.0).map_err(storage_error)?,
             etag: record.etag,
             is_enabled: record.is_enabled(),
         })

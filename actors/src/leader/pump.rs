@@ -42,7 +42,7 @@ use super::activity::{Activity, ActivityGuard};
 use crate::ask;
 use crate::node::random;
 use crate::wire::encoding::InnerTag;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::queue::{DeliverMessages, EnqueuedMessage, MessageDraft, ReceivedMessage};
 use crate::wire::reply::ReplyPort;
 use crate::wire::session::EdgeResponse;
@@ -192,13 +192,13 @@ impl PumpTask {
         let mut states = BTreeMap::new();
         if let Some(epoch) = load.held_by {
             let held = reader.held_by(&self.identity, epoch, self.leadership.now(), WINDOW);
-            states.extend(held.map_err(damaged)?);
+            states.extend(held.map_err(storage_error)?);
         }
         states.extend(load.locked);
         for (sequence, state) in states {
             if let Some(content) = reader
                 .message_content(&self.identity, sequence)
-                .map_err(damaged)?
+                .map_err(storage_error)?
             {
                 loaded.push(StoredMessage {
                     sequence,
@@ -254,7 +254,7 @@ impl PumpTask {
         if leadership
             .reader()
             .queue_depth(&self.identity)
-            .map_err(damaged)?
+            .map_err(storage_error)?
             == 0
         {
             return Ok(PumpEvent::QueueEmpty);

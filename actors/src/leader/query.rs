@@ -13,7 +13,7 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
 use crate::node::query::inline;
 use crate::node::query::inline::InlineBudget;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::query::{QueryAnswer, RunQuerySlice};
 use crate::wire::request::Answer;
 
@@ -101,7 +101,7 @@ async fn run_blocking(
 
 fn refusal(failure: QueryFailure) -> Refused {
     match failure {
-        QueryFailure::Partition(error) => damaged(error),
+        QueryFailure::Partition(error) => storage_error(error),
         too_large => Refused::rejected(ErrorCode::ArgumentInvalid, too_large.to_string()),
     }
 }

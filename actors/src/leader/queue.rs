@@ -22,7 +22,7 @@ use super::login::check_has_topic;
 use super::pump::EnqueueRequest;
 use super::pump::protocol::PumpCommand;
 use crate::node::random;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::queue::{
     ReceiveMessage, ReceivedMessage, ResubmitMessage, SendMessage, SettleReceived, SettledBy,
 };
@@ -135,7 +135,7 @@ async fn lock_next_message(
     admit_to_endpoint(&leadership, &identity, &request.credential).await?;
     leadership.barrier().await?;
     let reader = leadership.reader();
-    if reader.queue_depth(&identity).map_err(damaged)? == 0 {
+    if reader.queue_depth(&identity).map_err(storage_error)? == 0 {
         return Ok(None);
     }
     let default_seconds = leadership.context.limits().devicebound_lock_seconds;
@@ -155,7 +155,7 @@ async fn lock_next_message(
     };
     let content = reader
         .message_content(&identity, sequence)
-        .map_err(damaged)?;
+        .map_err(storage_error)?;
     Ok(content.and_then(|content| ReceivedMessage::new(sequence, &message, content)))
 }
 

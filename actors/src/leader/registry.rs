@@ -11,7 +11,7 @@ use roost_partition::{EndedSession, Reader};
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::offload;
-use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::registry::{
     ConnectionView, IdentityView, ListDevices, ListModules, ReadConnection, ReadIdentity,
     ReadStatistics, RegistryStatistics, SessionView,
@@ -28,7 +28,7 @@ impl ServeAtLeader for ReadIdentity {
         let waiting = leadership
             .reader()
             .queue_depth(&self.identity)
-            .map_err(damaged)?;
+            .map_err(storage_error)?;
         let connected = session.is_some() || leadership.reader().complete_from_clients(&mut record);
         Ok(IdentityView::new(record, connected, waiting))
     }
@@ -42,7 +42,7 @@ impl ServeAtLeader for ListDevices {
         let list = move || {
             let records = reader
                 .devices(self.after.as_ref(), limit)
-                .map_err(damaged)?;
+                .map_err(storage_error)?;
             records
                 .into_iter()
                 .map(|record| identity_view(&reader, record))
@@ -57,7 +57,7 @@ impl ServeAtLeader for ListModules {
         leadership.barrier().await?;
         leadership.registered(&self.device)?;
         let reader = leadership.reader();
-        let records = reader.modules(&self.device.device).map_err(damaged)?;
+        let records = reader.modules(&self.device.device).map_err(storage_error)?;
         records
             .into_iter()
             .map(|record| identity_view(reader, record))
@@ -102,7 +102,9 @@ impl ServeAtLeader for ReadConnection {
 fn identity_view(reader: &Reader, mut record: IdentityRecord) -> Result<IdentityView, Refused> {
     let connected =
         reader.session(&record.identity).is_some() || reader.complete_from_clients(&mut record);
-    let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
+    let waiting = reader
+        .queue_depth(&record.identity)
+        .map_err(storage_error)?;
     Ok(IdentityView::new(record, connected, waiting))
 }
 

@@ -21,7 +21,7 @@ use super::ending::revoke_sessions;
 use super::login::store_retained_limits;
 use super::{Leadership, ServeAtLeader};
 use crate::node::revocation::await_revision;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::revocation::RevalidateSessions;
 
@@ -94,7 +94,9 @@ pub(crate) async fn revoke_module_sessions(
     let reader = leadership.reader();
     let devices = devices.iter().filter(|one| !one.identity.is_module());
     for device in devices {
-        let modules = reader.modules(&device.identity.device).map_err(damaged)?;
+        let modules = reader
+            .modules(&device.identity.device)
+            .map_err(storage_error)?;
         for identity in modules.into_iter().map(|module| module.identity) {
             let Some(session) = reader.session(&identity) else {
                 continue;

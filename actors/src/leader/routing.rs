@@ -33,7 +33,7 @@ use tokio::task::JoinSet;
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::sink::Destination;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::routing::{LaneReport, ReadLanes};
 use lane::RouteWorker;
@@ -75,7 +75,7 @@ async fn start_route_workers(
 ) -> Result<(), Refused> {
     // Once leadership is confirmed, the tables contain the event range of every file that earlier leaders committed.
     leadership.barrier().await?;
-    let stored = leadership.reader().lanes().map_err(damaged)?;
+    let stored = leadership.reader().lanes().map_err(storage_error)?;
     if stored.iter().any(|worker| worker.routing > routing.etag) {
         return Err(Refused::Unknown);
     }
@@ -149,7 +149,7 @@ impl ServeAtLeader for ReadLanes {
         let routing = leadership.context.routing().unwrap_or_default();
         // A worker is not yet in memory just after its creation or the start of the term.
         let mut existing = leadership.state.route_workers.all();
-        existing.extend(leadership.reader().lanes().map_err(damaged)?);
+        existing.extend(leadership.reader().lanes().map_err(storage_error)?);
         let mut reports = Vec::new();
         for (start, ..) in routing.routed_endpoints() {
             let record = stored_or_initial_record(leadership, start, &existing).await?;

@@ -19,7 +19,7 @@ use super::twin::subscribed_desired_version;
 use super::{Leadership, ServeAtLeader};
 use crate::ask::gateway::check_chain;
 use crate::node::auth::Proof;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::session::{
     AttachSession, Attached, Claim, CloseReason, CompareDesired, CompareSessions, ConfirmEpochs,
@@ -196,7 +196,11 @@ fn notify_subscriptions(
     channels: Channels,
 ) -> Result<(), Refused> {
     let has_messages = channels.wants_messages()
-        && leadership.reader().queue_depth(identity).map_err(damaged)? > 0;
+        && leadership
+            .reader()
+            .queue_depth(identity)
+            .map_err(storage_error)?
+            > 0;
     leadership.cast(PartitionMessage::Subscribed {
         identity: identity.clone(),
         has_messages,

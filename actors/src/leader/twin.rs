@@ -11,7 +11,7 @@ use super::jobs::failures::Watched;
 use super::proposal::Applied;
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
-use crate::wire::error::{Refused, damaged, not_found};
+use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::twin::{
     ChangeTwin, FetchOwnTwin, MissedChanges, ReadMissedDesired, ReadTwin, Report, ReportProperties,
@@ -30,7 +30,7 @@ impl ServeAtLeader for ReadTwin {
         let (record, session) = leadership
             .identity_with_session(identity)?
             .ok_or_else(|| not_found(identity))?;
-        let twin = leadership.reader().twin(identity).map_err(damaged)?;
+        let twin = leadership.reader().twin(identity).map_err(storage_error)?;
         document(leadership, record, session, &twin)
     }
 }
@@ -64,7 +64,7 @@ impl ServeAtLeader for FetchOwnTwin {
         if current != Some(self.epoch) {
             return Err(superseded());
         }
-        let twin = reader.twin(&self.identity).map_err(damaged)?;
+        let twin = reader.twin(&self.identity).map_err(storage_error)?;
         Ok(bytes(&twin))
     }
 }
@@ -153,7 +153,7 @@ pub(crate) fn subscribed_desired_version(
     if !channels.contains(Channel::DesiredProperties) {
         return Ok(None);
     }
-    let twin = leadership.reader().twin(identity).map_err(damaged)?;
+    let twin = leadership.reader().twin(identity).map_err(storage_error)?;
     Ok(Some(twin.view().desired_version))
 }
 
@@ -165,7 +165,7 @@ fn missed_changes(
     last_version: u64,
 ) -> Result<MissedChanges, Refused> {
     let reader = leadership.reader();
-    let twin = reader.twin(identity).map_err(damaged)?;
+    let twin = reader.twin(identity).map_err(storage_error)?;
     let twin = twin.view();
     if twin.desired_version <= last_version {
         return Ok(MissedChanges::default());
@@ -204,7 +204,9 @@ fn document(
         session.complete(&mut record);
     }
     let reader = leadership.reader();
-    let waiting = reader.queue_depth(&record.identity).map_err(damaged)?;
+    let waiting = reader
+        .queue_depth(&record.identity)
+        .map_err(storage_error)?;
     let status = record.effective_status(|device| leadership.identity(device))?;
     let connected = session.is_some() || reader.complete_from_clients(&mut record);
     Ok(TwinRecord {

@@ -142,7 +142,7 @@ pub(crate) fn not_found(identity: &Identity) -> Refused {
 }
 
 /// Logs a storage error and turns it into 500001.
-pub(crate) fn damaged(error: PartitionError) -> Refused {
+pub(crate) fn storage_error(error: PartitionError) -> Refused {
     tracing::error!(%error, "a partition cannot be read");
     Refused::rejected(ErrorCode::ServerError, "the partition cannot be read")
 }

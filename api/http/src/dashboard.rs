@@ -140,7 +140,7 @@ fn serve_page_or_session(dashboard: &Dashboard, request: &HttpRequest) -> Handle
     }
     RouteLabel::set(request, sign_in::PATH);
     match *request.method() {
-        Method::GET => sign_in::describe(dashboard, request),
+        Method::GET => sign_in::session_status(dashboard, request),
         Method::POST => sign_in::begin(dashboard, request),
         Method::DELETE => Ok(sign_in::end(dashboard)),
         _ => Err(ApiError::method_not_allowed("GET, POST, DELETE".to_owned())),

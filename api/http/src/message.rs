@@ -11,7 +11,9 @@ use roost_model::{Event, Limits};
 #[cfg(test)]
 pub(crate) use batch::BatchItem;
 pub(crate) use batch::{BATCH_CONTENT_TYPE, parse_batch};
-pub(crate) use devicebound::{describe, parse_devicebound, parse_devicebound_item};
+pub(crate) use devicebound::{
+    parse_devicebound, parse_devicebound_item, write_devicebound_headers,
+};
 pub(crate) use single::parse_single;
 
 use crate::error::ApiError;

@@ -19,7 +19,7 @@ pub fn describe() {
     describe_gauge!(
         LAG_SECONDS,
         Unit::Seconds,
-        "age of the oldest of those events"
+        "age of the oldest event that a consumer group has not read"
     );
     describe_gauge!(
         STREAM_READERS,
@@ -29,7 +29,7 @@ pub fn describe() {
     describe_counter!(
         STREAM_SKIPPED,
         Unit::Count,
-        "records and events that those readers have skipped"
+        "records and events skipped by readers of the feed and of the merged event stream"
     );
     describe_counter!(
         CHANGES,

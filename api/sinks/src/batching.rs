@@ -80,7 +80,8 @@ mod tests {
 
     #[test]
     fn halving_isolates_the_refused_messages_in_few_requests() {
-        let (numbers, bad): (Vec<u32>, _) = ((0..1000).collect(), [0, 617, 618]);
+        let numbers: Vec<u32> = (0..1000).collect();
+        let bad = [0, 617, 618];
         let mut bisector = BatchBisector::new(500);
         let mut verdicts = Vec::new();
         let mut requests = 0;

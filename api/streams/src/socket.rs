@@ -194,14 +194,16 @@ mod tests {
     use crate::frame::tests::masked;
 
     fn connect() -> (DuplexStream, StreamPipe, JoinHandle<RelayOutcome>) {
-        let ((client, server), (ours, theirs)) = (tokio::io::duplex(1024), StreamPipe::pair());
+        let (client, server) = tokio::io::duplex(1024);
+        let (ours, theirs) = StreamPipe::pair();
         let relay_task = tokio::spawn(relay_socket(server, Side::Device, ours, pending()));
         (client, theirs, relay_task)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_misses_three_pings_is_closed() {
-        let ((mut client, _pipe, relay_task), started_at) = (connect(), Instant::now());
+        let (mut client, _pipe, relay_task) = connect();
+        let started_at = Instant::now();
         let mut received = Vec::new();
         client.read_to_end(&mut received).await.unwrap();
         assert_eq!(started_at.elapsed(), PING_INTERVAL * 4);

@@ -208,7 +208,7 @@ impl SimHubs {
         found
     }
 
-    /// Starts an operator in every new process. The previous release has no commands for hubs.
+    /// Starts an operator task in every new process, except those of a release that cannot create or delete hubs.
     fn start_operators(&mut self, world: &World) {
         let Some((_, unit)) = &self.second else {
             return;

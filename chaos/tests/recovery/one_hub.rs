@@ -181,11 +181,9 @@ async fn a_hub_is_rescued_and_restored_while_the_other_serves() -> anyhow::Resul
 }
 
 async fn restores_a_copy_of_the_first_hub(hub: &Hub) -> anyhow::Result<()> {
-    let (operator, first, file) = (
-        hub.cluster_operator(2),
-        hub.fleet.operator(1),
-        hub.file("first.backup"),
-    );
+    let operator = hub.cluster_operator(2);
+    let first = hub.fleet.operator(1);
+    let file = hub.file("first.backup");
     first.run(&["backup", &file]).await?;
     let whole = std::fs::read(&file)?;
     let cut = hub.file("cut.backup");

@@ -9,7 +9,8 @@ const REMOVED: &str = "was removed from the cluster";
 /// Starts a node, which must exit and log `cause`.
 pub(crate) async fn fails_to_start(hub: &mut Hub, id: u64, cause: &str) -> anyhow::Result<()> {
     hub.fleet.start(id, 1..=3)?;
-    let (Patience { limit, interval }, begin) = (WAIT_TIMEOUT, Instant::now());
+    let Patience { limit, interval } = WAIT_TIMEOUT;
+    let begin = Instant::now();
     while hub.fleet.ended(id)?.is_none() {
         assert!(begin.elapsed() < limit, "{}", hub.fleet.log(id));
         sleep(interval).await;

@@ -1,9 +1,9 @@
 //! Confirms leadership with a majority, for linearizable reads.
 //!
-//! openraft's ReadIndex relies on the send times of acknowledged requests, and credits one response to the next request
-//! too if that carries no entries. A process that resumed after a pause could thus confirm an expired leadership from
-//! an old response in its socket, and serve stale reads. This module uses a dedicated request instead. A response
-//! counts only for reads that began before its request was sent, however late it is read.
+//! openraft's ReadIndex relies on the send times of acknowledged requests, and treats a response as acknowledging the
+//! next request too if that request has no entries. A process that resumed after a pause could thus confirm an expired
+//! leadership from an old response in its socket, and serve stale reads. This module uses a dedicated request instead.
+//! A response counts only for reads that began before its request was sent, however late it is read.
 //!
 //! ```text
 //!  readers of all groups ─► claims queued    ─► one request at a time ─► the peer's votes
@@ -79,8 +79,8 @@ impl Confirmer {
         }
     }
 
-    /// Returns whether a majority, including this node, had not voted in a later term at some point after the call.
-    /// Returns false on timeout.
+    /// Returns whether a majority, including this node, still voted for this leader and term at some point after the
+    /// call. Returns false on timeout.
     pub(crate) async fn is_confirmed(&self, claim: Claim, voters: &[BTreeSet<u64>]) -> bool {
         let others: BTreeSet<u64> = voters.iter().flatten().copied().collect();
         let others = others.into_iter().filter(|id| *id != self.me.get());
@@ -166,7 +166,7 @@ fn encode_claims(claims: &BTreeSet<Claim>) -> Bytes {
     request.freeze()
 }
 
-/// Responds to a leader: for each of its claims 1 if this node has voted in no later term, else 0.
+/// Responds with one byte per claim: 1 if this node's last vote is for that leader and term, otherwise 0.
 pub(crate) fn handle_claims(
     server: &RaftServer,
     leader: NodeId,

@@ -18,13 +18,13 @@ pub use table::Table;
 
 /// `print!` for a command's output; see [`write`].
 #[macro_export]
-macro_rules! tell {
+macro_rules! out {
     ($($text:tt)*) => { $crate::output::write(format_args!($($text)*)) };
 }
 
 /// `println!` for a command's output; see [`write`].
 #[macro_export]
-macro_rules! say {
+macro_rules! outln {
     () => { $crate::output::write(format_args!("\n")) };
     ($($text:tt)*) => { $crate::output::write(format_args!("{}\n", format_args!($($text)*))) };
 }
@@ -40,7 +40,7 @@ macro_rules! note {
     }};
 }
 
-pub use {note, say, tell};
+pub use {note, out, outln};
 
 /// Writes to standard output, or exits the process: silently if the pipe's reader has closed it, as `head` does, and
 /// with an error otherwise (a full disk).

@@ -12,7 +12,7 @@ use crate::ask;
 use crate::leader::Leadership;
 use crate::node::files::FileMetrics;
 use crate::node::jobs::CATALOG;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::jobs::ListJobFiles;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -49,9 +49,9 @@ async fn sweep(
     published: &mut PublishedGauges,
 ) -> Result<(), Refused> {
     let reader = leadership.reader();
-    let mut totals = reader.file_totals().map_err(damaged)?;
+    let mut totals = reader.file_totals().map_err(storage_error)?;
     if totals == FileTotals::default()
-        && reader.file_marks().map_err(damaged)? == FileMarks::default()
+        && reader.file_marks().map_err(storage_error)? == FileMarks::default()
     {
         return Ok(());
     }

@@ -53,7 +53,8 @@ impl Conditions {
             return None;
         }
         let is_current = |lookup: &Lookup| reported_at(twin, lookup).is_none_or(|at| at >= start);
-        // The whole twin must match too, or hiding a value would satisfy `NOT IS_DEFINED(…)`.
+        // `matches_visible` treats values reported before the attempt as undefined, which could satisfy
+        // `NOT IS_DEFINED(…)`, so the unfiltered twin must match too.
         let is_met = twin.matches(condition) && twin.matches_visible(condition, is_current);
         is_met.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
     }
@@ -86,21 +87,23 @@ impl Conditions {
         if has_started {
             return is_fresh || self.reports_any(twin, is_version);
         }
-        // A reported number may be a build number or a result code. It counts as success unless an older job has left
-        // other desired values.
+        // The target has not started. A reported version or number (such as a build number) counts as success, unless
+        // `succeedWhen` reads desired properties that this job may change. The caller excludes targets that still have
+        // an older job's desired values.
         self.reports_any(twin, |value| {
             !self.depends_on_update && (is_version(value) || value.is_number())
         })
     }
 
-    /// Returns whether a target that meets `succeedWhen` before its start has nothing left to report.
+    /// For a target that meets `succeedWhen` before it starts, returns whether the job can complete it without waiting
+    /// for a new report.
     pub(super) fn is_up_to_date(&self, twin: &TwinRow<'_>) -> bool {
         !self.depends_on_update && self.reports_any(twin, is_version)
     }
 
     /// Examines the reported scalars that `succeedWhen` reads. Returns `true` if there are none, or if one of them
-    /// equals a value that the job sends or satisfies `predicate`. Other values, such as `done`, may be left over from
-    /// another rollout.
+    /// equals a value that the job sends or satisfies `predicate`. Any other value, such as the status `"done"`, does
+    /// not show success, because it may be left over from an earlier rollout.
     fn reports_any(&self, twin: &TwinRow<'_>, predicate: impl Fn(&Value) -> bool) -> bool {
         let values = Vec::from_iter(
             self.lookups()

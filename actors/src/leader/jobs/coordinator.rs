@@ -15,7 +15,7 @@ use super::order::expired_jobs;
 use crate::ask;
 use crate::leader::Leadership;
 use crate::node::jobs::{CATALOG, retry_of, rollout_halted, set_active, share_spec};
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::jobs::{RemoveShare, SyncShares};
 
 /// The interval between rounds while a job is active.
@@ -132,7 +132,7 @@ impl Coordinator {
             .leadership
             .reader()
             .is_job_suspended(&job.id)
-            .map_err(damaged)?;
+            .map_err(storage_error)?;
         if self.specs.contains_key(&job.number)
             && self.suspended.contains(&job.number) == is_suspended
         {

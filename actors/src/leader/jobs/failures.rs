@@ -17,7 +17,7 @@ use roost_partition::{PartitionError, Reader, StepAction, TargetStep, TwinRow};
 use super::conflicts::{Conflicts, Precedence};
 use super::rules::Rules;
 use crate::leader::Leadership;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 /// The retry limit. A record changes at most twice between two reports: on the method's response, and on success.
 const MAX_CONFLICTS: usize = 2;
@@ -131,7 +131,10 @@ impl FailureCheck {
         identity: &Identity,
     ) -> Result<Option<(JobShare, TargetRecord)>, Refused> {
         let reader = leadership.reader();
-        let Some(record) = reader.target_record(&self.id, identity).map_err(damaged)? else {
+        let Some(record) = reader
+            .target_record(&self.id, identity)
+            .map_err(storage_error)?
+        else {
             return Ok(None);
         };
         let is_running = matches!(
@@ -140,7 +143,7 @@ impl FailureCheck {
         );
         let share = reader
             .job_share(&self.id)
-            .map_err(damaged)?
+            .map_err(storage_error)?
             .filter(|share| {
                 share.number == self.number
                     && share.directive.mode.is_open()
@@ -195,7 +198,7 @@ impl<'a> Watched<'a> {
                 let target = [(self.identity.clone(), record)];
                 let steps = check
                     .steps(leadership.reader(), &target, leadership.now())
-                    .map_err(damaged)?;
+                    .map_err(storage_error)?;
                 if steps.is_empty() {
                     break;
                 }

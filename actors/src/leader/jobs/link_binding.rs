@@ -14,7 +14,7 @@ use roost_partition::{EntryCommand, PartitionError, Reader, SessionState};
 
 use crate::leader::Leadership;
 use crate::leader::credential::{is_revoked, session_credential};
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 const VERSION: u8 = 1;
 /// How many credentials are stored for an identity. Evicting the least recently used one revokes its links.
@@ -148,7 +148,11 @@ fn stored_credentials(
     leadership: &Leadership,
     identity: &Identity,
 ) -> Result<(Vec<DeviceCredential>, Option<ETag>), Refused> {
-    let Some(entry) = leadership.reader().entry(&key(identity)).map_err(damaged)? else {
+    let Some(entry) = leadership
+        .reader()
+        .entry(&key(identity))
+        .map_err(storage_error)?
+    else {
         return Ok((Vec::new(), None));
     };
     let (_, stored) = codec::decode(VERSION, &entry.value).map_err(|error| {

@@ -8,7 +8,7 @@ use super::link_binding::{credential_binding, has_valid_credential, store_creden
 use super::rules::link_expiry;
 use crate::leader::credential::request_credential;
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::error::{HubError, Refused, damaged};
+use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::jobs::{OpenLink, RenewBoundLink, RenewLink};
 use crate::wire::request::Answer;
 
@@ -22,7 +22,7 @@ impl ServeAtLeader for OpenLink {
         let targets = leadership
             .reader()
             .link_targets(token.job, token.generation)
-            .map_err(damaged)?;
+            .map_err(storage_error)?;
         let mut response = Err(unknown_link());
         for (id, identity) in targets {
             response = open_link(leadership, &token, &id, &identity).await;
@@ -111,7 +111,10 @@ impl ServeAtLeader for RenewBoundLink {
         let credential = request_credential(leadership, &identity, &self.credential).await?;
         let (token, file) = self.link.serve(leadership).await?;
         store_credential(leadership, &identity, &credential).await?;
-        let spec = leadership.reader().job_share_spec(&job).map_err(damaged)?;
+        let spec = leadership
+            .reader()
+            .job_share_spec(&job)
+            .map_err(storage_error)?;
         let key = spec.ok_or(Refused::Unknown)?.link_key;
         let binding = credential_binding(&identity, &credential);
         Ok((token.bind(&key, &binding), file))
@@ -124,9 +127,9 @@ fn find_target(
     identity: &Identity,
 ) -> Result<Option<(JobShare, JobSpec, TargetRecord)>, Refused> {
     let reader = leadership.reader();
-    let share = reader.job_share(id).map_err(damaged)?;
-    let spec = reader.job_share_spec(id).map_err(damaged)?;
-    let record = reader.target_record(id, identity).map_err(damaged)?;
+    let share = reader.job_share(id).map_err(storage_error)?;
+    let spec = reader.job_share_spec(id).map_err(storage_error)?;
+    let record = reader.target_record(id, identity).map_err(storage_error)?;
     Ok(share
         .zip(spec)
         .zip(record)

@@ -30,7 +30,7 @@ use super::rules::Rules;
 use super::selection::PAGE_TARGETS;
 use super::soak::{WATCHER_IDLE_TIMEOUT, drop_idle_watchers};
 use crate::leader::Leadership;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 /// Limits per log entry: the number of targets, and the total size of their twin updates.
@@ -183,7 +183,7 @@ impl Runner {
             .leadership
             .reader()
             .job_share(&self.share.id)
-            .map_err(damaged)?;
+            .map_err(storage_error)?;
         let Some(share) = share.filter(|share| share.number == self.share.number) else {
             return Ok(false);
         };

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::failures::FailureCheck;
 use crate::leader::Leadership;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 /// Partitions are not notified when a job completes, so a watcher is dropped after this time without a check.
 pub(super) const WATCHER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,7 +64,7 @@ pub(super) async fn drop_idle_watchers(leadership: &Leadership) {
 impl Watcher {
     fn open(leadership: &Leadership, share: &JobShare) -> Result<Self, Refused> {
         let reader = leadership.reader();
-        let spec = reader.job_share_spec(&share.id).map_err(damaged)?;
+        let spec = reader.job_share_spec(&share.id).map_err(storage_error)?;
         let spec = spec.ok_or(Refused::Unknown)?;
         let check = Arc::new(FailureCheck::new(share, spec)?);
         let rollout = &check.rules.rollout;

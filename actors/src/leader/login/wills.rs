@@ -6,7 +6,7 @@ use roost_model::{Level, Timestamp};
 use roost_partition::EntryCommand;
 
 use crate::leader::Leadership;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The overlap between consecutive polls. Further back the index has mostly deleted rows, which are slow to skip
@@ -44,5 +44,5 @@ fn is_due(leadership: &Leadership, since: Timestamp) -> Result<bool, Refused> {
     leadership
         .reader()
         .has_due_will(since, leadership.now())
-        .map_err(damaged)
+        .map_err(storage_error)
 }

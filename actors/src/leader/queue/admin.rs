@@ -3,7 +3,7 @@
 use roost_partition::{DeleteDeadLetters, PurgeQueue};
 
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::error::damaged;
+use crate::wire::error::storage_error;
 use crate::wire::queue::{ListDeadLetters, ListMessages, PurgeMessages, RemoveDeadLetters};
 use crate::wire::request::Answer;
 
@@ -19,7 +19,7 @@ impl ServeAtLeader for ListMessages {
         let reader = leadership.reader();
         let limit = self.most as usize;
         let page = reader.queue(&self.identity, self.after, limit, PAGE_BYTES);
-        page.map_err(damaged)
+        page.map_err(storage_error)
     }
 }
 
@@ -30,7 +30,7 @@ impl ServeAtLeader for ListDeadLetters {
         let reader = leadership.reader();
         let limit = self.most as usize;
         let page = reader.dead_letters(&self.identity, self.after, limit, PAGE_BYTES);
-        page.map_err(damaged)
+        page.map_err(storage_error)
     }
 }
 

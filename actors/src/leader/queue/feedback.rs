@@ -6,7 +6,7 @@ use roost_partition::{LockFeedback, SettleFeedback};
 
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::random;
-use crate::wire::error::damaged;
+use crate::wire::error::storage_error;
 use crate::wire::queue::{ReceiveFeedback, SettleFeedbackBatch};
 use crate::wire::request::Answer;
 
@@ -16,7 +16,7 @@ impl ServeAtLeader for ReceiveFeedback {
         let limits = leadership.context.limits();
         let wait = Duration::from_secs(limits.feedback_batch_seconds.into());
         let ready = leadership.reader().has_feedback(leadership.now(), wait);
-        if !ready.map_err(damaged)? {
+        if !ready.map_err(storage_error)? {
             return Ok(None);
         }
         let command = LockFeedback {

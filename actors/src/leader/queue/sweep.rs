@@ -7,7 +7,7 @@ use roost_model::feed::{Category, Operation, Severity};
 use roost_partition::{PartitionError, SweepQueues};
 
 use crate::leader::Leadership;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 /// The maximum number of messages expired per log entry.
 const BATCH_MESSAGES: u32 = 256;
@@ -43,7 +43,7 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
     loop {
         let from = *swept_until;
         let now = leadership.now();
-        if !is_due(leadership, from, now).map_err(damaged)? {
+        if !is_due(leadership, from, now).map_err(storage_error)? {
             // If the clock was set back, `swept_until` moves back too, because new messages then get earlier expiry
             // times.
             *swept_until = now.saturating_sub(CLOCK_OVERLAP);

@@ -21,7 +21,7 @@ use crate::leader::revocation::revoke_module_sessions;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;
-use crate::wire::error::{ItemFailure, Refused, damaged};
+use crate::wire::error::{ItemFailure, Refused, storage_error};
 use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft};
 use crate::wire::request::Answer;
 
@@ -176,7 +176,7 @@ async fn prepare(
             .collect::<Result<_, _>>()
             .map(|costs| (commands, costs))
     });
-    task.await?.map_err(damaged)
+    task.await?.map_err(storage_error)
 }
 
 /// Returns the number of commands in each log entry.
@@ -247,7 +247,7 @@ fn refused_id(
         return Ok(identity.check_new().err());
     }
     let refused = leadership.reader().refuses_new_id(identity);
-    refused.map_err(damaged)
+    refused.map_err(storage_error)
 }
 
 /// Notifies a device of its new desired properties, if there are any.

@@ -5,13 +5,17 @@ use roost_partition::EntryCommand;
 
 use super::identity_view;
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::gateway::{CountChildren, ListChildren};
 use crate::wire::request::Answer;
 
 /// Builds the child index on first use, then confirms that this node still leads.
 async fn await_child_index(leadership: &Leadership) -> Result<(), Refused> {
-    while !leadership.reader().has_child_index().map_err(damaged)? {
+    while !leadership
+        .reader()
+        .has_child_index()
+        .map_err(storage_error)?
+    {
         leadership.propose(EntryCommand::IndexChildren).await?;
     }
     leadership.barrier().await

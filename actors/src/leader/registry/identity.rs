@@ -11,7 +11,7 @@ use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::revocation::revoke_module_sessions;
 use crate::node::random::symmetric_keys;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::registry::{
     ChangeIdentity, IdentityDraft, IdentityView, RegisterIdentity, RemoveIdentity,
 };
@@ -58,7 +58,10 @@ pub(crate) async fn create_identity(
     draft: IdentityDraft,
 ) -> Result<IdentityView, Refused> {
     let reader = leadership.reader();
-    if let Some(reason) = reader.refuses_new_id(&draft.identity).map_err(damaged)? {
+    if let Some(reason) = reader
+        .refuses_new_id(&draft.identity)
+        .map_err(storage_error)?
+    {
         return Err(Refused::rejected(
             ErrorCode::ArgumentInvalid,
             reason.to_string(),

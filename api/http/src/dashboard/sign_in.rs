@@ -80,7 +80,7 @@ impl HubSession {
 }
 
 /// Returns the current sessions. Invalid cookies are ignored.
-pub(super) fn describe(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
+pub(super) fn session_status(dashboard: &Dashboard, request: &HttpRequest) -> HandlerResult {
     let session = |scope| match Session::of(dashboard, request, scope) {
         Some(Err(error)) if error.code().status().is_server_error() => Err(error),
         session => Ok(session.and_then(Result::ok)),

@@ -40,7 +40,7 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
     } else {
         None
     };
-    properties::describe(&mut response, &file.headers, range.is_none());
+    properties::write_headers(&mut response, &file.headers, range.is_none());
     response.insert_header((header::ACCEPT_RANGES, "bytes"));
     if let Some(range) = &range {
         let bounds = format!("bytes {}-{}/{size}", range.start, range.end - 1);

@@ -66,7 +66,7 @@ fn md5(headers: &HeaderMap, name: &str) -> Result<Option<[u8; 16]>, FileFailure>
 }
 
 /// Adds a file's properties as headers to a response that carries all or part of the file.
-pub(super) fn describe(
+pub(super) fn write_headers(
     response: &mut HttpResponseBuilder,
     properties: &FileHeaders,
     is_whole: bool,

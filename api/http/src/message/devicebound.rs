@@ -12,7 +12,7 @@ use super::property::is_valid_name;
 use super::single::read_single;
 use crate::error::ApiError;
 
-pub(crate) use headers::describe;
+pub(crate) use headers::write_devicebound_headers;
 
 const ACKNOWLEDGE: &str = "iothub-ack";
 

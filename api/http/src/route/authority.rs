@@ -25,7 +25,7 @@ use crate::{offload, respond};
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let authorities = call.hub().authorities();
-    let documents: Vec<_> = authorities.iter().map(describe).collect();
+    let documents: Vec<_> = authorities.iter().map(to_document).collect();
     respond::document(&documents)
 }
 
@@ -183,11 +183,11 @@ fn audit_details(authority: &CertificateAuthority) -> String {
 }
 
 fn authority_response(authority: &CertificateAuthority) -> HandlerResult {
-    let document = describe(authority);
+    let document = to_document(authority);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }
 
-fn describe(authority: &CertificateAuthority) -> AuthorityDocument {
+fn to_document(authority: &CertificateAuthority) -> AuthorityDocument {
     let facts = &authority.facts;
     let revoked = authority.revoked.as_ref();
     AuthorityDocument {

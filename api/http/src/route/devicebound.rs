@@ -15,7 +15,9 @@ use crate::dto::{ErrorBody, RawBody};
 use crate::error::ApiError;
 #[cfg(test)]
 use crate::message::BatchItem;
-use crate::message::{BATCH_CONTENT_TYPE, describe, parse_devicebound, parse_devicebound_item};
+use crate::message::{
+    BATCH_CONTENT_TYPE, parse_devicebound, parse_devicebound_item, write_devicebound_headers,
+};
 use crate::respond::HandlerResult;
 use crate::transport::HeaderCase;
 use crate::{certificate, offload, respond};
@@ -94,7 +96,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         None => respond::no_content(),
         Some(message) => {
             let mut response = HttpResponse::Ok();
-            let names = describe(call.headers(), &mut response, &identity, &message);
+            let names =
+                write_devicebound_headers(call.headers(), &mut response, &identity, &message);
             HeaderCase::set(&call.request, names);
             response.content_type("application/octet-stream");
             Ok(response.body(message.content.body))

@@ -22,7 +22,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         .edge()
         .certificate()
         .ok_or_else(|| ApiError::new(Code::NOT_FOUND, text))?;
-    respond::document(&describe(summary))
+    respond::document(&to_document(summary))
 }
 
 /// Describes the hub's own server certificate, or else that of the responding node. Roost extension.
@@ -34,7 +34,7 @@ pub(crate) async fn get_served(call: Call) -> HandlerResult {
     let summary = call.edge().served_certificate();
     let summary =
         summary.ok_or_else(|| ApiError::new(Code::NOT_FOUND, "this node has no certificate"))?;
-    respond::document(&describe(summary))
+    respond::document(&to_document(summary))
 }
 
 /// Sets the hub's own server certificate. Roost extension.
@@ -63,7 +63,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     );
     Record::set_details(&call.request, &details);
     store_certificate(&call, Some(certificate)).await?;
-    respond::document(&describe(summary))
+    respond::document(&to_document(summary))
 }
 
 /// Removes the hub's own server certificate, if it has one; new handshakes see the node's. Roost extension.
@@ -87,7 +87,7 @@ async fn store_certificate(
     Ok(stored.await??)
 }
 
-fn describe(summary: CertificateSummary) -> HubCertificate {
+fn to_document(summary: CertificateSummary) -> HubCertificate {
     HubCertificate {
         names: summary.names,
         not_after: summary.not_after.to_string(),

@@ -28,7 +28,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let slots = call
         .on_cluster(|_| async move { hub.slots().await })
         .await??;
-    respond::document(&Vec::from_iter(slots.into_iter().map(describe)))
+    respond::document(&Vec::from_iter(slots.into_iter().map(to_document)))
 }
 
 /// Reads a slot. Roost extension.
@@ -42,7 +42,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let slot = call
         .on_cluster(|_| async move { hub.slot(&name).await })
         .await??;
-    respond::document(&describe(slot))
+    respond::document(&to_document(slot))
 }
 
 /// Creates a slot or takes it over. With `timeline`, renews and advances it. Roost extension.
@@ -69,7 +69,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
             ));
         }
         let acquire = async move { hub.acquire_slot(&name, &request.holder).await };
-        return respond::document(&describe(call.on_cluster(|_| acquire).await??));
+        return respond::document(&to_document(call.on_cluster(|_| acquire).await??));
     };
     let time = request
         .replicated_time
@@ -85,7 +85,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let slot = call.on_cluster(|_| advance).await??;
     // Discard the audit record, because frequent renewals would displace real changes from the audit log.
     Record::take(&call.request);
-    respond::document(&describe(slot))
+    respond::document(&to_document(slot))
 }
 
 /// Deletes a slot, which frees the log that it retains. Roost extension.
@@ -144,7 +144,7 @@ fn parse_timeline(text: &str) -> Result<u128, ApiError> {
     timeline.ok_or_else(|| ApiError::invalid("invalid timeline: expected 32 hexadecimal digits"))
 }
 
-fn describe(status: SlotStatus) -> Slot {
+fn to_document(status: SlotStatus) -> Slot {
     let mut slot = Slot::default();
     slot.name = status.name;
     slot.timeline = format!("{:032x}", status.timeline);

@@ -13,7 +13,8 @@ async fn server(greeting: Vec<u8>, filler: &'static [u8]) -> String {
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let ((mut from, mut to), greeting) = (stream.into_split(), greeting.clone());
+            let (mut from, mut to) = stream.into_split();
+            let greeting = greeting.clone();
             tokio::spawn(async move {
                 // Only a NATS server sends before the client does.
                 if !greeting.starts_with(b"INFO") {

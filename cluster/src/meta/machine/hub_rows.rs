@@ -213,7 +213,8 @@ mod tests {
             groups.insert("g".repeat(codec::DECODE_LIMIT + 1));
             large.level = level;
             large.cluster_key.take_if(|_| level == Level::FIRST);
-            let ((sender, _folder), (receiver, _other)) = (store(), store());
+            let (sender, _sender_folder) = store();
+            let (receiver, _receiver_folder) = store();
             let (machine, state) = open_with_state(&sender, &large);
             assert!(**state.borrow() == large, "level {level}");
 

@@ -31,7 +31,7 @@ pub fn describe_metrics() {
     describe_counter!(
         FLUSHES,
         Unit::Count,
-        "flushes that carried those frames, by lane"
+        "flushes of frames written to other nodes, by lane"
     );
     describe_counter!(
         FRAMES_RECEIVED,
@@ -51,7 +51,7 @@ pub fn describe_metrics() {
     describe_counter!(
         DIALS_FAILED,
         Unit::Count,
-        "attempts to connect to a node that failed"
+        "failed attempts to connect to another node"
     );
     describe_counter!(
         HANDSHAKES_REFUSED,

@@ -107,11 +107,11 @@ impl Node {
     }
 
     pub(crate) async fn next_call(&mut self) -> Call {
-        within(self.calls.recv()).await.unwrap()
+        with_timeout(self.calls.recv()).await.unwrap()
     }
 
     async fn next_stream(&mut self) -> Opened {
-        within(self.streams.recv()).await.unwrap()
+        with_timeout(self.streams.recv()).await.unwrap()
     }
 }
 
@@ -147,14 +147,14 @@ async fn connect(from: &Network, to: NodeId, address: String) {
 
 async fn wait_until_up(network: &Network, node: NodeId) {
     let mut links = network.links();
-    within(links.wait_for(|up| up.contains_key(&node)))
+    with_timeout(links.wait_for(|up| up.contains_key(&node)))
         .await
         .unwrap();
 }
 
 async fn wait_until_down(network: &Network, node: NodeId) {
     let mut links = network.links();
-    within(links.wait_for(|up| !up.contains_key(&node)))
+    with_timeout(links.wait_for(|up| !up.contains_key(&node)))
         .await
         .unwrap();
 }
@@ -171,7 +171,7 @@ pub(crate) async fn pair(
     (net, a, b)
 }
 
-async fn within<F: Future>(future: F) -> F::Output {
+async fn with_timeout<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(TEST_TIMEOUT, future)
         .await
         .expect("took too long")

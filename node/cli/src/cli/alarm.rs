@@ -1,7 +1,7 @@
 //! `roost alarm …`
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -96,7 +96,7 @@ impl AlarmArgs {
             AlarmCommand::Rule(RuleCommand::Delete { name, target }) => {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 client.delete(&["alarms", "rules", &name]).await?;
-                say!("{} {name}", Paint::stdout().good("deleted"));
+                outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())
             }
         }
@@ -113,7 +113,7 @@ impl CreateArgs {
             .put_alarm_rule(&self.name, &request, self.replace)
             .await?;
         let verb = if self.replace { "saved" } else { "created" };
-        say!("{} {}", Paint::stdout().good(verb), rule.name);
+        outln!("{} {}", Paint::stdout().good(verb), rule.name);
         Ok(())
     }
 }
@@ -141,7 +141,7 @@ impl ListArgs {
         }
         alarms.sort_by(|a, b| a.device_id.cmp(&b.device_id));
         if self.json {
-            say!("{}", pretty_json(&alarms)?);
+            outln!("{}", pretty_json(&alarms)?);
             return Ok(());
         }
         let mut table = Table::new(["device", "rule", "since", "last message"]);
@@ -156,7 +156,7 @@ impl ListArgs {
                 style::time(last),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }
@@ -166,7 +166,7 @@ async fn list_rules(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let rules: Received<Vec<AlarmRule>> =
         client.get(&["alarms", "rules"], &[]).await?.json().await?;
     if json {
-        say!("{}", pretty_json(&rules)?);
+        outln!("{}", pretty_json(&rules)?);
         return Ok(());
     }
     let mut table = Table::new(["rule", "silent for", "devices", "alarms", "condition"]);
@@ -179,6 +179,6 @@ async fn list_rules(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
             rule.target_condition.clone(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

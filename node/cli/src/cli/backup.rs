@@ -15,7 +15,7 @@ use roost::archive::{Archive, StoreArgs, is_archive};
 use roost::backup::{self, Found, InputArgs, Output, Recipient};
 use roost::clock;
 use roost::files::{self, Access, Target};
-use roost::output::{Paint, say, tell};
+use roost::output::{Paint, out, outln};
 use roost::signals::Signals;
 use roost_model::nearest::{Reach, nearest};
 use roost_model::{ByteSize, HubName};
@@ -160,7 +160,7 @@ impl BackupArgs {
         match files::target(&file) {
             // The backup may be on standard output.
             Ok(Target::Stream) => eprint!("{} {summary}", Paint::stderr().good("saved")),
-            _ => tell!("{} {summary}", Paint::stdout().good("saved")),
+            _ => out!("{} {summary}", Paint::stdout().good("saved")),
         }
         let (_, missing_files) = backup.count_files();
         ensure!(
@@ -223,7 +223,7 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
             style::count(missing_files, "file", "files")
         ))
     };
-    tell!(
+    out!(
         "{} is {verdict}\n{backup}",
         files::shown(&input.file, "input")
     );
@@ -239,7 +239,7 @@ fn make_key(file: &Path) -> anyhow::Result<()> {
     let (text, public) = backup::generate_key();
     files::write(file, &text, Access::Owner)?;
     if !files::is_standard(file) {
-        say!("{public}");
+        outln!("{public}");
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::CertificateAuthority;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -100,8 +100,8 @@ impl CaArgs {
             CaCommand::Add(args) => {
                 let path = ["admin", "certificates", &args.name];
                 upload(&args.target, Method::PUT, &path, &args.certificate).await?;
-                say!("{} {}", Paint::stdout().good("added"), args.name);
-                say!(
+                outln!("{} {}", Paint::stdout().good("added"), args.name);
+                outln!(
                     "  it is trusted once `roost ca verify {}` has proven possession",
                     args.name
                 );
@@ -111,7 +111,7 @@ impl CaArgs {
                 let path = ["admin", "certificates", &args.name, "crl"];
                 let authority = upload(&args.target, Method::PUT, &path, &args.list).await?;
                 let entries = authority.revocation_list.map_or(0, |list| list.entries);
-                say!(
+                outln!(
                     "{} {}",
                     Paint::stdout().good("in force:"),
                     style::count(entries, "entry", "entries")
@@ -123,7 +123,7 @@ impl CaArgs {
                 client
                     .delete(&["admin", "certificates", &args.name])
                     .await?;
-                say!("{} {}", Paint::stdout().good("deleted"), args.name);
+                outln!("{} {}", Paint::stdout().good("deleted"), args.name);
                 Ok(())
             }
         }
@@ -136,11 +136,11 @@ impl ListArgs {
         let response = client.get(&["admin", "certificates"], &[]).await?;
         let authorities: Received<Vec<CertificateAuthority>> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&authorities)?);
+            outln!("{}", pretty_json(&authorities)?);
             return Ok(());
         }
         if authorities.is_empty() {
-            say!("there are no certificate authorities; `roost ca add` registers one");
+            outln!("there are no certificate authorities; `roost ca add` registers one");
             return Ok(());
         }
         let mut table = Table::new(["authority", "verified", "subject", "expires", "revoked"]);
@@ -158,7 +158,7 @@ impl ListArgs {
                 revoked.map_or_else(|| "-".to_owned(), |list| list.entries.to_string()),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }

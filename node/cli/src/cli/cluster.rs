@@ -9,7 +9,7 @@ mod verify;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::daemon::config::is_host_and_port;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_admin::{ClusterLevel, JoinNode};
 use serde_json::json;
 
@@ -113,7 +113,7 @@ impl JoinArgs {
         client
             .send_json(Method::POST, &["admin", "cluster", "nodes"], &body)
             .await?;
-        say!("{} node {}", Paint::stdout().good("joined"), self.id);
+        outln!("{} node {}", Paint::stdout().good("joined"), self.id);
         Ok(())
     }
 }
@@ -124,7 +124,7 @@ impl RemoveArgs {
         client
             .delete(&["admin", "cluster", "nodes", &self.id.to_string()])
             .await?;
-        say!("{} node {}", Paint::stdout().good("removed"), self.id);
+        outln!("{} node {}", Paint::stdout().good("removed"), self.id);
         Ok(())
     }
 }
@@ -136,7 +136,7 @@ impl UpgradeArgs {
         let response = client.send_json(Method::POST, &path, &json!({})).await?;
         let ClusterLevel { level } = response.json().await?;
         let outcome = Paint::stdout().good("the upgrade is finished");
-        say!("{outcome}: the cluster works at level {level}");
+        outln!("{outcome}: the cluster works at level {level}");
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
-use roost::output::tell;
+use roost::output::out;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -22,7 +22,7 @@ impl CompletionsArgs {
         let mut command = super::Cli::command();
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut command, "roost", &mut script);
-        tell!("{}", String::from_utf8_lossy(&script));
+        out!("{}", String::from_utf8_lossy(&script));
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Command, CommandFactory as _, Subcommand};
 use roost::daemon::config::{EXAMPLE, NodeConfig, unknown_variables};
-use roost::output::{Paint, tell};
+use roost::output::{Paint, out};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,9 +40,9 @@ impl ConfigArgs {
                 for warning in unknown_variables(&config, &variables()) {
                     eprintln!("{}: {warning}", Paint::stderr().bad("warning"));
                 }
-                tell!("{}", config.to_toml()?);
+                out!("{}", config.to_toml()?);
             }
-            ConfigCommand::Example => tell!("{EXAMPLE}"),
+            ConfigCommand::Example => out!("{EXAMPLE}"),
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ mod content;
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell, value_text};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json, value_text};
 use roost_model::DeviceId;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -185,7 +185,7 @@ impl ConfigurationRef {
     async fn show(&self) -> anyhow::Result<()> {
         let document = self.common.get(&["configurations", &self.id]).await?;
         if self.common.json || !style::is_terminal() {
-            say!("{}", pretty_json(&document)?);
+            outln!("{}", pretty_json(&document)?);
             return Ok(());
         }
         let pairs = |object: &Value| {
@@ -218,9 +218,9 @@ impl ConfigurationRef {
     fn report(&self, verb: &str, document: &Value) -> anyhow::Result<()> {
         let paint = Paint::stdout();
         if self.common.json {
-            say!("{}", pretty_json(document)?)
+            outln!("{}", pretty_json(document)?)
         } else {
-            say!("{} {}", paint.good(verb), paint.name(&self.id))
+            outln!("{} {}", paint.good(verb), paint.name(&self.id))
         }
         Ok(())
     }
@@ -350,9 +350,9 @@ async fn set_modules(device: &DeviceId, content: &str, common: &CommonArgs) -> a
     }
     let paint = Paint::stdout();
     if common.json {
-        say!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?)
+        outln!("{}", pretty_json(&json!({"deviceId": device.as_str()}))?)
     } else {
-        say!(
+        outln!(
             "{} the modules of {}",
             paint.good("set"),
             paint.name(device)
@@ -364,7 +364,7 @@ async fn set_modules(device: &DeviceId, content: &str, common: &CommonArgs) -> a
 async fn list(common: &CommonArgs) -> anyhow::Result<()> {
     let configurations = common.get(&["configurations"]).await?;
     if common.json {
-        say!("{}", pretty_json(&configurations)?);
+        outln!("{}", pretty_json(&configurations)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -387,14 +387,14 @@ async fn list(common: &CommonArgs) -> anyhow::Result<()> {
         ];
         table.row(cells.map(value_text));
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }
 
 async fn explain(identity: &IdentityArgs, common: &CommonArgs) -> anyhow::Result<()> {
     let document = common.get(&identity.twin_path(&["configurations"])).await?;
     if common.json {
-        say!("{}", pretty_json(&document)?);
+        outln!("{}", pretty_json(&document)?);
         return Ok(());
     }
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
@@ -415,16 +415,16 @@ async fn explain(identity: &IdentityArgs, common: &CommonArgs) -> anyhow::Result
             note.to_owned(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     for entry in items(&document["configurations"]) {
         let id = value_text(&entry["id"]);
         match (entry["status"].as_str(), entry["isDeployment"] == true) {
-            (Some("Refused"), _) => say!("the twin has no room for {id}"),
-            (Some("Applied"), true) => say!("the deployment {id} is applied"),
-            (_, true) if entry["isOverwritten"] == true => say!(
+            (Some("Refused"), _) => outln!("the twin has no room for {id}"),
+            (Some("Applied"), true) => outln!("the deployment {id} is applied"),
+            (_, true) if entry["isOverwritten"] == true => outln!(
                 "the deployment {id} is not applied: one of its modules was deleted, or has other values"
             ),
-            (_, true) => say!(
+            (_, true) => outln!(
                 "the deployment {id} is not applied: it is neither the highest base nor a layer above it"
             ),
             _ => {}

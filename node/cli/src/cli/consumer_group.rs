@@ -3,7 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use reqwest::{Method, StatusCode};
-use roost::output::{Paint, pretty_json, say, value_text};
+use roost::output::{Paint, outln, pretty_json, value_text};
 use serde_json::{Value, json};
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -71,11 +71,11 @@ impl ListArgs {
             .await?;
         let groups = &stream["consumerGroups"];
         if self.json {
-            say!("{}", pretty_json(groups)?);
+            outln!("{}", pretty_json(groups)?);
             return Ok(());
         }
         for group in groups.as_array().into_iter().flatten() {
-            say!("{}", value_text(group));
+            outln!("{}", value_text(group));
         }
         Ok(())
     }
@@ -90,9 +90,9 @@ impl Groups {
                 .send_json(Method::PUT, &path(name), &json!({}))
                 .await?;
             if response.status() == StatusCode::CREATED {
-                say!("{} {}", paint.good("created"), paint.name(name));
+                outln!("{} {}", paint.good("created"), paint.name(name));
             } else {
-                say!("{} already exists", paint.name(name));
+                outln!("{} already exists", paint.name(name));
             }
         }
         Ok(())
@@ -103,7 +103,7 @@ impl Groups {
         let paint = Paint::stdout();
         for name in &self.names {
             client.delete(&path(name)).await?;
-            say!("{} {}", paint.good("deleted"), paint.name(name));
+            outln!("{} {}", paint.good("deleted"), paint.name(name));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use roost::output::say;
+use roost::output::outln;
 use roost_http::DashboardConfig;
 use roost_model::ConnectionString;
 use roost_model::text::tidy;
@@ -50,12 +50,12 @@ impl DashboardArgs {
         };
         if !target.credential.is_key() {
             // The user signs in on the page.
-            say!("{url}/?hub={}", target.credential.hub());
+            outln!("{url}/?hub={}", target.credential.hub());
             return Ok(());
         }
         let mut keys = vec![target.credential.key()?.clone()];
         keys.extend(self.development_cluster_key());
-        say!("{}", sign_in_link(&url, &keys, LINK_LIFETIME));
+        outln!("{}", sign_in_link(&url, &keys, LINK_LIFETIME));
         Ok(())
     }
 

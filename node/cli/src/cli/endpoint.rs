@@ -5,7 +5,7 @@ mod health;
 mod members;
 
 use clap::{Args, Subcommand, ValueEnum};
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_admin::Endpoint;
 use serde_json::{Map, Value, json};
 
@@ -227,7 +227,7 @@ impl EndpointArgs {
                 ("replaying", endpoint)
             }
         };
-        say!("{} {}", Paint::stdout().good(verb), endpoint.name);
+        outln!("{} {}", Paint::stdout().good(verb), endpoint.name);
         Ok(())
     }
 }
@@ -263,7 +263,7 @@ impl EndpointSelection {
         });
         changed.await?;
         let verb = if is_paused { "paused" } else { "resumed" };
-        say!(
+        outln!(
             "{} {}",
             Paint::stdout().good(verb),
             self.name.as_deref().unwrap_or("all endpoints")

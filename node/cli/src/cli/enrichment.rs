@@ -1,7 +1,7 @@
 //! `roost enrichment …`
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, Table, say, tell};
+use roost::output::{Paint, Table, out, outln};
 use roost_admin::Routing;
 
 use crate::service::{ServiceClient, TargetArgs, position_of};
@@ -78,7 +78,7 @@ impl EnrichmentArgs {
         ServiceClient::new(&target.resolve()?)?
             .change_routing(change)
             .await?;
-        say!("{} {key}", Paint::stdout().good(verb));
+        outln!("{} {key}", Paint::stdout().good(verb));
         Ok(())
     }
 }
@@ -89,6 +89,6 @@ async fn list(target: &TargetArgs) -> anyhow::Result<()> {
     for entry in routing.enrichments {
         table.row([entry.key, entry.value, entry.endpoint_names.join(", ")]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::provisioning::{Attestation, Enrollment};
 use roost_model::text::tidy;
 use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
@@ -178,7 +178,7 @@ impl EnrollmentRef {
         if with_keys {
             enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
         }
-        say!("{}", style::document(&enrollment, self.common.json)?);
+        outln!("{}", style::document(&enrollment, self.common.json)?);
         Ok(())
     }
 
@@ -270,12 +270,12 @@ async fn derive_key(
     })?;
     let key = roost_provisioning::derive_key(&SymmetricKey::from_base64(&key)?, id).to_base64();
     if common.json {
-        say!(
+        outln!(
             "{}",
             pretty_json(&json!({"registrationId": id, "key": key}))?
         )
     } else {
-        say!("{key}")
+        outln!("{key}")
     }
     Ok(())
 }
@@ -301,7 +301,7 @@ async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
     }
     enrollments.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
     if common.json {
-        say!("{}", pretty_json(&enrollments)?);
+        outln!("{}", pretty_json(&enrollments)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -336,6 +336,6 @@ async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
                 .unwrap_or_default(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use roost::output::{Paint, json, one_line, say};
+use roost::output::{Paint, json, one_line, outln};
 use roost_admin::monitor::{Operation, StreamPosition};
 use roost_model::{DeviceId, Timestamp};
 use serde::Deserialize;
@@ -156,9 +156,9 @@ impl EventsArgs {
 
     fn print(&self, operation: &Received<Operation>) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", json(operation)?)
+            outln!("{}", json(operation)?)
         } else {
-            say!("{}", line(operation, Paint::stdout()))
+            outln!("{}", line(operation, Paint::stdout()))
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use roost::files::{self, Target};
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -45,7 +45,7 @@ impl ExportArgs {
         match files::target(file) {
             // The devices may be on standard output.
             Ok(Target::Stream) => eprintln!("{} {summary}", Paint::stderr().good("exported")),
-            _ => say!("{} {summary}", Paint::stdout().good("exported")),
+            _ => outln!("{} {summary}", Paint::stdout().good("exported")),
         }
         if let Some(omitted) = exported.left_out {
             let omitted = one_line(&omitted);

@@ -12,7 +12,7 @@ mod rescue;
 mod set;
 
 use clap::{Args, Subcommand};
-use roost::output::{Table, pretty_json, say, tell};
+use roost::output::{Table, out, outln, pretty_json};
 use roost::settings;
 use serde_json::Value;
 
@@ -100,7 +100,7 @@ impl ShowArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let hub = read_settings(&client).await?;
         if self.json {
-            say!("{}", pretty_json(&hub)?);
+            outln!("{}", pretty_json(&hub)?);
             return Ok(());
         }
         let mut defaults = settings::defaults(client.host().clone());
@@ -115,7 +115,7 @@ impl ShowArgs {
                 default.map(format_value).unwrap_or_default(),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost::{backup, files};
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -123,7 +123,7 @@ impl ImportArgs {
             bail!("{failed} of {total} failed; {errors_file} lists the errors{causes}");
         }
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
-        say!("{} {total}{keys}", Paint::stdout().good("imported"));
+        outln!("{} {total}{keys}", Paint::stdout().good("imported"));
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::oidc::{Issuer, IssuerUpdate, TokenTest, TokenTestResult};
 use roost_model::text::tidy;
 
@@ -105,7 +105,7 @@ impl IssuerArgs {
             IssuerCommand::Delete { name, target } => {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 client.delete(&["admin", "issuers", &name]).await?;
-                say!("{} {name}", Paint::stdout().good("deleted"));
+                outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())
             }
         }
@@ -133,7 +133,7 @@ impl SetArgs {
             .await?
             .json()
             .await?;
-        say!("{} {}", Paint::stdout().good("set"), self.name);
+        outln!("{} {}", Paint::stdout().good("set"), self.name);
         print_field("keys", &issuer.key_ids.join(", "));
         for warning in &issuer.warnings {
             input::warn(&one_line(warning));
@@ -152,10 +152,10 @@ impl TestArgs {
             .await?;
         let result: Received<TokenTestResult> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&result)?);
+            outln!("{}", pretty_json(&result)?);
         } else {
             if let Some(claims) = &result.claims {
-                say!("{}", pretty_json(claims)?);
+                outln!("{}", pretty_json(claims)?);
             }
             print_field("issuer", result.issuer.as_deref().unwrap_or_default());
             print_field("subject", result.subject.as_deref().unwrap_or_default());
@@ -173,7 +173,7 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let issuers: Received<Vec<Issuer>> =
         client.get(&["admin", "issuers"], &[]).await?.json().await?;
     if json {
-        say!("{}", pretty_json(&issuers)?);
+        outln!("{}", pretty_json(&issuers)?);
         return Ok(());
     }
     let mut table = Table::new(["issuer", "url", "audience", "client id", "keys"]);
@@ -186,6 +186,6 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
             issuer.key_ids.len().to_string(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

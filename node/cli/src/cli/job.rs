@@ -5,7 +5,7 @@ mod show;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Table, json, say, tell, value_text};
+use roost::output::{Table, json, out, outln, value_text};
 use roost_model::job::JobId;
 use serde_json::{Value, json};
 
@@ -171,7 +171,7 @@ impl JobRef {
             let page = client.query(&query, PAGE_RECORDS, token.as_deref()).await?;
             for record in &page.rows {
                 if self.common.json {
-                    say!("{}", json(record)?)
+                    outln!("{}", json(record)?)
                 } else {
                     table.row(show::record(record))
                 }
@@ -182,7 +182,7 @@ impl JobRef {
             }
         }
         if !self.common.json {
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }
@@ -220,7 +220,7 @@ async fn list(common: &CommonArgs, status: Option<&str>) -> anyhow::Result<()> {
         .await?;
     if common.json {
         for job in &jobs {
-            say!("{}", json(job)?);
+            outln!("{}", json(job)?);
         }
         return Ok(());
     }
@@ -234,7 +234,7 @@ async fn list(common: &CommonArgs, status: Option<&str>) -> anyhow::Result<()> {
             show::counts(job),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }
 

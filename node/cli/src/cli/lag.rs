@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use clap::Args;
-use roost::output::{Table, pretty_json, say, tell};
+use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::monitor::{ConsumerGroupLag, ConsumerLag, LagBasis};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -47,11 +47,11 @@ impl LagArgs {
                 response => response?.json().await?,
             };
         match (self.json, &self.group, lag.consumer_groups.first()) {
-            (true, ..) => say!("{}", pretty_json(&lag)?),
+            (true, ..) => outln!("{}", pretty_json(&lag)?),
             (false, Some(_), Some(group)) if !group.partitions.is_empty() => {
-                tell!("{}", partitions(group))
+                out!("{}", partitions(group))
             }
-            (false, ..) => tell!("{}", groups(&lag.consumer_groups)),
+            (false, ..) => out!("{}", groups(&lag.consumer_groups)),
         }
         for node in &lag.unavailable_nodes {
             eprintln!("node {node} is unreachable: its readers are missing");

@@ -5,7 +5,7 @@ use std::path::{self, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_admin::oidc::SignInIssuer;
 use roost_model::HubName;
 
@@ -100,7 +100,7 @@ impl LoginArgs {
             tokens,
         };
         login.save().await?;
-        say!("{}", Paint::stdout().good("signed in"));
+        outln!("{}", Paint::stdout().good("signed in"));
         whoami::print(&caller);
         args.hub = None;
         args.via = None;
@@ -133,9 +133,9 @@ impl LoginArgs {
 impl LogoutArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         if Login::delete().await? {
-            say!("{}", Paint::stdout().good("signed out"));
+            outln!("{}", Paint::stdout().good("signed out"));
         } else {
-            say!("not signed in");
+            outln!("not signed in");
         }
         Ok(())
     }
@@ -163,11 +163,11 @@ async fn run_device_flow(provider: &Provider, issuer: &SignInIssuer) -> anyhow::
     let pending = provider.authorize_device(endpoint, &issuer.scope, &issuer.audience);
     let pending = pending.await?;
     let link = pending.verification_uri_complete.as_ref();
-    say!(
+    outln!(
         "Open {}",
         one_line(link.unwrap_or(&pending.verification_uri))
     );
-    say!("and confirm the code {}", one_line(&pending.user_code));
+    outln!("and confirm the code {}", one_line(&pending.user_code));
     Ok(provider.wait_for_approval(&pending).await?)
 }
 

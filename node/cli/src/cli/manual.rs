@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::{Args, CommandFactory};
-use roost::output::say;
+use roost::output::outln;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -24,7 +24,7 @@ impl ManualArgs {
         std::fs::create_dir_all(&self.folder).with_context(error_context)?;
         clap_mangen::generate_to(super::Cli::command(), &self.folder)
             .with_context(error_context)?;
-        say!("manual pages are in {}", self.folder.display());
+        outln!("manual pages are in {}", self.folder.display());
         Ok(())
     }
 }

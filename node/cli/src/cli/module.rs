@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{self, Paint, Table, say, tell};
+use roost::output::{self, Paint, Table, out, outln};
 use roost_model::{DeviceId, Identity, ModuleId};
 use serde_json::json;
 
@@ -147,7 +147,7 @@ async fn create(
         .json()
         .await?;
     if common.json {
-        say!("{}", output::json(&module.document)?);
+        outln!("{}", output::json(&module.document)?);
         return Ok(());
     }
     let identity = name.identity();
@@ -155,7 +155,7 @@ async fn create(
     if let Some(connection_string) =
         module.connection_string(client.host(), &identity, KeyKind::Primary)?
     {
-        say!("  {connection_string}");
+        outln!("  {connection_string}");
     }
     Ok(())
 }
@@ -177,7 +177,7 @@ async fn update(
         .with_context(|| format!("cannot update {identity}"))?;
     let updated = client.update_identity(identity, &module).await?;
     if common.json {
-        say!("{}", output::json(&updated.document)?);
+        outln!("{}", output::json(&updated.document)?);
     } else {
         report("updated", identity);
     }
@@ -190,10 +190,10 @@ async fn list(device: &DeviceId, common: &CommonArgs) -> anyhow::Result<()> {
     let modules: Vec<Device> = client.get(&path, &[]).await?.json().await?;
     if common.json {
         for module in &modules {
-            say!("{}", output::json(&module.document)?);
+            outln!("{}", output::json(&module.document)?);
         }
     } else if modules.is_empty() {
-        say!("{device} has no modules; `roost module create` makes one");
+        outln!("{device} has no modules; `roost module create` makes one");
     } else {
         let mut table = Table::new(["module", "connection", "authentication", "last activity"]);
         for module in &modules {
@@ -204,7 +204,7 @@ async fn list(device: &DeviceId, common: &CommonArgs) -> anyhow::Result<()> {
                 style::time(module.text("lastActivityTime")),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
     }
     Ok(())
 }
@@ -226,5 +226,5 @@ async fn delete(
 
 fn report(verb: &str, identity: &Identity) {
     let paint = Paint::stdout();
-    say!("{} {}", paint.good(verb), paint.name(identity));
+    outln!("{} {}", paint.good(verb), paint.name(identity));
 }

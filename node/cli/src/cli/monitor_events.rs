@@ -10,7 +10,7 @@ pub(super) mod render;
 
 use anyhow::bail;
 use clap::Args;
-use roost::output::{Paint, json, tell};
+use roost::output::{Paint, json, out};
 use roost_model::event::EventKind;
 use roost_model::{DeviceId, Timestamp};
 use serde::Deserialize;
@@ -293,7 +293,7 @@ impl MonitorEventsArgs {
             } else {
                 renderer.render(&event)
             };
-            tell!("{text}");
+            out!("{text}");
             printed += 1;
             if limit.is_some_and(|count| printed >= count) {
                 return Ok(());

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use roost::output::say;
+use roost::output::outln;
 use roost::policies::Policies;
 use roost_model::HubName;
 
@@ -161,8 +161,8 @@ impl PkiArgs {
 impl DeviceCaArgs {
     fn execute(self) -> anyhow::Result<()> {
         let authority = Authority::create_for_devices(&self.pki, &self.name, self.key.kind())?;
-        say!("authority  {}", authority.certificate_file().display());
-        say!("its key    {}", self.pki.join("ca-key.pem").display());
+        outln!("authority  {}", authority.certificate_file().display());
+        outln!("its key    {}", self.pki.join("ca-key.pem").display());
         Ok(())
     }
 }
@@ -173,15 +173,15 @@ impl InitArgs {
         let authority = Authority::create(&self.pki, &name, self.key.kind())?;
         let policies_file = self.pki.join("policies.toml");
         let policies = Policies::load_or_generate(&policies_file)?;
-        say!("authority  {}", authority.certificate_file().display());
-        say!("its key    {}", self.pki.join("ca-key.pem").display());
-        say!("policies   {}", policies_file.display());
-        say!();
-        say!(
+        outln!("authority  {}", authority.certificate_file().display());
+        outln!("its key    {}", self.pki.join("ca-key.pem").display());
+        outln!("policies   {}", policies_file.display());
+        outln!();
+        outln!(
             "owner      {}",
             policies.connection_string(&self.hub, "iothubowner")?
         );
-        say!(
+        outln!(
             "service    {}",
             policies.connection_string(&self.hub, "service")?
         );
@@ -200,6 +200,6 @@ impl IssueOptions {
 }
 
 fn print_files(files: &IssuedFiles) {
-    say!("certificate  {}", files.certificate.display());
-    say!("key          {}", files.key.display());
+    outln!("certificate  {}", files.certificate.display());
+    outln!("key          {}", files.key.display());
 }

@@ -7,7 +7,7 @@ mod show;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{PolicyDocument, PolicyRequest};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -89,14 +89,14 @@ impl ListArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let policies = list(&client).await?;
         if self.json {
-            say!("{}", pretty_json(&policies)?);
+            outln!("{}", pretty_json(&policies)?);
             return Ok(());
         }
         let mut table = Table::new(["policy", "rights"]);
         for policy in policies.iter() {
             table.row([policy.key_name.clone(), permissions(policy)]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }
@@ -105,7 +105,7 @@ impl DeleteArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         client.delete(&["admin", "policies", &self.name]).await?;
-        say!("{} {}", Paint::stdout().good("deleted"), self.name);
+        outln!("{} {}", Paint::stdout().good("deleted"), self.name);
         Ok(())
     }
 }
@@ -141,8 +141,8 @@ fn permissions(policy: &PolicyDocument) -> String {
 /// Prints a policy with the connection strings of its keys.
 fn print(client: &ServiceClient, policy: &PolicyDocument) {
     let paint = Paint::stdout();
-    say!("{}", paint.strong(&policy.key_name));
-    say!("  {:<11}{}", "rights", one_line(&permissions(policy)));
+    outln!("{}", paint.strong(&policy.key_name));
+    outln!("  {:<11}{}", "rights", one_line(&permissions(policy)));
     for (label, key) in [
         ("primary", &policy.primary_key),
         ("secondary", &policy.secondary_key),
@@ -152,6 +152,6 @@ fn print(client: &ServiceClient, policy: &PolicyDocument) {
         let name = &policy.key_name;
         let connection_string =
             format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
-        say!("  {label:<11}{}", one_line(&connection_string));
+        outln!("  {label:<11}{}", one_line(&connection_string));
     }
 }

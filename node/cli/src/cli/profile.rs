@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_broker::{Filter, Profile, Rights, check_topic};
 use roost_model::DeviceId;
 use roost_model::text::document;
@@ -93,7 +93,7 @@ impl ProfileArgs {
             ProfileCommand::List { json, target } => {
                 list(&ServiceClient::new(&target.resolve()?)?, json).await?
             }
-            ProfileCommand::Show(named) => say!(
+            ProfileCommand::Show(named) => outln!(
                 "{}",
                 pretty_json(&fields(&named.client()?, &named.name).await?)?
             ),
@@ -105,14 +105,14 @@ impl ProfileArgs {
                     .client()?
                     .send_json(Method::PUT, &path, &json)
                     .await?;
-                say!("{} {}", paint.good("set"), paint.name(&profile.name));
+                outln!("{} {}", paint.good("set"), paint.name(&profile.name));
             }
             ProfileCommand::Delete(named) => {
                 named
                     .client()?
                     .delete(&["admin", "profiles", named.name.as_str()])
                     .await?;
-                say!("{} {}", paint.good("deleted"), paint.name(&named.name));
+                outln!("{} {}", paint.good("deleted"), paint.name(&named.name));
             }
             ProfileCommand::Test {
                 profile,
@@ -168,7 +168,7 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
         .json()
         .await?;
     if json {
-        say!("{}", pretty_json(&profiles)?);
+        outln!("{}", pretty_json(&profiles)?);
         return Ok(());
     }
     let mut table = Table::new(["profile", "built in", "description"]);
@@ -181,7 +181,7 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
         };
         table.row([text("name"), built_in.to_owned(), text("description")]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }
 
@@ -197,21 +197,21 @@ fn test(
     };
     let topic = filter.as_str();
     match (check_topic(topic), rights.check_publish(topic)) {
-        (Err(error), _) => say!("publish    refused: a topic {error}"),
-        (Ok(()), Err(refusal)) => say!("publish    refused: {refusal}"),
-        (Ok(()), Ok(())) => say!("publish    allowed"),
+        (Err(error), _) => outln!("publish    refused: a topic {error}"),
+        (Ok(()), Err(refusal)) => outln!("publish    refused: {refusal}"),
+        (Ok(()), Ok(())) => outln!("publish    allowed"),
     }
     match rights.restrict(filter).as_slice() {
-        [] => say!(
+        [] => outln!(
             "subscribe  refused: no template in the profile's \"subscribe\" overlaps it, or it is denied"
         ),
         parts => {
             let parts: Vec<_> = parts.iter().map(Filter::as_str).collect();
-            say!("subscribe  allowed, for {}", one_line(&parts.join(", ")));
+            outln!("subscribe  allowed, for {}", one_line(&parts.join(", ")));
         }
     }
     for mapping in profile.mappings(device, topic) {
-        say!("maps to    {}", one_line(&mapping));
+        outln!("maps to    {}", one_line(&mapping));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::provisioning::{
     GroupAuthentication, NewLink, ProvisioningChange, ProvisioningReport, ProvisioningUpdate,
 };
@@ -108,9 +108,9 @@ impl CommonArgs {
     ) -> anyhow::Result<()> {
         let paint = Paint::stdout();
         if self.json {
-            say!("{}", pretty_json(document)?)
+            outln!("{}", pretty_json(document)?)
         } else {
-            say!("{} {}", paint.good(verb), paint.name(one_line(name)))
+            outln!("{} {}", paint.good(verb), paint.name(one_line(name)))
         }
         Ok(())
     }
@@ -177,18 +177,18 @@ impl ProvisioningArgs {
 
 fn show(report: &ProvisioningReport, as_json: bool) -> anyhow::Result<()> {
     if as_json {
-        say!("{}", pretty_json(report)?);
+        outln!("{}", pretty_json(report)?);
         return Ok(());
     }
     let status = &report.status;
-    say!("host               {}", one_line(&status.host_name));
-    say!("id scope           {}", one_line(&status.id_scope));
-    say!("overwrite          {}", status.overwrite);
-    say!("enrollments        {}", status.enrollments);
-    say!("enrollment groups  {}", status.enrollment_groups);
-    say!("registrations      {}", status.registrations);
+    outln!("host               {}", one_line(&status.host_name));
+    outln!("id scope           {}", one_line(&status.id_scope));
+    outln!("overwrite          {}", status.overwrite);
+    outln!("enrollments        {}", status.enrollments);
+    outln!("enrollment groups  {}", status.enrollment_groups);
+    outln!("registrations      {}", status.registrations);
     if report.group_authentication == GroupAuthentication::SelfSigned {
-        say!("X.509 groups       selfSigned");
+        outln!("X.509 groups       selfSigned");
     }
     if !status.linked_hubs.is_empty() {
         let mut table = Table::new(["linked hub", "policy", "link"]);
@@ -200,7 +200,7 @@ fn show(report: &ProvisioningReport, as_json: bool) -> anyhow::Result<()> {
             };
             table.row([link.name.clone(), link.policy.clone(), state.to_owned()]);
         }
-        tell!("\n{table}");
+        out!("\n{table}");
     }
     if let Some(other) = &status.shadowed_by {
         let other = one_line(other);

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::bail;
 use clap::Args;
 use roost::files;
-use roost::output::{json, lines, say, tell};
+use roost::output::{json, lines, out, outln};
 use roost_model::query::Query;
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -76,7 +76,7 @@ impl QueryArgs {
             }
             if self.json {
                 for row in &page.rows {
-                    say!("{}", json(row)?);
+                    outln!("{}", json(row)?);
                 }
             }
             results.extend(page.rows);
@@ -86,13 +86,13 @@ impl QueryArgs {
             }
         }
         if !self.json {
-            tell!("{}", rows::table(&query, &results));
+            out!("{}", rows::table(&query, &results));
             let more = if continuation.is_some() {
                 "; there are more, see --max"
             } else {
                 ""
             };
-            say!("({}{more})", style::count(results.len(), "row", "rows"));
+            outln!("({}{more})", style::count(results.len(), "row", "rows"));
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `roost registration …`
 
 use clap::{Args, Subcommand};
-use roost::output::{Table, pretty_json, say, tell};
+use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::provisioning::{RegistrationPage, RegistrationState};
 
 use super::provisioning::CommonArgs;
@@ -51,7 +51,7 @@ impl RegistrationArgs {
             RegistrationCommand::List { group, common } => list(group.as_deref(), &common).await,
             RegistrationCommand::Show(RegistrationRef { id, common }) => {
                 let response = common.connect()?.get(&["registrations", &id], &[]).await?;
-                say!(
+                outln!(
                     "{}",
                     style::document(&response.json::<RegistrationState>().await?, common.json)?
                 );
@@ -85,7 +85,7 @@ async fn list(group: Option<&str>, common: &CommonArgs) -> anyhow::Result<()> {
     }
     registrations.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
     if common.json {
-        say!("{}", pretty_json(&registrations)?);
+        outln!("{}", pretty_json(&registrations)?);
         return Ok(());
     }
     let mut table = Table::new([
@@ -108,6 +108,6 @@ async fn list(group: Option<&str>, common: &CommonArgs) -> anyhow::Result<()> {
             entry.error_message.unwrap_or_default(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

@@ -14,7 +14,7 @@ use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
 use roost::daemon::run;
-use roost::output::{Paint, Table, say};
+use roost::output::{Paint, Table, outln};
 use roost_cluster::recovery::{Completeness, RecoveryError, Rescue};
 use roost_cluster::transport::tcp::TcpTransport;
 use roost_model::text::tidy;
@@ -94,14 +94,16 @@ impl RescueArgs {
             claims.push(Instance::claim_for_repair(dir).await?);
         }
         let rescue = Rescue::inspect(&config.cluster, dir, &self.with)?;
-        say!("{}", inventory(&rescue));
+        outln!("{}", inventory(&rescue));
         ensure!(
             rescue.is_needed(),
             "the nodes whose data is here are a majority of every group: start them, and nothing is lost"
         );
         let lost = list(rescue.lost());
         if self.lost.is_empty() {
-            say!("Nothing has changed. If the other nodes are permanently lost, add --lost {lost}");
+            outln!(
+                "Nothing has changed. If the other nodes are permanently lost, add --lost {lost}"
+            );
             return Ok(());
         }
         self.check_losses(&rescue)?;
@@ -119,13 +121,13 @@ impl RescueArgs {
             .context("nothing was rescued")?;
         let node_id = config.cluster.node_id;
         let old_data = old_data.display();
-        say!(
+        outln!(
             "{}: node {node_id} is now a single-node cluster, and has the only replica",
             Paint::stdout().good("rescued")
         );
-        say!("  1. start it, and take a backup of each hub");
-        say!("  2. let nodes join under new ids, with empty folders");
-        say!("  3. delete {old_data}, which holds its previous data");
+        outln!("  1. start it, and take a backup of each hub");
+        outln!("  2. let nodes join under new ids, with empty folders");
+        outln!("  3. delete {old_data}, which holds its previous data");
         Ok(())
     }
 

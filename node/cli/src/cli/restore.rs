@@ -13,7 +13,7 @@ use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
 use roost::daemon::run;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost::replay::Scope;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
@@ -166,13 +166,13 @@ impl RestoreArgs {
     fn add_partitions(&mut self, count: u16, folder: &Path) -> anyhow::Result<()> {
         let original =
             repartition(&mut self.input, count, folder).context("nothing was restored")?;
-        say!(
+        outln!(
             "converted the backup from {} to {count} partitions",
             original.partitions.len()
         );
         let (_, missing_files) = original.count_files();
         if missing_files > 0 {
-            say!("{missing_files} files are left out, because the backup lacks their content");
+            outln!("{missing_files} files are left out, because the backup lacks their content");
         }
         Ok(())
     }
@@ -237,17 +237,17 @@ impl RestoreArgs {
             .await
             .with_context(error_context)?;
         let restored = Paint::stdout().good("restored");
-        say!(
+        outln!(
             "{restored} into {}\n{}",
             dir.display(),
             summaries.join("\n")
         );
-        say!(
+        outln!(
             "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
              when all have their replicas. Keys are those of the backup: repeat any key rotation made since."
         );
         if !self.further.is_empty() {
-            say!(
+            outln!(
                 "The cluster has a new cluster key: `roost policy recover --cluster` prints it once the node runs."
             );
         }

@@ -1,7 +1,7 @@
 //! `roost retained …`
 
 use clap::{Args, Subcommand};
-use roost::output::{self, Paint, Table, one_line, say, tell};
+use roost::output::{self, Paint, Table, one_line, out, outln};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -70,7 +70,7 @@ impl RetainedArgs {
                 ServiceClient::new(&target.resolve()?)?
                     .delete_retained(&topic)
                     .await?;
-                say!("{} {}", Paint::stdout().good("deleted"), one_line(&topic));
+                outln!("{} {}", Paint::stdout().good("deleted"), one_line(&topic));
                 Ok(())
             }
         }
@@ -86,7 +86,7 @@ async fn list(client: &ServiceClient, filter: &str, json: bool) -> anyhow::Resul
         let page: Page = client.get(&PATH, &query).await?.json().await?;
         for message in &page.value {
             if json {
-                say!("{}", output::json(message)?);
+                outln!("{}", output::json(message)?);
                 continue;
             }
             let text =
@@ -109,7 +109,7 @@ async fn list(client: &ServiceClient, filter: &str, json: bool) -> anyhow::Resul
         }
     }
     if !json {
-        tell!("{table}");
+        out!("{table}");
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::oidc::RoleGrant;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -65,12 +65,12 @@ impl RoleArgs {
             RoleCommand::Grant(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
                 client.send_json(Method::POST, PATH, &args.grant()).await?;
-                say!("{} {}", Paint::stdout().good("granted"), args.role);
+                outln!("{} {}", Paint::stdout().good("granted"), args.role);
             }
             RoleCommand::Revoke(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
                 client.delete_matching(PATH, &args.grant()).await?;
-                say!("{} {}", Paint::stdout().good("revoked"), args.role);
+                outln!("{} {}", Paint::stdout().good("revoked"), args.role);
             }
             RoleCommand::List { json, target } => list(&target, json).await?,
         }
@@ -93,7 +93,7 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let client = ServiceClient::new(&target.resolve()?)?;
     let grants: Received<Vec<RoleGrant>> = client.get(PATH, &[]).await?.json().await?;
     if json {
-        say!("{}", pretty_json(&grants)?);
+        outln!("{}", pretty_json(&grants)?);
         return Ok(());
     }
     let mut table = Table::new(["role", "issuer", "group", "subject"]);
@@ -105,6 +105,6 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
             grant.subject.clone().unwrap_or_default(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

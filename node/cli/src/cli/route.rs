@@ -4,7 +4,7 @@ mod test;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{Route, Routing};
 use roost_model::routing::{Condition, FALLBACK_NAME, RouteInput};
 use serde_json::Value;
@@ -114,14 +114,14 @@ impl RouteArgs {
             RouteCommand::Test(args) => return args.execute().await,
             RouteCommand::Show(RouteRef { name, target }) => {
                 let routing = connect(&target)?.routing().await?;
-                say!(
+                outln!(
                     "{}",
                     style::document(&routing.routes[route_position(&routing, &name)?], false)?
                 );
                 return Ok(());
             }
             RouteCommand::Export(target) => {
-                say!("{}", pretty_json(&connect(&target)?.routing().await?)?);
+                outln!("{}", pretty_json(&connect(&target)?.routing().await?)?);
                 return Ok(());
             }
             RouteCommand::Create(Change { route, members }) => {
@@ -174,7 +174,7 @@ impl RouteArgs {
                 return import(&connect(&target)?, &file).await;
             }
         };
-        say!("{} {name}", Paint::stdout().good(verb));
+        outln!("{} {name}", Paint::stdout().good(verb));
         Ok(())
     }
 }
@@ -247,7 +247,7 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
         .iter()
         .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
     {
-        say!("{} {name}", Paint::stdout().strong("removed"));
+        outln!("{} {name}", Paint::stdout().strong("removed"));
     }
     list(client, false).await
 }
@@ -317,7 +317,7 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
     let routing = client.routing().await?;
     let routes = Vec::from_iter(routing.all_routes());
     if json {
-        say!("{}", pretty_json(&routes)?);
+        outln!("{}", pretty_json(&routes)?);
         return Ok(());
     }
     let mut table = Table::new(["route", "source", "endpoint", "enabled", "condition"]);
@@ -330,7 +330,7 @@ async fn list(client: &ServiceClient, json: bool) -> anyhow::Result<()> {
             route.condition.as_deref().unwrap_or("true").to_owned(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }
 

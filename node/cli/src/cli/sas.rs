@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use roost::clock;
-use roost::output::say;
+use roost::output::outln;
 use roost_model::sas::encode_resource;
 use roost_model::{ConnectionSubject, DeviceId, ModuleId, sign};
 
@@ -42,7 +42,7 @@ pub(super) struct SasArgs {
 
 impl SasArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
-        say!("{}", self.token()?);
+        outln!("{}", self.token()?);
         Ok(())
     }
 

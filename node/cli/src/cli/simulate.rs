@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use roost::output::{json, say, tell};
+use roost::output::{json, out, outln};
 
 use crate::service::TargetArgs;
 use crate::simulate::{self, Plan};
@@ -116,9 +116,9 @@ impl SimulateArgs {
         };
         let summary = simulate::run(&self.target.resolve()?, plan).await?;
         if self.json {
-            say!("{}", json(&summary)?);
+            outln!("{}", json(&summary)?);
         } else {
-            tell!("{summary}");
+            out!("{summary}");
         }
         if summary.unacknowledged() > 0 {
             bail!("not every message was acknowledged");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use roost::output::{Paint, Table, json, lines, one_line, pretty_json, say, tell, value_text};
+use roost::output::{Paint, Table, json, lines, one_line, out, outln, pretty_json, value_text};
 use roost_admin::telemetry::{AGGREGATES, LatestTelemetry, TelemetryPage, TelemetrySeries};
 use roost_model::telemetry::csv_cell;
 use roost_model::{ErrorCode, Timestamp, duration};
@@ -151,7 +151,7 @@ impl TelemetryArgs {
             if cursor.is_none() {
                 self.note_retention(page.position.retained_from.as_deref());
                 if self.csv {
-                    say!("time,sequenceNumber,properties,body,bodyBase64");
+                    outln!("time,sequenceNumber,properties,body,bodyBase64");
                 }
             }
             count += page.events.len();
@@ -178,7 +178,7 @@ impl TelemetryArgs {
 
     fn print_message(&self, event: &Value) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", json(event)?);
+            outln!("{}", json(event)?);
         } else if self.csv {
             let text = event["bodyText"].as_str();
             let base64 = event["body"].as_str().filter(|_| text.is_none());
@@ -190,7 +190,7 @@ impl TelemetryArgs {
                 base64.unwrap_or_default(),
             ]);
         } else {
-            tell!(
+            out!(
                 "{}",
                 Renderer::new(Paint::stdout(), false)
                     .with_date(true)
@@ -203,11 +203,11 @@ impl TelemetryArgs {
     async fn print_latest(&self, client: &ServiceClient) -> anyhow::Result<()> {
         let latest: Received<LatestTelemetry> = self.get(client, &["latest"], &[]).await?;
         if self.json {
-            say!("{}", pretty_json(&latest)?);
+            outln!("{}", pretty_json(&latest)?);
             return Ok(());
         }
         if self.csv {
-            say!("field,value,time");
+            outln!("field,value,time");
             for (name, field) in &latest.fields {
                 let value = field
                     .value
@@ -224,7 +224,7 @@ impl TelemetryArgs {
                     style::event_time(&field.time, &field.time),
                 ]);
             }
-            tell!("{table}");
+            out!("{table}");
         }
         if latest.ignored > 0 {
             eprintln!("messages without readable JSON: {}", latest.ignored);
@@ -252,7 +252,7 @@ impl TelemetryArgs {
         query.extend(step.as_deref().map(|step| ("step", step)));
         let series: Received<TelemetrySeries> = self.get(client, &["series"], &query).await?;
         if self.json {
-            say!("{}", pretty_json(&series)?);
+            outln!("{}", pretty_json(&series)?);
             return Ok(());
         }
         if self.csv {
@@ -270,7 +270,7 @@ impl TelemetryArgs {
                         .collect(),
                 );
             }
-            tell!("{table}");
+            out!("{table}");
         }
         self.note_retention(series.retained_from.as_deref());
         if series.ignored > 0 {
@@ -321,8 +321,8 @@ fn print_csv_row(cells: &[&str]) {
 /// Escapes control characters only for a terminal, so that redirected output keeps the device's text unchanged.
 fn print_csv(csv: &str) {
     if std::io::stdout().is_terminal() {
-        tell!("{}", lines(csv));
+        out!("{}", lines(csv));
     } else {
-        tell!("{csv}");
+        out!("{csv}");
     }
 }

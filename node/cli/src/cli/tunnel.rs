@@ -4,7 +4,7 @@ mod forward;
 mod port;
 
 use clap::{Args, Subcommand};
-use roost::output::{Table, pretty_json, say, tell};
+use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::DeviceStream;
 use roost_model::device_stream::StreamId;
 
@@ -74,11 +74,11 @@ impl ListArgs {
         let streams: Received<Vec<DeviceStream>> =
             client.get(&["admin", "streams"], &[]).await?.json().await?;
         if self.json {
-            say!("{}", pretty_json(&streams)?);
+            outln!("{}", pretty_json(&streams)?);
             return Ok(());
         }
         if streams.is_empty() {
-            say!("no tunnel is open");
+            outln!("no tunnel is open");
             return Ok(());
         }
         let mut table = Table::new([
@@ -103,7 +103,7 @@ impl ListArgs {
                 stream.bytes_from_device.to_string(),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }
@@ -113,7 +113,7 @@ impl CloseArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let id = self.id.to_string();
         client.delete(&["admin", "streams", &id]).await?;
-        say!("closed {id}");
+        outln!("closed {id}");
         Ok(())
     }
 }

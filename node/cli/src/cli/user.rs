@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::oidc::BlockedUser;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -60,12 +60,12 @@ impl UserArgs {
             UserCommand::Block(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
                 client.send_json(Method::POST, PATH, &args.user()).await?;
-                say!("{} {}", Paint::stdout().good("blocked"), args.subject);
+                outln!("{} {}", Paint::stdout().good("blocked"), args.subject);
             }
             UserCommand::Unblock(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
                 client.delete_matching(PATH, &args.user()).await?;
-                say!("{} {}", Paint::stdout().good("unblocked"), args.subject);
+                outln!("{} {}", Paint::stdout().good("unblocked"), args.subject);
             }
             UserCommand::Blocked { json, target } => list(&target, json).await?,
         }
@@ -86,13 +86,13 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let client = ServiceClient::new(&target.resolve()?)?;
     let users: Received<Vec<BlockedUser>> = client.get(PATH, &[]).await?.json().await?;
     if json {
-        say!("{}", pretty_json(&users)?);
+        outln!("{}", pretty_json(&users)?);
         return Ok(());
     }
     let mut table = Table::new(["issuer", "subject"]);
     for user in users.iter() {
         table.row([user.issuer.clone(), user.subject.clone()]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

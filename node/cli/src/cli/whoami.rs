@@ -1,7 +1,7 @@
 //! `roost whoami`
 
 use clap::Args;
-use roost::output::{one_line, pretty_json, say};
+use roost::output::{one_line, outln, pretty_json};
 use roost_admin::WhoAmI;
 
 use super::input;
@@ -29,7 +29,7 @@ impl WhoamiArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let caller = fetch(&ServiceClient::new(&self.target.resolve()?)?).await?;
         if self.json {
-            say!("{}", pretty_json(&caller)?);
+            outln!("{}", pretty_json(&caller)?);
         } else {
             print(&caller);
         }
@@ -58,6 +58,6 @@ pub(super) fn print(caller: &WhoAmI) {
 /// Prints a value after its label, unless it is empty.
 pub(super) fn print_field(label: &str, value: &str) {
     if !value.is_empty() {
-        say!("{label:<10}{}", one_line(value));
+        outln!("{label:<10}{}", one_line(value));
     }
 }

@@ -59,6 +59,7 @@ fn every_kind_of_stored_row_has_a_size_limit_and_a_quota_that_can_be_capped() {
         assert!((1..=LOG_ENTRY).contains(&bounds.max_bytes), "{bounds:?}");
         match bounds.quota {
             Quota::Setting(setting) => {
+                // `null` removes a ceiling. `changed` fails if the setting cannot have one.
                 let removal = [(setting.to_owned(), Default::default())];
                 Ceilings::default()
                     .changed(&removal.into_iter().collect())

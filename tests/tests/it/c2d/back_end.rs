@@ -101,7 +101,7 @@ pub(crate) async fn assert_refused(response: Response, number: u64, name: &str) 
     assert_error(name, response, status, name, number).await;
 }
 
-/// The list `queue` or `deadletters` of a device.
+/// Returns a device's queued messages or dead letters; `which` is `"queue"` or `"deadletters"`.
 pub(crate) async fn list(at: usize, device: &TestDevice, which: &str) -> Vec<Value> {
     let path = format!("/devices/{}/messages/{which}", device.id);
     owner(at).call(Method::GET, &path, None).await.unwrap()
@@ -139,7 +139,7 @@ pub(crate) async fn wait_until_empty(device: &TestDevice) {
     empty.await.unwrap();
 }
 
-/// A filter for the device's messages.
+/// Returns the MQTT topic filter for the device's cloud-to-device messages.
 pub(crate) fn filter(device: &TestDevice) -> String {
     format!("devices/{}/messages/devicebound/#", device.id)
 }

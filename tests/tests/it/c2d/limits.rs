@@ -58,7 +58,7 @@ async fn a_message_expires_after_at_most_two_days() {
 }
 
 #[tokio::test]
-async fn a_request_locks_a_message_for_one_to_three_hundred_seconds() {
+async fn the_lock_timeout_must_be_between_1_and_300_seconds() {
     let device = TestDevice::create("c2d-hold").await;
     let (min, max) = DEVICEBOUND_LOCK_RANGE;
     for seconds in [min, max] {

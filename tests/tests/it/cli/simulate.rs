@@ -26,7 +26,8 @@ async fn simulated_devices_connect_send_and_disconnect() {
 #[tokio::test]
 async fn messages_in_flight_at_shutdown_are_acknowledged_over_another_connection() {
     let device = TestDevice::create("cli-end-0001").await;
-    let (node, via) = (node(1), node(1).address.to_string());
+    let node = node(1);
+    let via = node.address.to_string();
     let proxy = TcpListener::bind((node.address, 0)).await.unwrap();
     let port = proxy.local_addr().unwrap().port().to_string();
     let simulate = ["simulate", "--prefix", "cli-end-", "--devices", "1"];

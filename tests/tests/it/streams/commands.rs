@@ -79,7 +79,8 @@ async fn connections_share_a_tunnel_and_none_holds_up_another() {
     join_all((0..19_u8).map(async |number| {
         let mut socket = TcpStream::connect(port).await.unwrap();
         let sent = vec![number; 200_000];
-        let ((mut reader, mut writer), mut echoed) = (socket.split(), Vec::new());
+        let (mut reader, mut writer) = socket.split();
+        let mut echoed = Vec::new();
         let send = async {
             writer.write_all(&sent).await?;
             writer.shutdown().await
@@ -259,7 +260,8 @@ async fn a_device_without_the_agent_gets_a_stream_for_each_connection() {
         socket.send(Message::binary("answer")).await.unwrap();
         open.push((client, socket));
     }
-    let ((mut first, ended), (second, mut left)) = (open.remove(0), open.remove(0));
+    let (mut first, ended) = open.remove(0);
+    let (second, mut left) = open.remove(0);
     drop((ended, second));
     let mut response = String::new();
     first.read_to_string(&mut response).await.unwrap();
@@ -372,7 +374,8 @@ async fn an_agent_loses_its_tunnels_when_its_certificate_is_revoked() {
 /// Starts a proxy that forwards every CONNECT to one node, and reports its request lines.
 async fn proxy() -> (SocketAddr, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, (seen, requests)) = (listener.local_addr().unwrap(), mpsc::channel(64));
+    let address = listener.local_addr().unwrap();
+    let (seen, requests) = mpsc::channel(64);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             let mut client = BufReader::new(client);

@@ -69,7 +69,8 @@ async fn sshd() -> (PathBuf, Running) {
 
 #[tokio::test]
 async fn ssh_scp_and_rsync_work_through_a_tunnel() {
-    let ((folder, _server), device) = (sshd().await, TestDevice::create("Tunnel-SSH").await);
+    let (folder, _server) = sshd().await;
+    let device = TestDevice::create("Tunnel-SSH").await;
     let _agent = Running::agent(&mut agent_of(&device, &format!("--allow 22={SSHD}"))).await;
 
     println!("ProxyCommand");

@@ -16,7 +16,7 @@ use crate::leader::jobs::rules::{
     Decision, RoundContext, Rules, Target, UNREACHABLE_BACKOFF, patches,
 };
 use crate::leader::jobs::steps::is_patch;
-use crate::wire::error::{Refused, damaged};
+use crate::wire::error::{Refused, storage_error};
 
 /// The result of examining one identity.
 enum Evaluation {
@@ -309,11 +309,11 @@ impl Runner {
             .leadership
             .reader()
             .target_record(&self.share.id, &identity);
-        let record = record.map_err(damaged)?.ok_or(Refused::Unknown)?;
+        let record = record.map_err(storage_error)?.ok_or(Refused::Unknown)?;
         let reader = leadership.reader();
         let session = reader.session(&identity);
         let credential = call_credential(reader, &self.rules.spec, &identity, session.as_ref())
-            .map_err(damaged)?
+            .map_err(storage_error)?
             .filter(|_| leadership.context.has_rollout_rules());
         self.calling.insert(identity.clone());
         self.calls.spawn(async move {

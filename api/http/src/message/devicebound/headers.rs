@@ -32,7 +32,7 @@ const NODE_SDK: &[u8] = b"azure-iot-device/";
 
 /// Writes the headers that the device SDKs read, and returns the names whose case and order must be preserved.
 /// Characters that a header cannot carry to this client are percent-encoded.
-pub(crate) fn describe(
+pub(crate) fn write_devicebound_headers(
     request: &HeaderMap,
     response: &mut HttpResponseBuilder,
     identity: &Identity,

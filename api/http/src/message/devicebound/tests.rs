@@ -4,7 +4,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::{MessageDraft, ReceivedMessage};
 use roost_model::{Acknowledge, Event, LockToken, SystemProperty, Timestamp};
 
-use super::{describe, parse_devicebound, parse_devicebound_item};
+use super::{parse_devicebound, parse_devicebound_item, write_devicebound_headers};
 use crate::error::ApiError;
 
 fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
@@ -139,7 +139,7 @@ fn all_message_properties_become_headers() {
         },
     };
     let mut response = HttpResponse::Ok();
-    let header_names = describe(
+    let header_names = write_devicebound_headers(
         &Default::default(),
         &mut response,
         &"dev".parse().unwrap(),

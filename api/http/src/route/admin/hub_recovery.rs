@@ -98,7 +98,7 @@ pub(crate) async fn plan_rescue(mut call: Call) -> HandlerResult {
     let hub_id = select_hub_from_path(&mut call)?;
     let plan =
         call.on_cluster(|cluster| async move { recovery::HubRescue::plan(&cluster, hub_id).await });
-    respond::document(&describe(plan.await??))
+    respond::document(&to_document(plan.await??))
 }
 
 /// Retires the lost nodes, and resumes each partition without a quorum from its best replica. Roost extension.
@@ -125,10 +125,10 @@ pub(crate) async fn rescue(mut call: Call) -> HandlerResult {
     let outcome = call.on_cluster(|cluster| async move {
         recovery::HubRescue::run(&cluster, hub_id, &lost, &accepted).await
     });
-    respond::document(&describe(outcome.await??))
+    respond::document(&to_document(outcome.await??))
 }
 
-fn describe(rescue: recovery::HubRescue) -> RescuePlan {
+fn to_document(rescue: recovery::HubRescue) -> RescuePlan {
     let partitions = rescue
         .partitions
         .into_iter()

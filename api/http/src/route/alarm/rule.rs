@@ -27,7 +27,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let counts = call.hub().alarm_counts().await?;
     let rules = rules
         .iter()
-        .map(|(name, rule)| describe(name, rule, &counts));
+        .map(|(name, rule)| to_document(name, rule, &counts));
     respond::document(&Vec::from_iter(rules))
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
     let counts = call.hub().alarm_counts().await?;
-    respond::document(&describe(name, &rule, &counts))
+    respond::document(&to_document(name, &rule, &counts))
 }
 
 /// Creates or replaces an alarm rule. Roost extension.
@@ -71,7 +71,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     .await?;
     // The rule is stored, so missing counts must not fail the request.
     let counts = call.hub().alarm_counts().await.unwrap_or_default();
-    respond::document(&describe(name, &rule, &counts))
+    respond::document(&to_document(name, &rule, &counts))
 }
 
 /// Deletes an alarm rule, and clears its alarms. Roost extension.
@@ -105,7 +105,7 @@ fn parse_request(fields: Map<String, Value>) -> Result<AlarmRuleRequest, ApiErro
     Ok(request)
 }
 
-fn describe(
+fn to_document(
     name: &str,
     rule: &document::AlarmRule,
     counts: &BTreeMap<Timestamp, AlarmCounts>,

@@ -22,7 +22,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let documents: Vec<_> = directory
         .issuers
         .iter()
-        .map(|(name, issuer)| describe(name, &issuer.settings, &issuer.provider))
+        .map(|(name, issuer)| to_document(name, &issuer.settings, &issuer.provider))
         .collect();
     respond::document(&documents)
 }
@@ -37,7 +37,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let directory = call.hub().user_directory();
     let issuer = directory.issuers.get(name).ok_or_else(|| not_found(name))?;
-    respond::document(&describe(name, &issuer.settings, &issuer.provider))
+    respond::document(&to_document(name, &issuer.settings, &issuer.provider))
 }
 
 /// Creates or replaces an issuer, and fetches its provider's metadata and keys. Grants and blocks are kept. A new
@@ -69,7 +69,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     } else {
         StatusCode::CREATED
     };
-    respond::with_status(status, &describe(name, &settings, &provider))
+    respond::with_status(status, &to_document(name, &settings, &provider))
 }
 
 /// Deletes an issuer with its grants. Before the response, every node refuses its users. Roost extension.
@@ -173,7 +173,7 @@ fn parse_settings(
     Ok(settings)
 }
 
-fn describe(name: &str, settings: &IssuerSettings, provider: &Provider) -> Issuer {
+fn to_document(name: &str, settings: &IssuerSettings, provider: &Provider) -> Issuer {
     let mut document = Issuer::default();
     document.name = name.to_owned();
     document.url = settings.url.clone();

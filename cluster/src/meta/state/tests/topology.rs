@@ -37,8 +37,10 @@ fn is_spread(state: &MetaState) -> bool {
 }
 
 fn join(node: u64) -> MetaCommand {
-    let (node, address) = (NodeId(node), format!("10.0.0.{node}:7600"));
-    MetaCommand::Join { node, address }
+    MetaCommand::Join {
+        node: NodeId(node),
+        address: format!("10.0.0.{node}:7600"),
+    }
 }
 
 fn readmit(ids: &[u64]) -> MetaCommand {

@@ -145,7 +145,7 @@ async fn callers_wait_while_the_window_of_unanswered_calls_is_full() {
     for _ in 7..40 {
         b.next_call().await.reply.send(Ok(Bytes::new()));
     }
-    assert!(within(calls).await.unwrap().iter().all(Result::is_ok));
+    assert!(with_timeout(calls).await.unwrap().iter().all(Result::is_ok));
 }
 
 #[tokio::test]
@@ -161,14 +161,14 @@ async fn a_peer_refuses_more_unanswered_calls_than_it_can_hold() {
         .collect();
     for _ in 0..13 {
         let code = Refused::OVERLOADED;
-        let response = within(calls.next()).await.unwrap();
+        let response = with_timeout(calls.next()).await.unwrap();
         assert!(matches!(response, Err(CallError::Refused { code: found, .. }) if found == code));
     }
     for _ in 0..7 {
         b.next_call().await.reply.send(Ok(Bytes::new()));
     }
     assert!(
-        within(calls.collect::<Vec<_>>())
+        with_timeout(calls.collect::<Vec<_>>())
             .await
             .iter()
             .all(Result::is_ok)

@@ -43,7 +43,7 @@ fn fixture() -> Fixture {
 impl Fixture {
     async fn try_handshake(&self, hello: &Hello) -> Result<Established, HandshakeError> {
         let stream = self.hostile.dial(B, &address(B)).await.unwrap();
-        within(initiate_handshake(stream, B, hello)).await
+        with_timeout(initiate_handshake(stream, B, hello)).await
     }
 
     /// Sends bytes after a proper hello; returns once the node has closed the connection.
@@ -52,7 +52,7 @@ impl Fixture {
         // The node may close the connection before it has read everything.
         let _ = established.io.write_all(bytes).await;
         let mut rest = Vec::new();
-        let _ = within(established.io.read_to_end(&mut rest)).await;
+        let _ = with_timeout(established.io.read_to_end(&mut rest)).await;
     }
 
     async fn assert_accepts_connections(&self) {
@@ -148,7 +148,7 @@ async fn a_newer_connection_of_a_peer_replaces_the_older_one() {
     let mut older = fixture.try_handshake(&hello()).await.ok().unwrap();
     let _newer = fixture.try_handshake(&hello()).await.ok().unwrap();
     let mut rest = Vec::new();
-    let _ = within(older.io.read_to_end(&mut rest)).await;
+    let _ = with_timeout(older.io.read_to_end(&mut rest)).await;
 }
 
 #[tokio::test]
@@ -161,7 +161,7 @@ async fn another_version_of_the_protocol_is_refused_with_a_reason() {
     let hello = Frame::new(FrameKind::Hello, 0, 0, hello.into());
     io.write_all(&bytes(&[hello])).await.unwrap();
     let mut response = Vec::new();
-    within(io.read_to_end(&mut response)).await.unwrap();
+    with_timeout(io.read_to_end(&mut response)).await.unwrap();
     assert!(String::from_utf8_lossy(&response).contains("version 200"));
 }
 

@@ -24,9 +24,12 @@ async fn a_broken_link_fails_pending_calls_and_is_reported_at_once() {
         pending.push(b.next_call().await);
     }
     net.set_paths(A, B, Path::Cut);
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
     for call in calls {
-        assert_eq!(within(call).await.unwrap(), Err(CallError::Closed));
+        assert_eq!(with_timeout(call).await.unwrap(), Err(CallError::Closed));
     }
     assert!(!a.network.is_up(B));
     let response = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
@@ -37,7 +40,7 @@ async fn a_broken_link_fails_pending_calls_and_is_reported_at_once() {
         .for_each(|call| call.reply.send(Ok(Bytes::new())));
 
     net.set_paths(A, B, Path::Open);
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
+    assert_eq!(with_timeout(events.recv()).await.unwrap(), LinkEvent::Up(B));
     let _b = b.echo();
     a.network
         .call(B, 1, Bytes::new(), TEST_TIMEOUT)
@@ -59,7 +62,10 @@ async fn a_silent_peer_times_out_but_an_idle_one_stays_up() {
     assert!(idle.is_err(), "{idle:?}");
     let frozen = Instant::now();
     net.set_path(B, A, Path::Frozen);
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
     assert!(frozen.elapsed() > Duration::from_millis(800));
     net.set_path(B, A, Path::Open);
     wait_until_up(&a.network, B).await;
@@ -76,13 +82,16 @@ async fn a_restarted_peer_is_found_again_with_its_new_incarnation() {
     let mut events = a.network.link_events();
     b.network.shutdown().await;
     drop(b);
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
     let again = NetworkOptions {
         incarnation: Incarnation(2),
         ..options()
     };
     let _b = memory_node(&net, B, again).echo();
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
+    assert_eq!(with_timeout(events.recv()).await.unwrap(), LinkEvent::Up(B));
     assert_eq!(a.network.links().borrow().get(&B), Some(&Incarnation(2)));
     a.network
         .call(B, 1, Bytes::new(), TEST_TIMEOUT)
@@ -113,7 +122,10 @@ async fn a_node_that_leaves_the_address_book_is_down() {
     let mut events = a.network.link_events();
     a.network.set_peers(BTreeMap::new());
     assert!(!a.network.is_up(B));
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
     let opened = a.network.open(B, Lane::Bulk, 1, Bytes::new()).await;
     assert!(matches!(opened, Err(CallError::Unreachable)));
     // The same node at another address.
@@ -144,8 +156,11 @@ async fn a_removed_node_is_disconnected_and_notified() {
     let mut expelled = a.network.expelled();
     assert!(!*expelled.borrow_and_update());
     b.network.turn_away(&BTreeSet::from([A]));
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
-    within(expelled.wait_for(|is_expelled| *is_expelled))
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
+    with_timeout(expelled.wait_for(|is_expelled| *is_expelled))
         .await
         .unwrap();
     let response = a.network.call(B, 1, Bytes::new(), TEST_TIMEOUT).await;
@@ -157,7 +172,7 @@ async fn a_removed_node_is_disconnected_and_notified() {
     restarted
         .network
         .set_peers(BTreeMap::from([(B, vec![address(B)])]));
-    within(expelled.wait_for(|is_expelled| *is_expelled))
+    with_timeout(expelled.wait_for(|is_expelled| *is_expelled))
         .await
         .unwrap();
     let other = memory_node(&net, NodeId(3), options());
@@ -175,7 +190,7 @@ async fn the_bulk_lane_reconnects_after_its_connection_breaks() {
         .unwrap();
     let _remote = b.next_stream().await;
     net.break_connections(A, B);
-    within(local.recv()).await.unwrap_err();
+    with_timeout(local.recv()).await.unwrap_err();
     let reopen = async {
         loop {
             if a.network.open(B, Lane::Bulk, 2, Bytes::new()).await.is_ok() {
@@ -184,7 +199,7 @@ async fn the_bulk_lane_reconnects_after_its_connection_breaks() {
             tokio::task::yield_now().await;
         }
     };
-    within(reopen).await;
+    with_timeout(reopen).await;
     assert_eq!(b.next_stream().await.kind, 2);
 }
 
@@ -202,8 +217,11 @@ async fn an_acceptor_panic_closes_only_its_connection() {
     let mut events = a.network.link_events();
     let response = a.network.call(B, PANIC, Bytes::new(), TEST_TIMEOUT).await;
     assert_eq!(response, Err(CallError::Closed));
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
+    assert_eq!(with_timeout(events.recv()).await.unwrap(), LinkEvent::Up(B));
     a.network
         .call(B, 1, Bytes::new(), TEST_TIMEOUT)
         .await

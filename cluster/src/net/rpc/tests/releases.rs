@@ -38,7 +38,9 @@ async fn handshake_error(dialing: NetworkOptions, accepting: NetworkOptions) -> 
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, accepting);
     let a = memory_node(&net, A, dialing);
-    within(a.network.meet(B, &address(B))).await.unwrap_err()
+    with_timeout(a.network.meet(B, &address(B)))
+        .await
+        .unwrap_err()
 }
 
 #[tokio::test]
@@ -62,10 +64,10 @@ async fn meet_fails_for_an_unused_address_or_the_wrong_node() {
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, options());
     let a = memory_node(&net, A, options());
-    within(a.network.meet(B, &address(B))).await.unwrap();
-    assert!(within(a.network.meet(B, "nowhere")).await.is_err());
+    with_timeout(a.network.meet(B, &address(B))).await.unwrap();
+    assert!(with_timeout(a.network.meet(B, "nowhere")).await.is_err());
     assert!(
-        within(a.network.meet(NodeId(3), &address(B)))
+        with_timeout(a.network.meet(NodeId(3), &address(B)))
             .await
             .is_err()
     );

@@ -53,11 +53,17 @@ async fn a_sender_stalls_until_the_receiver_reads() {
         response.unwrap();
         assert!(poll!(&mut stalled).is_pending());
         for _ in 0..sent {
-            assert_eq!(within(remote.recv()).await.unwrap().unwrap(), vec![1; 1000]);
+            assert_eq!(
+                with_timeout(remote.recv()).await.unwrap().unwrap(),
+                vec![1; 1000]
+            );
         }
-        within(stalled).await.unwrap();
+        with_timeout(stalled).await.unwrap();
     }
-    assert_eq!(within(remote.recv()).await.unwrap().unwrap(), vec![2; 1000]);
+    assert_eq!(
+        with_timeout(remote.recv()).await.unwrap().unwrap(),
+        vec![2; 1000]
+    );
 }
 
 #[tokio::test]
@@ -69,7 +75,7 @@ async fn a_stalled_stream_delays_neither_calls_nor_other_streams() {
     for n in 0..500u32 {
         let message = Bytes::from(vec![n as u8; 1000]);
         local.send(message.clone()).await.unwrap();
-        assert_eq!(within(remote.recv()).await.unwrap().unwrap(), message);
+        assert_eq!(with_timeout(remote.recv()).await.unwrap().unwrap(), message);
     }
 }
 
@@ -85,10 +91,13 @@ async fn messages_larger_than_the_window_pass_in_order() {
         local.finish().await.unwrap()
     });
     for size in sizes {
-        assert_eq!(within(remote.recv()).await.unwrap().unwrap().len(), size);
+        assert_eq!(
+            with_timeout(remote.recv()).await.unwrap().unwrap().len(),
+            size
+        );
     }
-    assert_eq!(within(remote.recv()).await, Ok(None));
-    within(sending).await.unwrap();
+    assert_eq!(with_timeout(remote.recv()).await, Ok(None));
+    with_timeout(sending).await.unwrap();
     let (mut local, _remote) = open(&a, &mut b).await;
     let larger = local.send(vec![0; MAX_PAYLOAD + 1].into()).await;
     assert_eq!(larger, Err(StreamError::TooLarge(MAX_PAYLOAD + 1)));
@@ -116,13 +125,13 @@ async fn both_directions_work_concurrently_and_close_independently() {
         }
         sender.finish().await.unwrap();
     });
-    let received: Vec<_> = within(receiver.collect::<Vec<_>>()).await;
+    let received: Vec<_> = with_timeout(receiver.collect::<Vec<_>>()).await;
     assert_eq!(received.len(), 3000);
     for (n, message) in received.into_iter().enumerate() {
         assert_eq!(message.unwrap()[..], (n as u32).to_le_bytes());
     }
-    within(sending).await.unwrap();
-    within(echo).await.unwrap();
+    with_timeout(sending).await.unwrap();
+    with_timeout(echo).await.unwrap();
 }
 
 #[tokio::test]
@@ -131,10 +140,10 @@ async fn a_dropped_sender_is_an_error_to_the_receiver_not_an_end() {
     let (mut local, mut remote) = open(&a, &mut b).await;
     local.send(Bytes::from_static(b"last")).await.unwrap();
     drop(local);
-    assert_eq!(within(remote.recv()).await.unwrap().unwrap(), "last");
-    assert_eq!(within(remote.recv()).await, Err(StreamError::Reset));
+    assert_eq!(with_timeout(remote.recv()).await.unwrap().unwrap(), "last");
+    assert_eq!(with_timeout(remote.recv()).await, Err(StreamError::Reset));
     let (_sender, receiver) = remote.split();
-    let items: Vec<_> = within(receiver.collect()).await;
+    let items: Vec<_> = with_timeout(receiver.collect()).await;
     assert_eq!(items, [Err(StreamError::Reset)]);
 }
 
@@ -152,14 +161,17 @@ async fn a_dropped_receiver_stops_the_sender_but_not_the_other_direction() {
             }
         }
     };
-    assert_eq!(within(stopped).await, StreamError::Reset);
+    assert_eq!(with_timeout(stopped).await, StreamError::Reset);
     let refused = local.try_send(Bytes::new());
     assert_eq!(refused, Err(TrySendError::Ended(StreamError::Reset)));
     sender
         .send(Bytes::from_static(b"still here"))
         .await
         .unwrap();
-    assert_eq!(within(local.recv()).await.unwrap().unwrap(), "still here");
+    assert_eq!(
+        with_timeout(local.recv()).await.unwrap().unwrap(),
+        "still here"
+    );
 }
 
 #[tokio::test]
@@ -167,7 +179,7 @@ async fn a_stream_that_the_acceptor_drops_is_reset() {
     let (_net, a, mut b) = pair(options(), options()).await;
     let (mut local, remote) = open(&a, &mut b).await;
     drop(remote);
-    assert_eq!(within(local.recv()).await, Err(StreamError::Reset));
+    assert_eq!(with_timeout(local.recv()).await, Err(StreamError::Reset));
 }
 
 #[tokio::test]
@@ -177,10 +189,10 @@ async fn a_cut_link_ends_streams_with_an_error() {
     fill(&mut local);
     net.break_connections(A, B);
     assert_eq!(
-        within(local.send(vec![0; 1000].into())).await,
+        with_timeout(local.send(vec![0; 1000].into())).await,
         Err(StreamError::Closed)
     );
-    assert_eq!(within(local.recv()).await, Err(StreamError::Closed));
+    assert_eq!(with_timeout(local.recv()).await, Err(StreamError::Closed));
     let ended = async {
         loop {
             if let Err(error) = remote.recv().await {
@@ -188,7 +200,7 @@ async fn a_cut_link_ends_streams_with_an_error() {
             }
         }
     };
-    assert_eq!(within(ended).await, StreamError::Closed);
+    assert_eq!(with_timeout(ended).await, StreamError::Closed);
 }
 
 #[tokio::test]
@@ -202,8 +214,8 @@ async fn the_number_of_open_streams_is_bounded_and_ended_ones_do_not_count() {
         let (local, remote) = open(&a, &mut b).await;
         let mut local = local.finish().await.unwrap();
         let mut remote = remote.finish().await.unwrap();
-        assert_eq!(within(local.recv()).await, Ok(None));
-        assert_eq!(within(remote.recv()).await, Ok(None));
+        assert_eq!(with_timeout(local.recv()).await, Ok(None));
+        assert_eq!(with_timeout(remote.recv()).await, Ok(None));
     }
     let _first = open(&a, &mut b).await;
     let _second = open(&a, &mut b).await;
@@ -225,7 +237,7 @@ async fn a_peer_with_a_lower_stream_limit_resets_excess_streams() {
         .open(B, Lane::Control, 0, Bytes::new())
         .await
         .unwrap();
-    assert_eq!(within(second.recv()).await, Err(StreamError::Reset));
+    assert_eq!(with_timeout(second.recv()).await, Err(StreamError::Reset));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -244,9 +256,9 @@ async fn the_bulk_lane_is_dialed_when_it_is_needed() {
     });
     let mut remote = b.next_stream().await.stream;
     let mut bytes = 0;
-    while let Some(chunk) = within(remote.recv()).await.unwrap() {
+    while let Some(chunk) = with_timeout(remote.recv()).await.unwrap() {
         bytes += chunk.len();
     }
     assert_eq!(bytes, 64 << 20);
-    within(sending).await.unwrap();
+    with_timeout(sending).await.unwrap();
 }

@@ -140,7 +140,7 @@ async fn calls_and_streams_pass_between_nodes_in_both_directions() {
             );
         }
     });
-    within(futures::future::join_all(calls)).await;
+    with_timeout(futures::future::join_all(calls)).await;
     let big = Bytes::from(vec![5; 9 << 20]);
     assert!(
         b.network
@@ -160,11 +160,11 @@ async fn calls_and_streams_pass_between_nodes_in_both_directions() {
     });
     let mut remote = b.next_stream().await.stream;
     let mut bytes = 0;
-    while let Some(chunk) = within(remote.recv()).await.unwrap() {
+    while let Some(chunk) = with_timeout(remote.recv()).await.unwrap() {
         bytes += chunk.len();
     }
     assert_eq!(bytes, 100 * 300_000);
-    within(sending).await.unwrap();
+    with_timeout(sending).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -185,8 +185,11 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
 
     b.network.shutdown().await;
     drop(b);
-    assert_eq!(within(call).await.unwrap(), Err(CallError::Closed));
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Down(B));
+    assert_eq!(with_timeout(call).await.unwrap(), Err(CallError::Closed));
+    assert_eq!(
+        with_timeout(events.recv()).await.unwrap(),
+        LinkEvent::Down(B)
+    );
 
     let second = TcpTransport::bind(address, &paths).unwrap();
     let again = NetworkOptions {
@@ -194,7 +197,7 @@ async fn a_restarted_listener_is_found_again_and_the_break_is_seen_at_once() {
         ..options()
     };
     let _b = Node::start(B, Arc::new(second), again).echo();
-    assert_eq!(within(events.recv()).await.unwrap(), LinkEvent::Up(B));
+    assert_eq!(with_timeout(events.recv()).await.unwrap(), LinkEvent::Up(B));
     a.network
         .call(B, 1, Bytes::new(), TEST_TIMEOUT)
         .await
@@ -209,7 +212,7 @@ async fn a_dialer_refuses_a_listener_certified_by_another_ca() {
     let listener = TcpTransport::bind(loopback(), &paths).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let dialer = fixture.transport(A);
-    let (dialed, _) = within(async {
+    let (dialed, _) = with_timeout(async {
         tokio::join!(dialer.dial(B, &address), async {
             listener.accept().await.unwrap().await
         })
@@ -227,7 +230,7 @@ async fn a_listener_refuses_a_dialer_certified_by_another_ca() {
     let address = listener.local_addr().unwrap().to_string();
     let paths = foreign.issue(fixture.dir.path(), A, &[&foreign, &fixture.authority]);
     let dialer = TcpTransport::bind(loopback(), &paths).unwrap();
-    let (_, accepted) = within(async {
+    let (_, accepted) = with_timeout(async {
         tokio::join!(dialer.dial(B, &address), async {
             listener.accept().await.unwrap().await
         })
@@ -243,7 +246,7 @@ async fn a_dialer_refuses_a_listener_that_is_another_node() {
     let listener = fixture.transport(NodeId(22));
     let address = listener.local_addr().unwrap().to_string();
     let dialer = fixture.transport(A);
-    let (dialed, _) = within(async {
+    let (dialed, _) = with_timeout(async {
         tokio::join!(dialer.dial(B, &address), async {
             listener.accept().await.unwrap().await
         })
@@ -259,13 +262,13 @@ async fn a_listener_refuses_a_dialer_that_claims_to_be_another_node() {
     let (_b, address) = fixture.node(B, options());
     let dialer = fixture.transport(A);
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
-    match within(initiate_handshake(stream, B, &hello(NodeId(11)))).await {
+    match with_timeout(initiate_handshake(stream, B, &hello(NodeId(11)))).await {
         Err(HandshakeError::Refused(reason)) => assert!(reason.contains("node 11"), "{reason}"),
         other => panic!("{:?}", other.err()),
     }
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
     assert!(
-        within(initiate_handshake(stream, B, &hello(A)))
+        with_timeout(initiate_handshake(stream, B, &hello(A)))
             .await
             .is_ok()
     );
@@ -283,7 +286,7 @@ async fn plaintext_is_refused_and_others_are_served_meanwhile() {
         .await
         .unwrap();
     let mut response = Vec::new();
-    let ended: io::Result<usize> = within(plain.read_to_end(&mut response)).await;
+    let ended: io::Result<usize> = with_timeout(plain.read_to_end(&mut response)).await;
     assert!(ended.is_err() || response.len() < 64, "{response:?}");
     let (a, _) = fixture.node(A, options());
     connect(&a.network, B, address.to_string()).await;
@@ -341,19 +344,19 @@ async fn a_stopping_node_closes_tls_cleanly() {
     let (b, address) = fixture.node(B, options());
     let dialer = fixture.transport(A);
     let stream = dialer.dial(B, &address.to_string()).await.unwrap();
-    let mut io = within(initiate_handshake(stream, B, &hello(A)))
+    let mut io = with_timeout(initiate_handshake(stream, B, &hello(A)))
         .await
         .unwrap()
         .io;
     // The first ping shows that the node is serving the connection.
-    within(io.read_u8()).await.unwrap();
+    with_timeout(io.read_u8()).await.unwrap();
     let mut rest = Vec::new();
     let reading = async {
         let read = io.read_to_end(&mut rest).await;
         drop(io);
         read
     };
-    let (ended, ()) = within(async { tokio::join!(reading, b.network.shutdown()) }).await;
+    let (ended, ()) = with_timeout(async { tokio::join!(reading, b.network.shutdown()) }).await;
     // An end without close_notify is an error.
     ended.unwrap();
 }
@@ -366,8 +369,8 @@ async fn a_failed_handshake_reports_the_address_and_the_reason() {
         .await
         .unwrap();
     client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
-    let (peer, incoming) = within(listener.accept_from()).await.unwrap();
+    let (peer, incoming) = with_timeout(listener.accept_from()).await.unwrap();
     assert_eq!(peer, client.local_addr().unwrap().to_string());
-    let error = within(incoming).await.unwrap_err().to_string();
+    let error = with_timeout(incoming).await.unwrap_err().to_string();
     assert!(error.contains("does not speak TLS"), "{error}");
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use clap::Args;
 use roost::archive::{Archive, StoreArgs, Timeline, format_time};
-use roost::output::{Paint, one_line, pretty_json, say, tell};
+use roost::output::{Paint, one_line, out, outln, pretty_json};
 use serde_json::{Value, json};
 
 use crate::style;
@@ -37,12 +37,12 @@ impl ListArgs {
             .timelines()
             .await?;
         if self.json {
-            say!(
+            outln!(
                 "{}",
                 pretty_json(&Vec::from_iter(timelines.iter().map(to_json)))?
             );
         } else {
-            timelines.iter().for_each(|timeline| tell!("{timeline}"));
+            timelines.iter().for_each(|timeline| out!("{timeline}"));
         }
         Ok(())
     }
@@ -79,18 +79,18 @@ pub(super) async fn verify(archive: &Archive, key: Option<PathBuf>) -> anyhow::R
     let paint = Paint::stdout();
     if report.unreadable_files > 0 {
         let files = style::quantity(report.unreadable_files, "file", "files");
-        say!(
+        outln!(
             "{archive} is {}: it can be restored, but lacks {files}",
             paint.bad("partial")
         );
     } else if timelines.iter().any(|timeline| !timeline.gaps.is_empty()) {
-        say!("{archive} is undamaged, but has {}", paint.bad("gaps"));
+        outln!("{archive} is undamaged, but has {}", paint.bad("gaps"));
     } else {
-        say!("{archive} is {}", paint.good("whole"));
+        outln!("{archive} is {}", paint.good("whole"));
     }
-    timelines.iter().for_each(|timeline| tell!("{timeline}"));
+    timelines.iter().for_each(|timeline| out!("{timeline}"));
     if report.undecrypted > 0 {
-        say!(
+        outln!(
             "Only checksums and the chain were verified. Give --key to verify the encrypted contents too."
         );
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_model::duration;
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -43,7 +43,7 @@ impl SlotArgs {
                 ServiceClient::new(&target.resolve()?)?
                     .delete_slot(&name)
                     .await?;
-                say!("{} {name}", Paint::stdout().good("deleted"));
+                outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())
             }
         }
@@ -53,7 +53,7 @@ impl SlotArgs {
 async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let slots = ServiceClient::new(&target.resolve()?)?.slots().await?;
     if json {
-        say!("{}", pretty_json(&slots)?);
+        outln!("{}", pretty_json(&slots)?);
         return Ok(());
     }
     let mut table = Table::new(["slot", "restorable up to", "lag", "holder", "state"]);
@@ -72,6 +72,6 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
             state,
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }

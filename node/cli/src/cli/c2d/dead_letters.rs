@@ -1,7 +1,7 @@
 //! `roost c2d dead-letters`
 
 use clap::Args;
-use roost::output::{Paint, Table, json, say, tell, value_text};
+use roost::output::{Paint, Table, json, out, outln, value_text};
 use roost_model::DeviceId;
 
 use super::show;
@@ -42,14 +42,14 @@ impl DeadLettersArgs {
         let paint = Paint::stdout();
         if let Some(number) = self.resubmit {
             client.resubmit_dead_letter(&self.device, number).await?;
-            say!("{} dead letter {number}", paint.good("resubmitted"));
+            outln!("{} dead letter {number}", paint.good("resubmitted"));
         } else if self.clear || self.delete.is_some() {
             client
                 .delete_dead_letters(&self.device, self.delete)
                 .await?;
             match self.delete {
-                Some(number) => say!("{} dead letter {number}", paint.good("deleted")),
-                None => say!("{} all dead letters", paint.good("deleted")),
+                Some(number) => outln!("{} dead letter {number}", paint.good("deleted")),
+                None => outln!("{} all dead letters", paint.good("deleted")),
             }
         } else {
             self.list(&client).await?;
@@ -70,7 +70,7 @@ impl DeadLettersArgs {
             }
             for letter in &page {
                 if self.json {
-                    say!("{}", json(letter)?);
+                    outln!("{}", json(letter)?);
                     continue;
                 }
                 table.row([
@@ -84,9 +84,9 @@ impl DeadLettersArgs {
             }
         }
         if !self.json && count == 0 {
-            say!("{} has no dead letters", self.device);
+            outln!("{} has no dead letters", self.device);
         } else if !self.json {
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use roost::output::{Paint, json, one_line, say, value_text};
+use roost::output::{Paint, json, one_line, outln, value_text};
 
 use crate::cli::duration;
 use crate::service::{ServiceClient, TargetArgs};
@@ -46,14 +46,14 @@ impl FeedbackArgs {
             }
         }
         if count == 0 && !self.json {
-            say!("there is no feedback yet");
+            outln!("there is no feedback yet");
         }
         Ok(())
     }
 
     fn print(&self, record: &serde_json::Value) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", json(record)?);
+            outln!("{}", json(record)?);
             return Ok(());
         }
         let paint = Paint::stdout();
@@ -68,7 +68,7 @@ impl FeedbackArgs {
         };
         let time = one_line(&time);
         let id = one_line(&id);
-        say!("{time}  {status}  {}  {id}", paint.name(device));
+        outln!("{time}  {status}  {}  {id}", paint.name(device));
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! `roost c2d list`
 
 use clap::Args;
-use roost::output::{Table, json, say, tell, value_text};
+use roost::output::{Table, json, out, outln, value_text};
 use roost_model::DeviceId;
 
 use super::show;
@@ -39,7 +39,7 @@ impl ListArgs {
             }
             for message in &page {
                 if self.json {
-                    say!("{}", json(message)?);
+                    outln!("{}", json(message)?);
                     continue;
                 }
                 table.row([
@@ -53,9 +53,9 @@ impl ListArgs {
             }
         }
         if !self.json && count == 0 {
-            say!("no message waits for {}", self.device);
+            outln!("no message waits for {}", self.device);
         } else if !self.json {
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `roost c2d purge`
 
 use clap::Args;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_model::DeviceId;
 
 use crate::cli::input::device_id;
@@ -24,7 +24,7 @@ impl PurgeArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let purged = client.purge_messages(&self.device).await?;
         let paint = Paint::stdout();
-        say!(
+        outln!(
             "{} {} for {}",
             paint.good("purged"),
             style::count(purged.total_messages_purged, "message", "messages"),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost::{clock, files};
 use roost_model::DeviceId;
 
@@ -82,7 +82,7 @@ impl SendArgs {
         let draft = self.draft()?;
         let sent = client.send_message(&self.device, &draft).await?;
         let paint = Paint::stdout();
-        say!(
+        outln!(
             "{} message {} for {}; {} waiting, expires {}",
             paint.good("stored"),
             paint.strong(sent.sequence_number),

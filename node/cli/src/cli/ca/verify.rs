@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_admin::CertificateAuthority;
 
 use crate::pki::Authority;
@@ -46,13 +46,13 @@ impl VerifyArgs {
             (None, Some(file)) => files::read_bytes(file)?,
             (None, None) => {
                 let code = self.request_code(&client).await?;
-                say!("{}", one_line(&code));
+                outln!("{}", one_line(&code));
                 return Ok(());
             }
         };
         let path = ["admin", "certificates", &self.name, "verify"];
         client.send_bytes(Method::POST, &path, proof).await?;
-        say!("{} {}", Paint::stdout().good("verified"), self.name);
+        outln!("{} {}", Paint::stdout().good("verified"), self.name);
         Ok(())
     }
 

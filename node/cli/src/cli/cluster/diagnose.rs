@@ -16,7 +16,7 @@ use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::owner_socket::KeyRequest;
 use roost::files::{self, FileError};
-use roost::output::{one_line, say};
+use roost::output::{one_line, outln};
 use roost_cluster::CLUSTER_KEY_NAME;
 use roost_model::{ConnectionString, HubName};
 use serde_json::{Value, json};
@@ -196,6 +196,6 @@ fn write_archive(path: &Path, bytes: &[u8]) -> io::Result<()> {
         .mode(0o600)
         .open(target)?;
     file.write_all(bytes)?;
-    say!("wrote {}", path.display());
+    outln!("wrote {}", path.display());
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use humantime_serde::re::humantime::format_duration;
 use reqwest::Method;
-use roost::output::{pretty_json, say};
+use roost::output::{outln, pretty_json};
 use roost_admin::{Healing, HealingChange};
 
 use crate::cli::duration;
@@ -60,9 +60,9 @@ impl HealingArgs {
         };
         let healing: Received<Healing> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&healing)?);
+            outln!("{}", pretty_json(&healing)?);
         } else {
-            say!("{}", healing_line(*healing));
+            outln!("{}", healing_line(*healing));
         }
         if self.state.is_none() && self.after.is_some() && !healing.enabled {
             eprintln!("note: the delay applies once `roost cluster healing on` has turned it on");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use roost::output::{pretty_json, say, tell};
+use roost::output::{out, outln, pretty_json};
 use roost_admin::ClusterStatus;
 
 use super::hub_query;
@@ -56,13 +56,13 @@ impl StatusArgs {
         };
         let failure = self.failure(&status);
         if self.json {
-            say!("{}", pretty_json(&status)?);
+            outln!("{}", pretty_json(&status)?);
         } else if let Some(id) = self.may_stop {
             if failure.is_none() {
-                say!("node {id} may be stopped now");
+                outln!("node {id} may be stopped now");
             }
         } else {
-            tell!(
+            out!(
                 "{}",
                 Report {
                     status: &status,
@@ -72,7 +72,7 @@ impl StatusArgs {
             if self.partitions && hub.is_none() {
                 for other in status.hubs.iter().filter(|other| other.name != status.hub) {
                     let status = fetch_status(&client, Some(&other.name)).await?;
-                    tell!("{}", PartitionReport(&status));
+                    out!("{}", PartitionReport(&status));
                 }
             }
         }

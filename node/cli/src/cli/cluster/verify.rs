@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_admin::{ClusterStatus, ReplicaChecksums};
 
 use super::hub_query;
@@ -71,10 +71,10 @@ impl VerifyArgs {
                 Err(error) => return Err(error.into()),
             };
             match verdict {
-                Ok(text) => say!("{label}: {}", paint.good(text)),
+                Ok(text) => outln!("{label}: {}", paint.good(text)),
                 Err(text) => {
                     failed += 1;
-                    say!("{label}: {}", paint.bad(text));
+                    outln!("{label}: {}", paint.bad(text));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, anyhow};
 use clap::Args;
-use roost::output::say;
+use roost::output::outln;
 use roost_model::{Action, HubName};
 
 use crate::cli::identity::IdentityArgs;
@@ -39,7 +39,7 @@ impl ConnectionStringArgs {
                 "sas" => anyhow!("reading keys needs {}", Action::ReadKeys.requirement()),
                 other => anyhow!("{identity} has no key: it uses {other}"),
             })?;
-        say!("{connection_string}");
+        outln!("{connection_string}");
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use roost::output::{self, Paint, say};
+use roost::output::{self, Paint, outln};
 use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
@@ -83,10 +83,10 @@ impl CreateArgs {
                 continue;
             }
             if self.json {
-                say!("{}", output::json(&device.document)?);
+                outln!("{}", output::json(&device.document)?);
                 continue;
             }
-            say!("{} {}", paint.good("created"), paint.name(&id));
+            outln!("{} {}", paint.good("created"), paint.name(&id));
             let identity = Identity {
                 device: id,
                 module: None,
@@ -94,7 +94,7 @@ impl CreateArgs {
             let connection_string =
                 device.connection_string(client.host(), &identity, KeyKind::Primary)?;
             if let Some(connection_string) = connection_string {
-                say!("  {connection_string}");
+                outln!("  {connection_string}");
             }
         }
         Ok(())

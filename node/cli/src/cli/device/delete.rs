@@ -1,7 +1,7 @@
 //! `roost device delete`
 
 use clap::Args;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_model::DeviceId;
 
 use crate::cli::input::device_id;
@@ -24,7 +24,7 @@ impl DeleteArgs {
         let paint = Paint::stdout();
         for device in &self.devices {
             client.delete_device(device).await?;
-            say!("{} {}", paint.good("deleted"), paint.name(device));
+            outln!("{} {}", paint.good("deleted"), paint.name(device));
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `roost device list`
 
 use clap::Args;
-use roost::output::{Table, json, say, tell};
+use roost::output::{Table, json, out, outln};
 
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -30,12 +30,12 @@ impl ListArgs {
         let devices = client.devices(self.top).await?;
         if self.json {
             for device in &devices {
-                say!("{}", json(&device.document)?);
+                outln!("{}", json(&device.document)?);
             }
             return Ok(());
         }
         if devices.is_empty() {
-            say!("there are no devices; `roost device create NAME` makes one");
+            outln!("there are no devices; `roost device create NAME` makes one");
             return Ok(());
         }
         let mut table = Table::new([
@@ -54,9 +54,9 @@ impl ListArgs {
                 style::time(device.text("lastActivityTime")),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         if devices.len() >= usize::from(self.top) {
-            say!("(the first {})", self.top);
+            outln!("(the first {})", self.top);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use rand::Rng as _;
 use rand::distr::{Alphanumeric, SampleString as _};
 use reqwest::Method;
 use roost::files;
-use roost::output::{self, Paint, say};
+use roost::output::{self, Paint, outln};
 use roost_broker::{Rights, hash_password};
 use roost_model::DeviceId;
 use roost_model::plain::PasswordHash;
@@ -137,15 +137,15 @@ impl NewLogin {
         if json {
             identity["profile"] = self.profile.as_str().into();
             identity["password"] = generated.into();
-            say!("{}", output::json(&identity)?);
+            outln!("{}", output::json(&identity)?);
             return Ok(());
         }
         let paint = Paint::stdout();
-        say!("{} {}", paint.good("created"), paint.name(device));
-        say!("  profile    {}", self.profile);
-        say!("  user name  {device}");
+        outln!("{} {}", paint.good("created"), paint.name(device));
+        outln!("  profile    {}", self.profile);
+        outln!("  user name  {device}");
         if let Some(password) = generated {
-            say!("  password   {password}");
+            outln!("  password   {password}");
         }
         Ok(())
     }
@@ -158,14 +158,14 @@ impl SetProfileArgs {
         let login = put(&client, &self.device, &json!({"profile": profile})).await?;
         let device = Paint::stdout().name(&self.device);
         match profile {
-            Some(name) => say!("{device} has the profile {name}"),
-            None => say!("{device} has no profile, and cannot connect with plain MQTT"),
+            Some(name) => outln!("{device} has the profile {name}"),
+            None => outln!("{device} has no profile, and cannot connect with plain MQTT"),
         }
         if profile.is_some()
             && login["primaryPassword"] == false
             && login["secondaryPassword"] == false
         {
-            say!(
+            outln!(
                 "  it has no password: use a certificate, or run roost device password {}",
                 self.device
             );
@@ -192,20 +192,20 @@ impl PasswordArgs {
         let mut login = put(&client, &self.device, &json!({field: hash.to_string()})).await?;
         if self.json {
             login["password"] = generated.into();
-            say!("{}", output::json(&login)?);
+            outln!("{}", output::json(&login)?);
             return Ok(());
         }
         let paint = Paint::stdout();
-        say!(
+        outln!(
             "{} the {slot} password of {}",
             paint.good("replaced"),
             paint.name(&self.device)
         );
         if let Some(password) = generated {
-            say!("  {password}");
+            outln!("  {password}");
         }
         if login["profile"].is_null() {
-            say!(
+            outln!(
                 "  it cannot connect without a profile: roost device set-profile {} NAME",
                 self.device
             );

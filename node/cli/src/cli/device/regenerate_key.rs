@@ -2,7 +2,7 @@
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
-use roost::output::{Paint, pretty_json, say};
+use roost::output::{Paint, outln, pretty_json};
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 
@@ -42,11 +42,11 @@ impl RegenerateKeyArgs {
         let identity = self.identity.identity();
         let keys = client.regenerate_keys(&identity, self.key.policy()).await?;
         if self.json {
-            say!("{}", pretty_json(&keys)?);
+            outln!("{}", pretty_json(&keys)?);
             return Ok(());
         }
         let paint = Paint::stdout();
-        say!("{} {}", paint.good("regenerated"), paint.name(&identity));
+        outln!("{} {}", paint.good("regenerated"), paint.name(&identity));
         for (label, field) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
             let Some(key) = keys.get(field).and_then(Value::as_str) else {
                 bail!("the hub's response lacks {field}");
@@ -58,7 +58,7 @@ impl RegenerateKeyArgs {
                 identity.clone(),
                 key,
             );
-            say!("  {label:<12}{connection_string}");
+            outln!("  {label:<12}{connection_string}");
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ mod details;
 
 use anyhow::Context as _;
 use clap::Args;
-use roost::output::{Paint, one_line, pretty_json, say, tell};
+use roost::output::{Paint, one_line, out, outln, pretty_json};
 use roost_admin::MqttLogin;
 use roost_admin::monitor::Connection;
 use roost_model::Identity;
@@ -58,7 +58,7 @@ impl ShowOptions {
                     document.insert("mqtt".to_owned(), serde_json::to_value(login)?);
                 }
             }
-            say!("{}", pretty_json(&device.document)?);
+            outln!("{}", pretty_json(&device.document)?);
             return Ok(());
         }
         let cause = connection["lastDisconnect"]["cause"]
@@ -78,7 +78,7 @@ impl ShowOptions {
             Vec::new()
         };
         let paint = Paint::stdout();
-        say!("{}", paint.strong(&identity));
+        outln!("{}", paint.strong(&identity));
         let mut lines = vec![
             ("status", device.text("status")),
             ("reason", device.text("statusReason")),
@@ -100,7 +100,7 @@ impl ShowOptions {
         ]);
         for (label, text) in lines {
             if !text.is_empty() {
-                say!("  {label:<16}{}", one_line(text));
+                outln!("  {label:<16}{}", one_line(text));
             }
         }
         for (label, kind) in [
@@ -111,14 +111,14 @@ impl ShowOptions {
                 device.connection_string(client.host(), &identity, kind)?
             {
                 if self.keys || !style::is_terminal() {
-                    say!("  {label:<16}{connection_string}");
+                    outln!("  {label:<16}{connection_string}");
                 } else {
-                    say!("  {label:<16}{}", paint.faint("hidden; --keys shows it"));
+                    outln!("  {label:<16}{}", paint.faint("hidden; --keys shows it"));
                 }
             }
         }
         if !connection.history.is_empty() {
-            tell!("\n{}", history_table(&connection.history).indented(2));
+            out!("\n{}", history_table(&connection.history).indented(2));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_model::{DeviceId, ErrorCode, Identity};
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ impl StatusArgs {
                     .await
                     .with_context(|| format!("cannot change the status of {id}"))?;
             }
-            say!("{} {}", paint.good(status), paint.name(id));
+            outln!("{} {}", paint.good(status), paint.name(id));
         }
         Ok(())
     }

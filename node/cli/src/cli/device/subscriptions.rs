@@ -1,7 +1,7 @@
 //! `roost device subscriptions`
 
 use clap::Args;
-use roost::output::{Paint, Table, pretty_json, say, tell, value_text};
+use roost::output::{Paint, Table, out, outln, pretty_json, value_text};
 use roost_model::DeviceId;
 use serde_json::Value;
 
@@ -31,11 +31,11 @@ impl SubscriptionsArgs {
         let path = ["devices", id, "mqtt", "subscriptions"];
         let sessions: Vec<Value> = client.get(&path, &[]).await?.json().await?;
         if self.json {
-            say!("{}", pretty_json(&sessions)?);
+            outln!("{}", pretty_json(&sessions)?);
             return Ok(());
         }
         if sessions.is_empty() {
-            say!("{id} has no plain MQTT session");
+            outln!("{id} has no plain MQTT session");
         }
         for session in &sessions {
             let name = Paint::stdout().name(session["clientId"].as_str().unwrap_or(id));
@@ -44,7 +44,7 @@ impl SubscriptionsArgs {
             } else {
                 "disconnected"
             };
-            say!(
+            outln!(
                 "{name}: {state}, {}",
                 style::count(&session["total"], "subscription", "subscriptions")
             );
@@ -52,7 +52,7 @@ impl SubscriptionsArgs {
             for entry in session["subscriptions"].as_array().into_iter().flatten() {
                 table.row([value_text(&entry["filter"]), value_text(&entry["qos"])]);
             }
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use roost::output::{self, Paint, say};
+use roost::output::{self, Paint, outln};
 use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
@@ -85,9 +85,9 @@ impl UpdateArgs {
                 .await
                 .with_context(error_context)?;
             if self.json {
-                say!("{}", output::json(&updated.document)?);
+                outln!("{}", output::json(&updated.document)?);
             } else {
-                say!("{} {}", paint.good("updated"), paint.name(id));
+                outln!("{} {}", paint.good("updated"), paint.name(id));
             }
         }
         Ok(())

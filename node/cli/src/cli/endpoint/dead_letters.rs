@@ -1,7 +1,7 @@
 //! `roost endpoint skip`, `dead-letters` and `resend`
 
 use clap::Args;
-use roost::output::{Paint, Table, pretty_json, say, tell};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::EndpointDeadLetters;
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -49,7 +49,7 @@ impl SkipArgs {
         client
             .post_to_endpoint(&self.name, &["skip"], Some(&self.event))
             .await?;
-        say!(
+        outln!(
             "{} {} for {}",
             Paint::stdout().good("skipped"),
             self.event,
@@ -73,14 +73,14 @@ impl ListArgs {
         }
         if self.json {
             let letters = Vec::from_iter(pages.iter().flat_map(Received::items));
-            say!("{}", pretty_json(&letters)?);
+            outln!("{}", pretty_json(&letters)?);
             return Ok(());
         }
         let mut table = Table::new(["event", "at", "reason"]);
         for letter in pages.iter().flat_map(|page| page.value.clone()) {
             table.row([letter.event, style::time(letter.time), letter.reason]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }
@@ -97,7 +97,7 @@ impl ResendArgs {
             .await?;
         let selection = self.event.as_deref().unwrap_or("all dead letters");
         let name = &self.name;
-        say!(
+        outln!(
             "{} {selection}; `roost endpoint dead-letters {name}` shows what is left",
             Paint::stdout().good("resending")
         );

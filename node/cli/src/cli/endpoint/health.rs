@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{EndpointHealth, EndpointPartition, RoutingHealth};
 use serde_json::json;
 
@@ -35,7 +35,7 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let report = health(&ServiceClient::new(&self.target.resolve()?)?).await?;
         if self.json {
-            say!("{}", pretty_json(&report.items())?);
+            outln!("{}", pretty_json(&report.items())?);
             return Ok(());
         }
         let mut table = Table::new([
@@ -62,7 +62,7 @@ impl ListArgs {
                 error.unwrap_or_default(),
             ]);
         }
-        tell!("{table}");
+        out!("{table}");
         Ok(())
     }
 }
@@ -77,13 +77,13 @@ impl ShowArgs {
             .find(|(entry, _)| endpoint.name == entry.endpoint_id)
             .context("the endpoint no longer exists")?;
         if self.list.json {
-            say!(
+            outln!(
                 "{}",
                 pretty_json(&json!({"endpoint": endpoint, "health": raw_json}))?
             );
             return Ok(());
         }
-        say!(
+        outln!(
             "{} ({}): {}",
             Paint::stdout().strong(&entry.endpoint_id),
             one_line(&entry.kind),
@@ -93,7 +93,7 @@ impl ShowArgs {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);
-            say!(
+            outln!(
                 "  {field:<24}{}",
                 one_line(if text.contains("-----BEGIN") {
                     "(PEM)"
@@ -107,10 +107,10 @@ impl ShowArgs {
             .as_ref()
             .map(style::time)
         {
-            say!("  {:<24}{time}", "last success");
+            outln!("  {:<24}{time}", "last success");
         }
         if let Some(time) = entry.last_known_error_time.as_ref().map(style::time) {
-            say!(
+            outln!(
                 "  {:<24}{time}: {}",
                 "last error",
                 one_line(entry.last_known_error_reason.as_deref().unwrap_or_default())
@@ -164,12 +164,12 @@ fn print_partitions(endpoint: &EndpointHealth) {
         ]);
     }
     if !endpoint.partitions.is_empty() {
-        tell!("\n{table}");
+        out!("\n{table}");
     }
     if let Some(failing) = failing_partition(endpoint) {
         let name = one_line(&endpoint.endpoint_id);
         let event = format!("{}-{}", failing.partition, failing.next_sequence_number);
-        say!(
+        outln!(
             "\nIf one message is the cause, it is the next event of its partition: roost endpoint skip {name} --event {event}"
         );
     }
@@ -194,10 +194,10 @@ fn print_dead_letters(endpoint: &EndpointHealth) {
             entry.reason.clone(),
         ]);
     }
-    tell!("\n{table}");
+    out!("\n{table}");
     let name = one_line(&endpoint.endpoint_id);
     let event = one_line(&last.event);
-    say!(
+    outln!(
         "\nThey are still in the stream: roost route test --event {event}\n\
          All of them: roost endpoint dead-letters {name}, roost endpoint resend {name}"
     );

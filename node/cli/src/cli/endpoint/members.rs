@@ -94,7 +94,7 @@ pub(super) struct SettingArgs {
     /// Larger messages are dead-lettered
     #[arg(long, value_name = "BYTES", help_heading = "Sending")]
     max_message_size: Option<u32>,
-    /// Where delivery starts: `earliest`, or a time [default: when its first route is created]
+    /// Where delivery starts: `earliest`, or a time [default: when its first route is enabled]
     #[arg(long, value_name = "TIME", help_heading = "Sending")]
     start_at: Option<String>,
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use reqwest::Method;
 use roost::files;
-use roost::output::{one_line, say};
+use roost::output::{one_line, outln};
 use roost_admin::provisioning as api;
 use roost_model::CertificateFacts;
 use roost_model::exact::check_integers;
@@ -132,13 +132,13 @@ impl CreateArgs {
         self.common.report("created", id, &created)?;
         if !self.common.json {
             let status = client.provisioning().await?.status;
-            say!("host      {}", one_line(&status.host_name));
-            say!("id scope  {}", one_line(&status.id_scope));
+            outln!("host      {}", one_line(&status.host_name));
+            outln!("id scope  {}", one_line(&status.id_scope));
             match key {
                 Some(_) if self.group => {
-                    say!("key       `roost enrollment derive-key {id} ID` prints a device's key")
+                    outln!("key       `roost enrollment derive-key {id} ID` prints a device's key")
                 }
-                Some(key) => say!("key       {}", one_line(&key)),
+                Some(key) => outln!("key       {}", one_line(&key)),
                 None => {}
             }
         }

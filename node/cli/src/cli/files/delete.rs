@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost_model::file::FileName;
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -25,7 +25,7 @@ impl DeleteArgs {
         for name in &self.names {
             let deleted = client.delete(&["admin", "files", name.as_str()]).await;
             deleted.with_context(|| format!("cannot delete {name}"))?;
-            say!("{} {}", paint.good("deleted"), paint.name(name));
+            outln!("{} {}", paint.good("deleted"), paint.name(name));
         }
         Ok(())
     }

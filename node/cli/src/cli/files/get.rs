@@ -10,7 +10,7 @@ use indicatif::HumanBytes;
 use reqwest::Response;
 use reqwest::header::ETAG;
 use roost::files::{self, FileError, PartFile, Target};
-use roost::output::{Bar, Paint, say};
+use roost::output::{Bar, Paint, outln};
 use roost_model::file::FileName;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -57,7 +57,7 @@ impl GetArgs {
         let size = copy(&client, name, response, &mut file, &path).await?;
         part.commit().map_err(cannot_write)?;
         let paint = Paint::stdout();
-        say!(
+        outln!(
             "{} {} ({})",
             paint.good("saved"),
             paint.name(path.display()),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use indicatif::HumanBytes;
-use roost::output::{json, one_line, say};
+use roost::output::{json, one_line, outln};
 
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -32,12 +32,12 @@ impl ListArgs {
         loop {
             if self.json {
                 for file in page.items() {
-                    say!("{}", json(file)?);
+                    outln!("{}", json(file)?);
                 }
             } else {
                 for file in &page.value {
                     let size = HumanBytes(file.size_in_bytes).to_string();
-                    say!(
+                    outln!(
                         "{}  {size:>11}  {}",
                         style::time(&file.last_modified),
                         one_line(&file.name)

@@ -9,7 +9,7 @@ use clap::Args;
 use indicatif::HumanBytes;
 use reqwest::Body;
 use roost::files::{self, FileError};
-use roost::output::{Bar, Paint, json, one_line, say};
+use roost::output::{Bar, Paint, json, one_line, outln};
 use roost_model::file::FileName;
 use tokio::sync::mpsc;
 
@@ -87,11 +87,11 @@ impl PutArgs {
         }
         let stored = stored.with_context(|| format!("cannot store {name}"))?;
         if self.json {
-            say!("{}", json(&stored)?);
+            outln!("{}", json(&stored)?);
         } else {
             let paint = Paint::stdout();
             let sha256 = one_line(stored.sha256.as_deref().unwrap_or_default());
-            say!(
+            outln!(
                 "{} {} ({}, SHA-256 {sha256})",
                 paint.good("stored"),
                 paint.name(name),

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use clap::Args;
 use indicatif::HumanBytes;
-use roost::output::{Table, one_line, pretty_json, say, tell};
+use roost::output::{Table, one_line, out, outln, pretty_json};
 use roost_admin::{FileReport, FileStatus};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -29,11 +29,11 @@ impl StatusArgs {
             .json()
             .await?;
         if self.json {
-            say!("{}", pretty_json(&report)?);
+            outln!("{}", pretty_json(&report)?);
         } else {
             print(&report.status);
             for name in &report.lost_files {
-                say!("lost           {}", one_line(name));
+                outln!("lost           {}", one_line(name));
             }
         }
         let problems = problems(&report.status);
@@ -45,15 +45,15 @@ impl StatusArgs {
 }
 
 fn print(status: &FileStatus) {
-    say!("files          {}", status.files);
+    outln!("files          {}", status.files);
     let used = HumanBytes(status.local_bytes);
     let limit = HumanBytes(status.max_local_bytes);
-    say!("on the nodes   {used} of {limit}");
-    say!("open uploads   {}", status.open_uploads);
-    say!("notifications  {}", status.notifications);
+    outln!("on the nodes   {used} of {limit}");
+    outln!("open uploads   {}", status.open_uploads);
+    outln!("notifications  {}", status.notifications);
     if let Some(store) = &status.object_store {
         let paused = if store.is_paused { " (paused)" } else { "" };
-        say!(
+        outln!(
             "object store   {}{paused}: {} copied, {} waiting",
             one_line(&store.endpoint),
             HumanBytes(store.bytes),
@@ -61,7 +61,7 @@ fn print(status: &FileStatus) {
         );
     }
     if status.incomplete_replicas.is_empty() {
-        say!("replicas       complete");
+        outln!("replicas       complete");
         return;
     }
     let mut table = Table::new(["PARTITION", "NODE", "STATE"]);
@@ -84,7 +84,7 @@ fn print(status: &FileStatus) {
             state,
         ]);
     }
-    tell!("\n{table}");
+    out!("\n{table}");
 }
 
 fn problems(status: &FileStatus) -> Vec<String> {

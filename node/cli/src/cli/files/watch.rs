@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::HumanBytes;
-use roost::output::{Paint, json, one_line, say};
+use roost::output::{Paint, json, one_line, outln};
 
 use crate::service::{FileNotification, Received, ServiceClient, ServiceError, TargetArgs};
 
@@ -59,13 +59,13 @@ impl WatchArgs {
 
     fn print(&self, notification: &Received<FileNotification>) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", json(notification)?);
+            outln!("{}", json(notification)?);
             return Ok(());
         }
         let at = one_line(&notification.enqueued_time_utc);
         let name = Paint::stdout().name(&notification.blob_name);
         let size = HumanBytes(notification.blob_size_in_bytes).to_string();
-        say!("{at}  {size:>11}  {name}");
+        outln!("{at}  {size:>11}  {name}");
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{AddressMove, AddressStatus};
 use roost_model::HubName;
 
@@ -119,7 +119,7 @@ impl SingleAddressArgs {
         let path = ["admin", "hubs", self.name.as_str(), "addresses", &ip];
         let response = client.send_bytes(Method::PUT, &path, Vec::new()).await?;
         self.report_holder("added", response.json().await?)?;
-        say!(
+        outln!(
             "Let {} resolve to it. Clients that connect by IP address need it in the nodes' certificate.",
             self.name
         );
@@ -132,7 +132,7 @@ impl SingleAddressArgs {
         client
             .delete(&["admin", "hubs", self.name.as_str(), "addresses", &ip])
             .await?;
-        say!(
+        outln!(
             "{} {ip} from {}",
             Paint::stdout().good("removed"),
             self.name
@@ -168,7 +168,7 @@ impl SingleAddressArgs {
                 one_line(&problem)
             );
         }
-        say!(
+        outln!(
             "{} {ip}; node {} holds it",
             Paint::stdout().good(verb),
             status.node
@@ -190,9 +190,9 @@ fn with_hint(error: ServiceError) -> anyhow::Error {
 impl ListArgs {
     fn print(&self, addresses: &Received<Vec<AddressStatus>>) -> anyhow::Result<()> {
         if self.json {
-            say!("{}", pretty_json(addresses)?);
+            outln!("{}", pretty_json(addresses)?);
         } else if addresses.is_empty() {
-            say!("No hub has a floating IP. `roost hub address add` adds one.");
+            outln!("No hub has a floating IP. `roost hub address add` adds one.");
         } else {
             let mut table = Table::new(["address", "hub", "node", "state"]);
             for status in addresses.iter() {
@@ -204,7 +204,7 @@ impl ListArgs {
                     state,
                 ]);
             }
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `roost hub alias`
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_model::HubName;
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -35,13 +35,13 @@ impl AliasArgs {
         client
             .delete(&["admin", "hubs", &hub.name, "aliases", alias.as_str()])
             .await?;
-        say!(
+        outln!(
             "{} {alias} from hub {}",
             Paint::stdout().good("removed"),
             one_line(&hub.name)
         );
         if hub.name == alias.as_str() {
-            say!(
+            outln!(
                 "That was the hub's name, so its first alias becomes the new name: see `roost hub list`"
             );
         }

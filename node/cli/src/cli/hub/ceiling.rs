@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Table, pretty_json, say, tell};
+use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::{Ceiling, CeilingChanges, Ceilings};
 use roost_model::HubName;
 
@@ -60,15 +60,15 @@ impl CeilingArgs {
         };
         let ceilings: Received<Ceilings> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&ceilings)?);
+            outln!("{}", pretty_json(&ceilings)?);
         } else if ceilings.0.is_empty() {
-            say!("{} has no ceilings", self.name);
+            outln!("{} has no ceilings", self.name);
         } else {
             let mut table = Table::new(["setting", "ceiling"]);
             for (setting, ceiling) in &ceilings.0 {
                 table.row([setting.clone(), style::setting(ceiling)]);
             }
-            tell!("{table}");
+            out!("{table}");
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, one_line, pretty_json, say};
+use roost::output::{Paint, one_line, outln, pretty_json};
 use roost_admin::{HubCertificate, NewHubCertificate};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -73,7 +73,7 @@ impl ShowArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let summary: Received<HubCertificate> = client.get(&PATH, &[]).await?.json().await?;
         if self.json {
-            say!("{}", pretty_json(&summary)?)
+            outln!("{}", pretty_json(&summary)?)
         } else {
             print(&summary)
         }
@@ -92,7 +92,7 @@ impl SetArgs {
         };
         let response = client.send_json(Method::PUT, &PATH, &body).await?;
         let summary: HubCertificate = response.json().await?;
-        say!(
+        outln!(
             "{} the certificate of {}",
             Paint::stdout().good("set"),
             client.host()
@@ -105,7 +105,7 @@ impl SetArgs {
 async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
     let client = ServiceClient::new(&target.resolve()?)?;
     client.delete(&PATH).await?;
-    say!(
+    outln!(
         "{} has no certificate of its own now; clients see the node's",
         client.host()
     );
@@ -113,6 +113,6 @@ async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
 }
 
 fn print(certificate: &HubCertificate) {
-    say!("names        {}", one_line(&certificate.names.join(", ")));
-    say!("valid until  {}", style::time(&certificate.not_after));
+    outln!("names        {}", one_line(&certificate.names.join(", ")));
+    outln!("valid until  {}", style::time(&certificate.not_after));
 }

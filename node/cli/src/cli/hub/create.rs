@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, pretty_json, say};
+use roost::output::{Paint, Table, one_line, outln, pretty_json};
 use roost_admin::{CreatedHub, NewHub};
 use roost_model::HubName;
 use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
@@ -55,7 +55,7 @@ impl CreateArgs {
             .await?;
         let created: Received<CreatedHub> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&created)?)
+            outln!("{}", pretty_json(&created)?)
         } else {
             print(&created, &target)
         }
@@ -70,7 +70,7 @@ fn print(hub: &CreatedHub, target: &Target) {
         1 => "1 partition".to_owned(),
         count => format!("{count} partitions"),
     };
-    say!(
+    outln!(
         "{} hub {} with {partitions}\n",
         paint.good("created"),
         paint.strong(&name)
@@ -81,13 +81,13 @@ fn print(hub: &CreatedHub, target: &Target) {
     for (policy, string) in strings {
         table.row([policy, string]);
     }
-    say!("{table}");
+    outln!("{table}");
     match target.hosts.first().filter(|_| target.is_development) {
-        Some(node) => say!(
+        Some(node) => outln!(
             "Commands reach it with --hub: roost device create thermostat-1 --hub {name}\n\
                  Devices reach it with ;GatewayHostName={node} appended to their connection strings."
         ),
-        None => say!(
+        None => outln!(
             "Keep the owner's connection string: the cluster key grants no access to the hub.\n\
                  Let {name} resolve to the nodes. If their certificate does not cover that name,\n\
                  `roost hub certificate set --via NODE` gives the hub one of its own."

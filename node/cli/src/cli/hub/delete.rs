@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use clap::Args;
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_cluster::{FIRST_UNIT, MetaRejection};
 use roost_model::HubName;
 
@@ -42,7 +42,7 @@ impl DeleteArgs {
             confirm_name(name.as_str(), &warning, "--yes")?;
         }
         client.delete(&["admin", "hubs", name.as_str()]).await?;
-        say!("{} hub {name}", Paint::stdout().good("deleted"));
+        outln!("{} hub {name}", Paint::stdout().good("deleted"));
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! `roost hub list`
 
 use clap::Args;
-use roost::output::{pretty_json, say, tell};
+use roost::output::{out, outln, pretty_json};
 use roost_admin::HubStatus;
 
 use crate::service::{Received, ServiceClient, TargetArgs, hub_table};
@@ -23,9 +23,9 @@ impl ListArgs {
         let response = client.get(&["admin", "hubs"], &[]).await?;
         let hubs: Received<Vec<HubStatus>> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&hubs)?);
+            outln!("{}", pretty_json(&hubs)?);
         } else {
-            tell!("{}", hub_table(&hubs));
+            out!("{}", hub_table(&hubs));
         }
         Ok(())
     }

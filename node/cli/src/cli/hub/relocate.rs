@@ -7,7 +7,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use reqwest::Method;
 use roost::output::Bar;
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use roost::signals::Signals;
 use roost_admin::{HubMove, MovePhase, MoveProgress};
 use roost_model::{ByteSize, HubName};
@@ -80,7 +80,7 @@ impl MoveArgs {
         let path = ["admin", "hubs", hub.name.as_str(), "move"];
         if self.abort {
             client.delete(&path).await?;
-            say!(
+            outln!(
                 "{} the move; {name} stays on nodes {}",
                 paint.good("aborted"),
                 format_nodes(&hub.nodes)
@@ -96,7 +96,7 @@ impl MoveArgs {
             client.send_json(Method::POST, &path, &body).await?;
             let now = client.hub_status(name).await?;
             if now.moving.is_none() && now.nodes == hub.nodes && now.home == *to && !to.is_empty() {
-                say!(
+                outln!(
                     "{} {name} to nodes {}",
                     paint.good("confined"),
                     format_nodes(to)
@@ -116,7 +116,7 @@ impl MoveArgs {
                 () = signals.stop() => {}
             }
         }
-        say!("{name} is moving. `roost hub move {name}` follows it, and --abort aborts it.");
+        outln!("{name} is moving. `roost hub move {name}` follows it, and --abort aborts it.");
         Ok(())
     }
 
@@ -131,7 +131,7 @@ impl MoveArgs {
         if to.is_some_and(|to| to != hub.home) {
             bail!("the move was aborted; {name} stays on nodes {nodes}");
         }
-        say!("{} {name} to nodes {nodes}", Paint::stdout().good("moved"));
+        outln!("{} {name} to nodes {nodes}", Paint::stdout().good("moved"));
         Ok(())
     }
 }

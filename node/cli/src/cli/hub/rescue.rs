@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, say};
+use roost::output::{Paint, Table, one_line, outln};
 use roost_admin::{HubRescue, RescuePlan};
 use roost_model::HubName;
 
@@ -53,9 +53,9 @@ impl RescueArgs {
         let name = &self.name;
         let path = ["admin", "hubs", self.name.as_str(), "rescue"];
         let plan: RescuePlan = client.get(&path, &[]).await?.json().await?;
-        say!("{}", inventory(&plan));
+        outln!("{}", inventory(&plan));
         for other in &plan.other_hubs {
-            say!(
+            outln!(
                 "{} has also lost its quorum, and must be rescued separately.",
                 one_line(other)
             );
@@ -63,11 +63,11 @@ impl RescueArgs {
         let lost = Vec::from_iter(plan.lost.iter().map(u64::to_string)).join(",");
         if self.lost.is_empty() {
             if plan.lost.is_empty() {
-                say!(
+                outln!(
                     "Nothing has changed. The lost nodes are removed already: name them again with --lost IDS"
                 )
             } else {
-                say!(
+                outln!(
                     "Nothing has changed. If the nodes that are down are permanently lost, add --lost {lost}"
                 )
             }
@@ -88,11 +88,11 @@ impl RescueArgs {
         client
             .send_json_within(Method::POST, &path, &body, RESCUE_TIMEOUT)
             .await?;
-        say!("{} {name}", Paint::stdout().good("rescued"));
-        say!(
+        outln!("{} {name}", Paint::stdout().good("rescued"));
+        outln!(
             "  1. `roost cluster status --wait` ends when all partitions have their replicas again"
         );
-        say!(
+        outln!(
             "  2. let nodes join under new ids, and assign the hub to them with `roost hub move {name} --to IDS`"
         );
         Ok(())

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, bail};
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln};
 use roost::settings::{self, Settings};
 use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
@@ -50,9 +50,9 @@ impl SetArgs {
             }
         }
         if changed {
-            tell!("{table}");
+            out!("{table}");
         } else {
-            say!("nothing changed");
+            outln!("nothing changed");
         }
         if let Some(name) = replacement_host(&current, client.host()) {
             let uses_dev_key = target.is_development && self.target.connection_string.is_none();

@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
 use roost::files;
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_broker::Rights;
 use roost_model::DeviceId;
 use roost_model::plain::PasswordHash;
@@ -141,7 +141,7 @@ async fn import_users(
         .try_collect::<()>()
         .await?;
     let users = if count == 1 { "user" } else { "users" };
-    say!(
+    outln!(
         "{} {count} {users} with the profile {profile_name}",
         Paint::stdout().good("imported")
     );

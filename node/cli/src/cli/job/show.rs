@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use roost::output::{Bar, pretty_json, say, value_text};
+use roost::output::{Bar, outln, pretty_json, value_text};
 use roost_model::job::JobId;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::Result<()> {
     print_warnings(preview);
     if as_json {
-        say!("{}", pretty_json(preview)?);
+        outln!("{}", pretty_json(preview)?);
         return Ok(());
     }
     let list = |field: &str| {
@@ -42,7 +42,7 @@ pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::R
         ),
         ("such as", list("sample")),
     ]);
-    say!("this was a dry run; nothing has changed");
+    outln!("this was a dry run; nothing has changed");
     Ok(())
 }
 
@@ -59,7 +59,7 @@ pub(super) fn print(job: &Value, as_json: bool) -> anyhow::Result<()> {
 
 fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
     if as_json {
-        say!("{}", pretty_json(job)?);
+        outln!("{}", pretty_json(job)?);
         return Ok(());
     }
     print_fields([
@@ -84,7 +84,7 @@ fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
 
 pub(in crate::cli) fn print_fields<const N: usize>(fields: [(&str, String); N]) {
     for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
-        say!("{name:<11} {value}");
+        outln!("{name:<11} {value}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, json, pretty_json, say};
+use roost::output::{Paint, json, outln, pretty_json};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -91,19 +91,19 @@ impl InvokeArgs {
             .await?;
         let response: MethodResponse = response.json().await?;
         if self.json {
-            say!("{}", json(&response)?);
+            outln!("{}", json(&response)?);
             return Ok(());
         }
         let paint = Paint::stdout();
         let elapsed_ms = started.elapsed().as_millis();
-        say!(
+        outln!(
             "{} answered {} after {elapsed_ms} ms",
             identity,
             paint.strong(&response.status)
         );
         let payload: serde_json::Value = serde_json::from_str(response.payload.get())?;
         if !payload.is_null() {
-            say!("{}", pretty_json(&payload)?);
+            outln!("{}", pretty_json(&payload)?);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use roost::files::{self, Access};
-use roost::output::say;
+use roost::output::outln;
 
 use crate::pki::{Authority, Revoked};
 use crate::style;
@@ -36,7 +36,7 @@ impl RevokeArgs {
             } else {
                 "revoked before"
             };
-            say!("{outcome}  {}", certificate.display());
+            outln!("{outcome}  {}", certificate.display());
         }
         let (number, serials) = revoked.next();
         let list = authority.revocation_list(number, &serials, self.lifetime)?;
@@ -44,7 +44,7 @@ impl RevokeArgs {
         revoked.save(&self.pki)?;
         let path = self.pki.join("crl.pem");
         files::write(&path, &list, Access::Everyone)?;
-        say!(
+        outln!(
             "list {number} with {}  {}",
             style::count(serials.len(), "entry", "entries"),
             path.display()

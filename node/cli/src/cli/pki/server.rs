@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use clap::Args;
 use roost::files;
-use roost::output::{one_line, say};
+use roost::output::{one_line, outln};
 use roost_model::CertificateFacts;
 use roost_model::x509::certificates_from;
 
@@ -58,25 +58,25 @@ impl ServerArgs {
         let files = issued.write(self.options.out(), name)?;
         print_files(&files);
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        say!("names        {}", names.join(", "));
+        outln!("names        {}", names.join(", "));
         if let Some(facts) = read_certificate(&files.certificate) {
-            say!("valid until  {}", style::time(facts.not_after));
+            outln!("valid until  {}", style::time(facts.not_after));
         }
         if let Some(previous) = previous {
             let subject = one_line(&previous.subject);
             let expiry = style::time(previous.not_after);
-            say!(
+            outln!(
                 "replaced     the certificate of {subject}, valid until {expiry}; the new one has only these names"
             );
         }
         if kind != KeyKind::P256 {
-            say!();
-            say!(
+            outln!();
+            outln!(
                 "For RSA-only clients, add this next to the main certificate in each node's configuration:"
             );
-            say!("  [[tls.additional]]");
-            say!("  certificate = \"{name}.pem\"");
-            say!("  key = \"{name}-key.pem\"");
+            outln!("  [[tls.additional]]");
+            outln!("  certificate = \"{name}.pem\"");
+            outln!("  key = \"{name}-key.pem\"");
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use roost::files;
-use roost::output::{one_line, say};
+use roost::output::{one_line, outln};
 use roost_model::CertificateFacts;
 use roost_model::x509::{certificates_from, thumbprints};
 
@@ -28,10 +28,10 @@ impl ThumbprintArgs {
             let facts = CertificateFacts::read(leaf)
                 .map_err(|error| anyhow::anyhow!("{}: {error}", file.display()))?;
             if number > 0 {
-                say!();
+                outln!();
             }
-            say!("certificate  {}", one_line(&facts.subject));
-            say!("valid until  {}", style::time(facts.not_after));
+            outln!("certificate  {}", one_line(&facts.subject));
+            outln!("valid until  {}", style::time(facts.not_after));
             print(&thumbprints(leaf));
         }
         Ok(())
@@ -39,6 +39,6 @@ impl ThumbprintArgs {
 }
 
 pub(super) fn print([sha1, sha256]: &[String; 2]) {
-    say!("SHA-256      {sha256}");
-    say!("SHA-1        {sha1}");
+    outln!("SHA-256      {sha256}");
+    outln!("SHA-1        {sha1}");
 }

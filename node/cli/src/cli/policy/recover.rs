@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::owner_socket::{KeyRequest, REQUEST_TIMEOUT, reset_access};
-use roost::output::say;
+use roost::output::outln;
 use roost_model::HubName;
 
 /// Print the connection string of a hub's owner, or the cluster key; run it as root on a running node's machine
@@ -45,7 +45,7 @@ impl RecoverArgs {
                 policy: None,
             }
         };
-        say!("{}", request.send(&config.storage.dir, REQUEST_TIMEOUT)??);
+        outln!("{}", request.send(&config.storage.dir, REQUEST_TIMEOUT)??);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! `roost policy show`
 
 use clap::Args;
-use roost::output::{pretty_json, say};
+use roost::output::{outln, pretty_json};
 use roost_admin::PolicyDocument;
 
 use super::print;
@@ -27,7 +27,7 @@ impl ShowArgs {
         let path = ["admin", "policies", &self.name];
         let policy: Received<PolicyDocument> = client.get(&path, &[]).await?.json().await?;
         if self.json {
-            say!("{}", pretty_json(&policy)?);
+            outln!("{}", pretty_json(&policy)?);
         } else {
             print(&client, &policy);
         }

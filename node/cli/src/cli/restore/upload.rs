@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use reqwest::Body;
 use roost::backup::{InputArgs, adjust};
-use roost::output::{Paint, one_line, say};
+use roost::output::{Paint, one_line, outln};
 use roost_http::{RestoreOptions, RestoredHub};
 use tokio::sync::mpsc;
 
@@ -60,14 +60,14 @@ pub(super) async fn restore(
         .await
         .context("the hub was restored, but the response was truncated")?;
     adjust(&mut backup.hub, &options);
-    say!(
+    outln!(
         "{} into the cluster\n{backup}",
         Paint::stdout().good("restored")
     );
     for warning in &restored.warnings {
-        say!("{}", Paint::stdout().bad(one_line(warning)));
+        outln!("{}", Paint::stdout().bad(one_line(warning)));
     }
-    say!(
+    outln!(
         "`roost cluster status --wait` ends when all nodes have their replicas. Keys are those of the backup:\n\
          repeat any key rotation made since."
     );

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, Table, one_line, pretty_json, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{Route, RouteTestResult};
 use roost_model::routing::RouteInput;
 use serde_json::{Value, json};
@@ -81,7 +81,7 @@ impl TestArgs {
             .await?;
         let response: Received<RouteTestResult> = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&response)?);
+            outln!("{}", pretty_json(&response)?);
             return Ok(());
         }
         if routes.is_empty() {
@@ -151,17 +151,17 @@ fn print(response: &RouteTestResult, routes: &[Route]) {
         };
         let device = system("connectionDeviceId");
         let time = style::time(system("enqueuedTime"));
-        say!(
+        outln!(
             "event {} of {}, {}",
             paint.strong(event),
             paint.name(device),
             one_line(&time)
         );
-        say!(
+        outln!(
             "  properties  {}",
             one_line(&json!(message.app_properties).to_string())
         );
-        say!(
+        outln!(
             "  body        {:.400}\n",
             one_line(message.body.as_deref().unwrap_or("(no text)"))
         );
@@ -182,8 +182,8 @@ fn print(response: &RouteTestResult, routes: &[Route]) {
         let endpoint = route.endpoint_names.first().map_or("-", String::as_str);
         table.row([route.name.as_str(), result.as_str(), endpoint, condition].map(str::to_owned));
     }
-    tell!("{table}");
+    out!("{table}");
     if let Some(note) = response.note.as_deref().filter(|_| body_condition_failed) {
-        say!("\n{}", one_line(note));
+        outln!("\n{}", one_line(note));
     }
 }

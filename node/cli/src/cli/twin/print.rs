@@ -1,19 +1,19 @@
 //! Prints a twin as text.
 
-use roost::output::{Paint, pretty_json, say, value_text};
+use roost::output::{Paint, outln, pretty_json, value_text};
 use roost_model::Identity;
 use serde_json::Value;
 
 /// Prints the sections without `$metadata`, each with its `$version`.
 pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
     let paint = Paint::stdout();
-    say!("{}", paint.strong(identity));
+    outln!("{}", paint.strong(identity));
     for (label, field) in [
         ("connection", "connectionState"),
         ("etag", "etag"),
         ("version", "version"),
     ] {
-        say!("  {label:<12}{}", value_text(&twin[field]));
+        outln!("  {label:<12}{}", value_text(&twin[field]));
     }
     let properties = &twin["properties"];
     for (label, section) in [
@@ -21,12 +21,12 @@ pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
         ("desired", &properties["desired"]),
         ("reported", &properties["reported"]),
     ] {
-        say!();
+        outln!();
         match section["$version"].as_u64() {
-            Some(version) => say!("{} (version {version})", paint.strong(&label)),
-            None => say!("{}", paint.strong(&label)),
+            Some(version) => outln!("{} (version {version})", paint.strong(&label)),
+            None => outln!("{}", paint.strong(&label)),
         }
-        say!("{}", pretty_json(&without_metadata(section))?);
+        outln!("{}", pretty_json(&without_metadata(section))?);
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `roost twin show`
 
 use clap::Args;
-use roost::output::{pretty_json, say};
+use roost::output::{outln, pretty_json};
 use serde_json::Value;
 
 use super::print;
@@ -37,7 +37,7 @@ impl ShowArgs {
         let response = client.get(&self.identity.twin_path(&[]), &[]).await?;
         let twin: Value = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&twin)?);
+            outln!("{}", pretty_json(&twin)?);
             return Ok(());
         }
         print::twin(&self.identity.identity(), &twin)

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use reqwest::Method;
-use roost::output::{pretty_json, say};
+use roost::output::{outln, pretty_json};
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -70,7 +70,7 @@ impl UpdateArgs {
         let response = client.send_json_if(method, &path, &body, condition).await?;
         let twin: Value = response.json().await?;
         if self.json {
-            say!("{}", pretty_json(&twin)?);
+            outln!("{}", pretty_json(&twin)?);
             return Ok(());
         }
         print::twin(&self.identity.identity(), &twin)

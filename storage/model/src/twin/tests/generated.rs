@@ -92,7 +92,8 @@ proptest! {
         changes in prop::collection::vec((0u8..3, object(true)), 1..5)
     ) {
         // The simulated device starts empty, and discards its state when the back end replaces the section.
-        let (mut bytes, mut device): (Option<Vec<u8>>, _) = (None, Value::Object(Object::default()));
+        let mut bytes: Option<Vec<u8>> = None;
+        let mut device = Value::Object(Object::default());
         for (kind, object) in changes {
             let change = match kind {
                 0 => SectionChange::Merge(encoded(&object)),

@@ -5,7 +5,7 @@ use std::io::{BufWriter, Seek as _, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use roost::output::{Paint, say};
+use roost::output::{Paint, outln};
 use serde_json::Value;
 
 use super::plan::{Change, Policy, Scope, Step, overwrite, plan};
@@ -147,7 +147,7 @@ impl Batch {
 impl Totals {
     fn warn(&mut self, text: &str) {
         self.warnings += 1;
-        say!("{}: {text}", Paint::stdout().bad("warning"));
+        outln!("{}: {text}", Paint::stdout().bad("warning"));
     }
 
     /// Prints and counts a change before it is made, because the import may fail halfway.
@@ -158,10 +158,10 @@ impl Totals {
         }
         if !change.parts.is_empty() {
             self.updates += 1;
-            say!("update {name}: {}", change.parts.join(", "));
+            outln!("update {name}: {}", change.parts.join(", "));
         } else if change.line.is_some() {
             self.creations += 1;
-            say!("create {name}, with the credentials of the backup");
+            outln!("create {name}, with the credentials of the backup");
         }
     }
 
@@ -182,12 +182,12 @@ impl Totals {
         );
         let restored = Paint::stdout().good("restored");
         if policy.is_dry_run {
-            say!("{summary}; this dry run changed nothing");
+            outln!("{summary}; this dry run changed nothing");
         } else if policy.scope == Scope::Everything {
             let names = Vec::from_iter(saved.devices.values().flat_map(SavedDevice::names));
-            say!("{restored} {}", names.join(", "));
+            outln!("{restored} {}", names.join(", "));
         } else {
-            say!("{restored}; {summary}");
+            outln!("{restored}; {summary}");
         }
         Ok(())
     }

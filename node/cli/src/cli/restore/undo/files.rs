@@ -9,7 +9,7 @@ use indicatif::HumanBytes;
 use reqwest::Body;
 use roost::backup::{Backup, Extract, Found, InputArgs};
 use roost::clock;
-use roost::output::{Paint, Table, one_line, say, tell};
+use roost::output::{Paint, Table, one_line, out, outln};
 use roost_model::PartitionId;
 use roost_model::file::{FileContent, FileName, FilePiece, StoredFile};
 
@@ -54,7 +54,7 @@ pub(super) fn list(input: &InputArgs) -> anyhow::Result<()> {
             location.to_owned(),
         ]);
     }
-    tell!("{table}");
+    out!("{table}");
     Ok(())
 }
 
@@ -77,7 +77,7 @@ pub(super) async fn restore(
             let is_untouched =
                 current.etag == expected.etag && current.last_modified == expected.last_modified;
             if is_untouched || current.sha256 == expected.sha256 {
-                say!("{name} is unchanged");
+                outln!("{name} is unchanged");
                 continue;
             }
             ensure!(
@@ -92,19 +92,19 @@ pub(super) async fn restore(
         let size = HumanBytes(stored.content.size);
         if let Some(device) = &stored.device {
             let warning = Paint::stdout().bad("warning");
-            say!(
+            outln!(
                 "{warning}: {name} becomes a file of the back end, which {device} cannot overwrite"
             );
         }
         if policy.is_dry_run {
             let verb = if etag.is_some() { "replace" } else { "create" };
-            say!("would {verb} {name} ({size})");
+            outln!("would {verb} {name} ({size})");
         } else {
             let restored = client
                 .restore_file(&stored, body(file)?, etag.as_deref())
                 .await;
             restored.with_context(|| format!("cannot restore {name}"))?;
-            say!("{} {name} ({size})", Paint::stdout().good("restored"));
+            outln!("{} {name} ({size})", Paint::stdout().good("restored"));
         }
     }
     Ok(())

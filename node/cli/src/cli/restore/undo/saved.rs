@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use roost::backup::{Found, InputArgs};
 use roost::clock;
-use roost::output::{Table, tell};
+use roost::output::{Table, out};
 use roost_actors::client::ExportedIdentity;
 use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
 use roost_model::{DeviceId, HubName, Identity, PartitionId, Twin};
@@ -125,7 +125,7 @@ impl Saved {
                 ]);
             }
         }
-        tell!("{table}");
+        out!("{table}");
     }
 }
 
