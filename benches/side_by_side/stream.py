@@ -5,6 +5,7 @@ from pathlib import Path
 
 import table
 from measure import Reading, Throughput, reading, requests
+from rounds import median_cells, rounded
 from systems import Roost
 
 # Connections and window of the senders.
@@ -40,30 +41,15 @@ def measure(
 
 
 def lines(sent: Sent, read: Read) -> list[str]:
-    head = ["connections × window", "over", "stored msg/s", "p50 ms", "p99 ms", "CPU s per million"]
-    text = [table.row(*head), table.row(*["---"] * 2, *["---:"] * 4)]
-    for (protocol, case), result in sent.items():
-        errors = f" ({result.errors} errors)" if result.errors else ""
-        text.append(
-            table.row(
-                f"{case[0]} × {case[1]}",
-                protocol,
-                f"{result.acked_per_second:,.0f}{errors}",
-                f"{result.p50_ms:.2f}",
-                f"{result.p99_ms:.2f}",
-                f"{result.cpu_seconds_per_million:.1f}",
-            )
-        )
+    head = ["connections × window", "AMQP msg/s", "p50 ms", "p99 ms", "CPU s per million", "× MQTT"]
+    text = [table.row(*head), table.row("---", *["---:"] * 5)]
+    for case in CASES:
+        amqp = sent["AMQP", case]
+        ratio = amqp.acked_per_second / sent["MQTT", case].acked_per_second
+        text.append(table.row(f"{case[0]} × {case[1]}", *median_cells([amqp]), rounded(ratio)))
     head = ["partitions", "read events/s", "MB/s", "events", "CPU s per million"]
     text += ["", table.row(*head), table.row(*["---:"] * 5)]
     for partitions, result in read.items():
-        text.append(
-            table.row(
-                str(partitions),
-                f"{result.events_per_second:,.0f}",
-                f"{result.megabytes_per_second:.1f}",
-                f"{result.events:,}",
-                f"{result.cpu_seconds_per_million:.1f}",
-            )
-        )
+        figures = [result.events_per_second, result.megabytes_per_second, result.events, result.cpu_seconds_per_million]
+        text.append(table.row(str(partitions), *map(rounded, figures)))
     return text

@@ -56,7 +56,7 @@ class Roost(System):
         super().__init__(
             "Roost, 3 nodes",
             "TLS",
-            "on disk (fsync) on a majority of 3",
+            "on disk (fsync) on at least 2 of 3 nodes",
             ["--hub", str(self.file)],
         )
 
@@ -140,7 +140,7 @@ def all_systems(binary: Path) -> list[System]:
             lambda: ["always"],
             name="NATS JetStream, 3 nodes, R3",
             transport="plaintext",
-            promise="on disk (fsync) on a majority of 3",
+            promise="on disk (fsync) on at least 2 of 3 nodes",
             target=["--target", "127.0.0.1:11831,127.0.0.1:11832,127.0.0.1:11833"],
         ),
         Peer(
@@ -169,6 +169,6 @@ def etcd() -> System:
         lambda: [],
         name="etcd, 3 nodes",
         transport="plaintext",
-        promise="on disk (fsync) on a majority of 3",
+        promise="on disk (fsync) on at least 2 of 3 nodes",
         target=["--target", "127.0.0.1:23791,127.0.0.1:23792,127.0.0.1:23793"],
     )

@@ -31,7 +31,7 @@ fn describe(step: Step) -> (&'static str, Option<u64>) {
         Step::Pause => ("the holder's process is paused", Some(4500)),
         Step::Cable => ("power lost, cable pulled", Some(2500)),
         Step::CableBriefly => ("the cable is back after a second", Some(2500)),
-        Step::Split => ("only clients reach the holder", None),
+        Step::Split => ("the holder loses its peers", None),
         Step::MetaLeader => ("the meta leader is killed", Some(250)),
         _ => ("the meta group loses its majority", None),
     }
