@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use super::history::ConnectionRecord;
 
-/// The connection state of an identity. It is current as of the request, whichever node responds.
+/// The connection state of an identity, the same at every node. It takes some seconds to reflect a node's failure.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Connection {

@@ -17,7 +17,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// The connection state of an identity. It is current as of the request, whichever node responds.
+/// The connection state of an identity, the same at every node. It takes some seconds to reflect a node's failure.
 // Extends `roost_admin::monitor::Connection`, which cannot gain fields.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
