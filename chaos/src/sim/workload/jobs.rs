@@ -11,7 +11,7 @@ use roost_actors::HubClient;
 use roost_actors::client::JobDraft;
 use roost_model::Precondition;
 use roost_model::document::JobSettings;
-use roost_model::job::{JobAction, JobId, JobTargets, Rollout, Wave};
+use roost_model::job::{JobAction, JobEnd, JobId, JobPhase, JobTargets, Rollout, Wave};
 use serde_json::Value;
 
 use super::{Client, Device, Shared};
@@ -25,6 +25,15 @@ const METHOD_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Fleet {
     devices: Vec<Device>,
     jobs: Vec<(u64, bool)>,
+}
+
+/// The conditions of a run that decide what a wrong cluster time may do to a job.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Timing {
+    /// The largest error in any node's time.
+    pub(super) largest_error: Duration,
+    /// Whether the removal of ended jobs is disabled.
+    pub(super) keeps_ended_jobs: bool,
 }
 
 pub(super) async fn run(mut client: Client, may_time_jump: bool) {
@@ -132,11 +141,12 @@ fn id(number: u64) -> anyhow::Result<JobId> {
 pub(super) async fn audit(
     hub: &HubClient,
     shared: &Shared,
-    time_error: Duration,
+    timing: Timing,
 ) -> anyhow::Result<Vec<String>> {
     // If the cluster's time was behind by more than the job history period, a job that ended then looks expired and is
     // legitimately removed.
-    let may_be_removed = time_error.as_secs() >= JobSettings::default().job_history_seconds.into();
+    let may_be_removed = !timing.keeps_ended_jobs
+        && timing.largest_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let fleets = shared.fleets.lock().clone();
     let mut violations = Vec::new();
     for (number, fleet) in fleets {
@@ -157,9 +167,14 @@ pub(super) async fn audit(
             );
             let done = rows(hub, &done).await?;
             let counts = view.job.counts;
-            // A clock that is wrong may end a job early.
+            // A wrong time can make a job expire. `ended_at` does not show that if the time was corrected before the
+            // last target failed. The error counts twice: the time can be behind at the start, and ahead later.
+            let time_limit = view.spec.end_at().since(view.spec.start_at);
+            let expired_early = view.job.phase == JobPhase::Ended(JobEnd::Expired)
+                && timing.largest_error.saturating_mul(2) >= time_limit;
             let is_complete = counts.succeeded == fleet.devices.len() as u64
-                || view.job.ended_at >= Some(view.spec.end_at());
+                || view.job.ended_at >= Some(view.spec.end_at())
+                || expired_early;
             if counts.succeeded != done.len() as u64 || !is_complete {
                 violations.push(format!(
                     "job {job} has {counts:?}, and the completed records {done:?}"
@@ -229,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_audit_finds_a_lost_job_and_a_repeated_patch_even_beside_an_expired_job() {
+    fn the_audit_finds_a_lost_job_a_repeated_patch_and_a_missed_target_despite_a_wrong_time() {
         let _in_place = InPlace::enter();
         let mut world = formed(1, "job-audit");
         assert!(
@@ -250,14 +265,28 @@ mod tests {
             };
             shared.fleets.lock().insert(0, fleet);
             apply_first_patch(&hub, 1).await;
-            let lost = audit(&hub, &shared, Duration::ZERO).await;
-            let expired = audit(&hub, &shared, Duration::MAX).await;
+            let wrong_time = Timing {
+                largest_error: Duration::MAX,
+                keeps_ended_jobs: false,
+            };
+            let lost = audit(&hub, &shared, Timing::default()).await;
+            let expired = audit(&hub, &shared, wrong_time).await;
             apply_first_patch(&hub, 3).await;
-            let repeated = audit(&hub, &shared, Duration::MAX).await;
-            [lost, expired, repeated].map(Result::unwrap)
+            let repeated = audit(&hub, &shared, wrong_time).await;
+            // The fleet gains a device that job 1 has not reached.
+            let other = Device::new(FIRST_UNIT, "j0-1").unwrap();
+            shared
+                .fleets
+                .lock()
+                .entry(0)
+                .or_default()
+                .devices
+                .push(other);
+            let missed = audit(&hub, &shared, wrong_time).await;
+            [lost, expired, repeated, missed].map(Result::unwrap)
         });
         assert!(world.run_until(LIMIT, |_| audits.lock().is_some()).unwrap());
-        let [lost, expired, repeated] = audits.lock().take().unwrap();
+        let [lost, expired, repeated, missed] = audits.lock().take().unwrap();
         assert_eq!(lost, ["job 2 is gone"]);
         assert_eq!(expired, [""; 0]);
         assert_eq!(repeated.len(), 1);
@@ -265,5 +294,6 @@ mod tests {
             repeated[0].starts_with("the jobs [1] have completed"),
             "{repeated:?}"
         );
+        assert!(missed[0].starts_with("job 1 has"), "{missed:?}");
     }
 }

@@ -25,15 +25,13 @@ impl Workload {
         let last = Arc::new(Mutex::new(Err("no response".to_owned())));
         let result_slot = Arc::clone(&last);
         let shared = Arc::clone(&self.shared);
-        // If several clocks may be wrong at once, job expiry is disabled, so a time error cannot remove a job.
-        let time_error = if world.conditions.clocks_together {
-            Duration::ZERO
-        } else {
-            world.timekeeping.largest_error()
+        let timing = jobs::Timing {
+            largest_error: world.timekeeping.largest_error(),
+            keeps_ended_jobs: world.conditions.clocks_together,
         };
         node.spawn(async move {
             while result_slot.lock().is_err() {
-                let found = audit(&services.system.hub(), &shared, time_error).await;
+                let found = audit(&services.system.hub(), &shared, timing).await;
                 *result_slot.lock() =
                     found.map_err(|error| format!("files and jobs cannot be read: {error:#}"));
                 tokio::time::sleep(BACKOFF).await;
@@ -47,9 +45,9 @@ impl Workload {
 async fn audit(
     hub: &HubClient,
     shared: &Shared,
-    time_error: Duration,
+    timing: jobs::Timing,
 ) -> anyhow::Result<Vec<String>> {
-    let jobs = jobs::audit(hub, shared, time_error).await?.into_iter();
+    let jobs = jobs::audit(hub, shared, timing).await?.into_iter();
     let files = files::audit(hub, shared).await?.into_iter();
     let jobs = jobs.map(|what| format!("a job has one outcome for each target: {what}"));
     Ok(jobs
