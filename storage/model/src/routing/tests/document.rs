@@ -123,7 +123,7 @@ fn an_invalid_document_is_refused_with_its_cause() {
         ),
         (
             json!({"endpoints": {"http": [webhook("Events")]}}),
-            "an endpoint named events",
+            "the name events is reserved",
         ),
         (
             endpoint("cosmosDBSqlContainers", json!({})),
