@@ -95,12 +95,8 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     let mut meta = context.meta.clone();
     let state = meta.borrow_and_update().clone();
     let inputs = read_inputs(leadership, &state);
-    if inputs.etags.is_empty()
-        && reader
-            .configuration_counts()
-            .map_err(storage_error)?
-            .is_empty()
-    {
+    let read_counts = || reader.configuration_counts().map_err(storage_error);
+    if inputs.etags.is_empty() && read_counts()?.is_empty() {
         return Ok(false);
     }
     let feed = reader.follow_changes(false);

@@ -43,7 +43,7 @@ impl HubRestore {
     /// Checks that the cluster can host the hub, and reserves an id for it.
     ///
     /// # Errors
-    /// [`HubAdminError`], for example if another hub has one of its names or the cluster has no key of its own.
+    /// [`HubAdminError`], for example if another hub has one of its names or no cluster key has been created.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
         let shared = cluster.shared();
         let level = hub
@@ -106,8 +106,8 @@ impl HubRestore {
     /// leaders. The caller must add the record's addresses with [`Cluster::add_address`].
     ///
     /// # Errors
-    /// A partition is incomplete, or as [`HubRestore::begin`]. The cluster has no new hub then, unless the meta group
-    /// was lost while it wrote the commit.
+    /// A partition is incomplete, or as [`HubRestore::begin`]. No hub is created, unless the meta group became
+    /// unavailable during the commit, in which case the outcome is unknown.
     pub async fn commit(
         self,
         mut hub: HubRecord,

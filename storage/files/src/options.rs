@@ -16,7 +16,7 @@ pub struct Options {
     pub sync_bytes: u64,
     /// Maximum concurrent disk operations. Each takes one blocking thread and at most two open files.
     pub io_threads: usize,
-    /// Maximum blocks and lists that this node sends concurrently.
+    /// Maximum number of blocks and block lists that this node writes concurrently.
     pub max_writes: usize,
     /// Maximum bytes queued for one replica and not yet written by it.
     pub peer_buffer_bytes: usize,

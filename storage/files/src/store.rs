@@ -71,7 +71,7 @@ impl FileStore {
         Ok(Box::pin(staged).await?.0)
     }
 
-    /// Like [`FileStore::put_block`], and returns the record by which a list recognizes this version of the block.
+    /// Like [`FileStore::put_block`], but also returns the record that identifies this version in a block list.
     ///
     /// # Errors
     /// [`WriteError`].

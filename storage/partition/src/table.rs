@@ -7,8 +7,8 @@
 //!  0  partition   0                             PartitionRow
 //!                 1                             membership
 //!                 2, sequence number u64 BE     Mark
-//!                 3, lane u64 BE                StoredLane
-//!                 4, lane, sequence, u64 BE     SetAside: a dead letter of a route
+//!                 3, LaneId u64 BE              StoredLane: a route worker's saved state
+//!                 4, LaneId, sequence number    SetAside: a dead letter of a route; both keys are u64 BE
 //!                 5, see [`mod@file`]           uploads, files, file notifications
 //!                 6, see [`job`]                jobs, their records, applied configurations
 //!                 7, see [`entry`]              key-value entries
@@ -19,7 +19,7 @@
 //!  2  session     identity key                  SessionState
 //!  3  event       base sequence number u64 BE   batch header, records
 //!  4  checkpoint  consumer group                Checkpoint
-//!  5  meta        the cluster's own
+//!  5  meta        rows of the node and the meta group; not read here
 //!  6  twin        identity key                  a twin, once it was changed
 //!  7  queue       see [`queue`]                 header, message, content, dead letter
 //!  8  queue_expiry  time, number, identity key  nothing

@@ -14,11 +14,11 @@ mod order;
 mod owners;
 mod passwords;
 mod percent;
-mod places;
 mod policies;
 mod replicas;
 mod rust_client;
 mod silence;
+mod start_positions;
 mod twin;
 mod witness;
 

@@ -2,9 +2,9 @@
 
 mod dev_cluster;
 mod device;
+mod node_roles;
 mod packet;
 mod pki;
-mod places;
 mod raw_amqp;
 mod raw_mqtt;
 mod refusal;
@@ -24,9 +24,9 @@ pub(crate) use dev_cluster::TestHub;
 pub(crate) use device::{
     ACCEPTED, NOT_AUTHORIZED, TestDevice, connack, mqtt_connect, mqtt_connect_with,
 };
+pub(crate) use node_roles::{NodeRoles, leader_of};
 pub(crate) use packet::{Connect, Publish};
 pub(crate) use pki::{TestCa, TestCertificate};
-pub(crate) use places::{NodeRoles, leader_of};
 pub(crate) use raw_amqp::{
     RawAmqp, TELEMETRY, assert_closed, assert_ended_with, create_consumer_group, detach_link,
     event_stream, rejection, send_telemetry, send_without_reading, telemetry_address,

@@ -190,9 +190,12 @@ fn an_edge_device_gets_a_scope_once() {
     let mut other = update(&record);
     other.device_scope = Some("ms-azure-iot-edge://other".into());
     assert_eq!(replica.reject(other), Rejection::InvalidScope);
-    let mut silent = update(&record);
-    silent.device_scope = None;
-    assert_eq!(replica.update(silent).record.device_scope, Some(scope));
+    let mut without_scope = update(&record);
+    without_scope.device_scope = None;
+    assert_eq!(
+        replica.update(without_scope).record.device_scope,
+        Some(scope)
+    );
 }
 
 #[test]
@@ -216,9 +219,9 @@ fn a_module_has_no_status_of_its_own() {
     disabled.draft.status = Status::Disabled;
     assert_eq!(replica.reject(disabled), Rejection::NotForModules);
     let module = replica.create("dev/mod");
-    let mut on_edge = update(&module);
-    on_edge.edge = Some(edge());
-    assert_eq!(replica.reject(on_edge), Rejection::NotForModules);
+    let mut as_edge_device = update(&module);
+    as_edge_device.edge = Some(edge());
+    assert_eq!(replica.reject(as_edge_device), Rejection::NotForModules);
 }
 
 #[test]

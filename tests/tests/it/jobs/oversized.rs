@@ -23,8 +23,8 @@ async fn wait_for(hub: &TestCluster, path: &str, pointer: &str, expected: Value)
 async fn oversized_work_is_refused_and_blocks_nothing_else() {
     let hub = TestCluster::start("oversized", 1, &[]).await;
     Box::pin(an_import_reports_huge_lines(&hub)).await;
-    Box::pin(filters_are_charged_for_each_template(&hub)).await;
-    Box::pin(a_twin_refuses_configurations_beyond_a_log_entry(&hub)).await;
+    Box::pin(a_filter_counts_against_the_limit_once_per_overlapping_template(&hub)).await;
+    Box::pin(configurations_too_large_for_a_log_entry_fail_for_that_twin_only(&hub)).await;
 }
 
 async fn an_import_reports_huge_lines(hub: &TestCluster) {
@@ -63,7 +63,7 @@ async fn an_import_reports_huge_lines(hub: &TestCluster) {
     hub.call(Method::GET, "/configurations/c", None).await;
 }
 
-async fn filters_are_charged_for_each_template(hub: &TestCluster) {
+async fn a_filter_counts_against_the_limit_once_per_overlapping_template(hub: &TestCluster) {
     let device = hub.device("subscriber").await;
     let profile =
         json!({"subscribe": Value::from_iter((0..50).map(|number| format!("t{number}/#")))});
@@ -87,7 +87,7 @@ async fn filters_are_charged_for_each_template(hub: &TestCluster) {
     assert!(granted[255].is_none());
 }
 
-async fn a_twin_refuses_configurations_beyond_a_log_entry(hub: &TestCluster) {
+async fn configurations_too_large_for_a_log_entry_fail_for_that_twin_only(hub: &TestCluster) {
     for number in 0..11 {
         let paths = (0..1000).map(|name| {
             (

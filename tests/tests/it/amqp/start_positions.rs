@@ -120,16 +120,16 @@ async fn each_event_hubs_client_gets_an_error_condition_that_it_does_not_ignore(
     let beyond = "x-opt-offset > '9000000000000'";
     let stolen = "amqp:link:stolen";
     let missing = "amqp:not-found";
-    for (product, position, group, entity) in [
+    for (product, offset_error, group_error, entity_error) in [
         ("MSJSClient", ARGUMENT, missing, missing),
         ("azsdk-python-eventhubs", stolen, stolen, stolen),
         ("MSGolangClient", missing, missing, missing),
     ] {
         let mut peer = back_end(product);
         for (handle, address, condition, reason) in [
-            (10, partition.as_str(), position, "last offset"),
-            (11, unknown.as_str(), group, "$Default"),
-            (12, old, entity, stream.as_str()),
+            (10, partition.as_str(), offset_error, "last offset"),
+            (11, unknown.as_str(), group_error, "$Default"),
+            (12, old, entity_error, stream.as_str()),
         ] {
             let error = refused(&mut peer, &reader(handle, address, beyond));
             assert_eq!(error.condition, condition, "{product}: {error:?}");
