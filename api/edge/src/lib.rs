@@ -4,6 +4,8 @@
 //! [`CloseReason`]s to their protocol's errors. Authorization happens here and below, never in a protocol crate.
 
 mod accept;
+#[doc(hidden)]
+pub mod client_exceptions;
 mod edge;
 mod file_budget;
 mod jwt;

@@ -1,0 +1,1 @@
+//! Exceptions for clients of the HTTPS API.

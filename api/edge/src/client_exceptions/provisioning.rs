@@ -1,0 +1,1 @@
+//! Exceptions for provisioning clients.

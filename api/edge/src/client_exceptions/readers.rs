@@ -1,0 +1,1 @@
+//! Exceptions for readers of the event stream.

@@ -1,0 +1,1 @@
+//! Exceptions in the TLS handshake.
