@@ -20,6 +20,7 @@ use std::fmt;
 /// | 5 | routes, and the offsets of their endpoints in each partition |
 /// | 6 | hub documents, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
 /// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations; roles of policies |
+/// | 8 | restored and imported identities keep their generations |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -40,8 +41,11 @@ impl Level {
     pub const DOCUMENTS: Self = Self(6);
     /// The level of release 0.4: store health, superseded jobs, resumable uploads and MQTT QoS 2.
     pub const V0_4: Self = Self(7);
+    /// The level of release 0.5.
+    #[doc(hidden)]
+    pub const V0_5: Self = Self(8);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::V0_4;
+    pub const NEWEST: Self = Self::V0_5;
 }
 
 impl Default for Level {
