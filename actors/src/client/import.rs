@@ -17,7 +17,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use roost_cluster::BackgroundBudget;
 use roost_model::throttle::OperationClass;
-use roost_model::{Identity, partition_of};
+use roost_model::{ErrorCode, Generation, Identity, Level, partition_of};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
@@ -70,6 +70,7 @@ struct PartitionWorker {
 struct Group {
     lines: Vec<u64>,
     operations: Vec<BulkOperation>,
+    generations: Vec<Option<Generation>>,
     bytes: usize,
 }
 
@@ -79,6 +80,32 @@ impl HubClient {
     /// # Errors
     /// 503001 before the cluster is formed.
     pub fn importer(&self, on_failure: FailureHook) -> Result<Importer, HubError> {
+        self.start_importer(on_failure, false)
+    }
+
+    /// Begins an import in which new identities get the generations passed to [`Importer::push_with_generation`].
+    ///
+    /// # Errors
+    /// 409000 below cluster level 8, and 503001 before the cluster is formed.
+    #[doc(hidden)]
+    pub fn importer_keeping_generations(
+        &self,
+        on_failure: FailureHook,
+    ) -> Result<Importer, HubError> {
+        let importer = self.start_importer(on_failure, true)?;
+        if self.level() < Level::V0_5 {
+            let reason =
+                "keeping generations needs all nodes upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
+        Ok(importer)
+    }
+
+    fn start_importer(
+        &self,
+        on_failure: FailureHook,
+        keeps_generations: bool,
+    ) -> Result<Importer, HubError> {
         let tracker = Arc::new(Tracker::default());
         let in_flight = Arc::new(Semaphore::new(GROUPS_IN_FLIGHT));
         let workers: Vec<PartitionWorker> = self
@@ -92,6 +119,7 @@ impl HubClient {
                     Arc::clone(&tracker),
                     Arc::clone(&in_flight),
                     Arc::clone(&on_failure),
+                    keeps_generations,
                 );
                 PartitionWorker {
                     group: Group::default(),
@@ -119,6 +147,19 @@ impl Importer {
     /// Queues an operation, waiting if the queue is full. `line` must increase with each call; `bytes` estimates the
     /// operation's memory use. Operations on a device and its modules run in the order pushed.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
+        self.push_with_generation(line, operation, None, bytes)
+            .await;
+    }
+
+    /// Like [`Importer::push`], with the identity's former generation. It is used only if the import keeps generations.
+    #[doc(hidden)]
+    pub async fn push_with_generation(
+        &mut self,
+        line: u64,
+        operation: BulkOperation,
+        generation: Option<Generation>,
+        bytes: usize,
+    ) {
         let is_revocation = matches!(operation, BulkOperation::Delete { .. });
         if !is_revocation && !self.hub.context.try_pace(OperationClass::Registry) {
             // At a low rate, a group would take minutes to fill.
@@ -134,6 +175,7 @@ impl Importer {
         self.tracker.record_queued(index, line);
         worker.group.lines.push(line);
         worker.group.operations.push(operation);
+        worker.group.generations.push(generation);
         worker.group.bytes += bytes;
         if worker.group.lines.len() >= self.budget.batch_size(GROUP_OPERATIONS)
             || worker.group.bytes >= self.budget.batch_size(GROUP_BYTES)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use roost_model::twin::{SectionChange, TwinUpdate};
 use roost_model::{
-    AuthMethod, Authentication, DeviceId, Ending, Identity, IdentityRecord, NodeId, Precondition,
-    Status, Timestamp,
+    AuthMethod, Authentication, DeviceId, Ending, Generation, Identity, IdentityRecord, NodeId,
+    Precondition, Status, Timestamp,
 };
 use roost_partition::{PutMode, WhichKey};
 
@@ -57,6 +57,14 @@ pub(crate) struct ReadStatistics;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ApplyBulk {
     pub(crate) operations: Arc<Vec<BulkOperation>>,
+}
+
+/// Like [`ApplyBulk`], but the identities that it creates keep their former generations.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct RestoreBulk {
+    pub(crate) bulk: ApplyBulk,
+    /// The former generation of each operation's identity, if it is known.
+    pub(crate) generations: Vec<Option<Generation>>,
 }
 
 /// Regenerates or swaps keys. The answer has one entry for each identity, in order.
@@ -212,6 +220,12 @@ impl IdentityView {
 impl ApplyBulk {
     pub(crate) fn is_idempotent(&self) -> bool {
         self.operations.iter().all(BulkOperation::is_idempotent)
+    }
+}
+
+impl RestoreBulk {
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.bulk.is_idempotent()
     }
 }
 

@@ -172,7 +172,7 @@ impl Status {
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct IdentityRecord {
     pub identity: Identity,
-    /// Differs from the generation of any earlier identity of the same id.
+    /// Differs from the generation of any earlier identity of the same id, unless a restore or an import kept it.
     pub generation: Generation,
     /// Changed by every update.
     pub etag: ETag,

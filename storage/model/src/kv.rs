@@ -65,6 +65,10 @@ pub enum Keyspace {
     LastMessage,
     /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.
     Alarm,
+    /// The IoT Edge runtime modules that an import created with their device, and that may still take an imported
+    /// generation. Deleted with the module. Written only from level 8.
+    #[doc(hidden)]
+    PendingModule,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -118,7 +122,8 @@ impl MoveLock {
 impl Keyspace {
     /// Returns whether transactions may write this keyspace. Only the state machine writes the others.
     pub fn is_writable(self) -> bool {
-        self >= Self::Enrollment && !matches!(self, Self::LastMessage | Self::Alarm)
+        self >= Self::Enrollment
+            && !matches!(self, Self::LastMessage | Self::Alarm | Self::PendingModule)
     }
 }
 
@@ -164,6 +169,7 @@ impl Key {
             | Keyspace::LinkCredentials
             | Keyspace::Login
             | Keyspace::MoveLock
+            | Keyspace::PendingModule
             | Keyspace::PendingRegistration
             | Keyspace::Registration
             | Keyspace::RetainedRefusal

@@ -78,7 +78,9 @@ impl Keyspace {
         let (max_bytes, rate, quota) = match self {
             Self::Partition => (LARGE_ROW, Some(Connect), identities),
             Self::History | Self::MoveLock => (SMALL_ROW, Some(Connect), identities),
-            Self::Child | Self::Login => (SMALL_ROW, Some(Registry), identities),
+            Self::Child | Self::Login | Self::PendingModule => {
+                (SMALL_ROW, Some(Registry), identities)
+            }
             Self::ProfileUse => (SMALL_ROW, Some(Registry), Quota::IndexOf(Self::Login)),
             Self::Retained => (
                 LARGE_ROW,

@@ -155,6 +155,9 @@ impl Command {
             Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeSlot { .. }) => {
                 Level::V0_4
             }
+            Self::EntryCommand(op) if matches!(**op, EntryCommand::RestoreIdentity(_)) => {
+                Level::V0_5
+            }
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)
@@ -224,6 +227,12 @@ from_operation! {
     Connect in Box,
     SetLogin in Box,
     EntryCommand in Box,
+}
+
+impl From<op::RestoreIdentity> for Command {
+    fn from(operation: op::RestoreIdentity) -> Self {
+        EntryCommand::RestoreIdentity(Box::new(operation)).into()
+    }
 }
 
 macro_rules! from_queue_operation {

@@ -9,6 +9,7 @@
 //! | entity tags | an old `If-Match` could match other content |
 //! | twin versions | a device would ignore desired properties whose version it has seen |
 //! | connection epochs | readers of connection events would discard new ones as outdated |
+//! | generations, if an import has put them ahead of the clock | a new identity could get the generation of a lost one |
 //!
 //! The restored data has no record of later forks, such as a rescue after the backup. Only time orders them, so each
 //! counter jumps at least to a time-based floor that grows faster than normal use.
@@ -21,7 +22,8 @@ use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::is_plain;
 use roost_model::{
-    BatchHeader, DetachReason, ETag, Level, PartitionId, SequenceNumber, Timestamp, Twin,
+    BatchHeader, DetachReason, ETag, Generation, Level, PartitionId, SequenceNumber, Timestamp,
+    Twin,
 };
 
 use crate::error::PartitionError;
@@ -60,6 +62,15 @@ fn raise(counter: u64, at: Timestamp) -> u64 {
     match floor(at) {
         floor if counter < floor => floor,
         _ => counter.saturating_add(JUMP),
+    }
+}
+
+/// Generations follow the clock, so they need no jump unless one was imported that the clock will never reach.
+fn raise_generation(last: Generation, at: Timestamp) -> Generation {
+    if last.get() > ORIGIN.as_millis() + HORIZON.as_millis() as u64 {
+        Generation(last.get().saturating_add(floor(at)))
+    } else {
+        last
     }
 }
 
@@ -111,6 +122,7 @@ pub fn fork_in_term(
     for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
         *counter = raise(*counter, at);
     }
+    row.last_generation = raise_generation(row.last_generation, at);
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
         term: min_term.max(row.position.map_or(0, |last| last.term) + 1),
@@ -425,6 +437,17 @@ mod tests {
         assert!(raise_twin_version(1, latest) < 1 << 31);
         assert!(raise(1, latest) < 1 << 53);
         assert_eq!(raise_twin_version(5, Timestamp::NEVER), 1_000_005);
+    }
+
+    #[test]
+    fn only_generations_that_are_far_ahead_of_the_clock_jump() {
+        let at = Timestamp::from_secs(1_800_000_000);
+        let allocated = Generation(at.as_millis() + 1_000_000);
+        assert_eq!(raise_generation(allocated, at), allocated);
+        let imported = Generation(638_000_000_000_000_000);
+        let raised = raise_generation(imported, at);
+        assert!(raised.get() > imported.get() + JUMP);
+        assert!(raise_generation(imported, Timestamp(at.0 + 1)) > raised);
     }
 
     #[test]

@@ -97,10 +97,10 @@ pub use op::{
     LockFeedback, LockFileNotification, LockMessages, Locked, MarkFileCopied, NewIdentity,
     NotificationLimits, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
     ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin,
-    ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin, SettleFeedback,
-    SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload, StepAction,
-    StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed,
-    TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    RestoreIdentity, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin,
+    SettleFeedback, SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload,
+    StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents,
+    Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;

@@ -23,6 +23,7 @@ mod queue;
 mod regenerate_keys;
 mod renew;
 mod report_twin;
+mod restore_identity;
 mod save_lane;
 mod scopes;
 mod set_checkpoint;
@@ -46,6 +47,7 @@ pub use detach::{Detach, Detached};
 pub use edge::EdgeKeys;
 pub(crate) use edge::is_runtime_module;
 pub use entries::EntryCommand;
+pub(crate) use entries::EntryOutcome;
 pub use file::{
     CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
     LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
@@ -65,6 +67,7 @@ pub use queue::{
 pub use regenerate_keys::{RegenerateKeys, WhichKey};
 pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
+pub use restore_identity::RestoreIdentity;
 pub use save_lane::{DeleteLane, SaveLane, SaveLaneDeadLetters};
 pub use set_checkpoint::SetCheckpoint;
 pub use set_login::SetLogin;

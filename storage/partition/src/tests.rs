@@ -8,6 +8,7 @@ mod edge;
 mod events;
 mod feedback;
 mod files;
+mod generations;
 mod history;
 mod hub_events;
 mod index_waiters;

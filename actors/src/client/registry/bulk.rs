@@ -75,7 +75,7 @@ impl HubClient {
     }
 
     /// Runs one partition's operations in order. Returns the failures with their indexes.
-    pub(crate) async fn import_into(
+    async fn import_into(
         &self,
         partition: PartitionId,
         operations: Arc<Vec<BulkOperation>>,

@@ -1,13 +1,14 @@
 //! Applies bulk registry operations in as few log entries as possible.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::twin::TwinLimits;
-use roost_model::{Authentication, ErrorCode, Identity, NoNewId, Status};
+use roost_model::{Authentication, ErrorCode, Generation, Identity, NoNewId, Status};
 use roost_partition::{
     Command, DeleteIdentity, Deleted, DesiredChange, ImportedTwin, Outcome, PutIdentity, PutMode,
-    RegistryLimits, TwinUpdated, UpdateTwin, Updated,
+    RegistryLimits, RestoreIdentity, TwinUpdated, UpdateTwin, Updated,
 };
 
 use super::identity::{edge_keys, new_identity};
@@ -22,7 +23,7 @@ use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;
 use crate::wire::error::{ItemFailure, Refused, storage_error};
-use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft};
+use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft, RestoreBulk};
 use crate::wire::request::Answer;
 
 /// The cost of reading one twin, in the items that `offload` counts.
@@ -43,6 +44,25 @@ enum BulkOutcome {
     Updated(Box<Updated>),
     TwinUpdated(Box<TwinUpdated>),
     Deleted(Box<Deleted>),
+}
+
+impl BulkCommand {
+    /// Wraps the command of the request's operation number `index`.
+    fn new(command: Command, index: u32, generations: Option<&[Option<Generation>]>) -> Self {
+        match (command, generations) {
+            (Command::PutIdentity(put), Some(generations)) => {
+                let generation = generations.get(index as usize).copied().flatten();
+                Self(
+                    RestoreIdentity {
+                        put: *put,
+                        generation,
+                    }
+                    .into(),
+                )
+            }
+            (command, _) => Self(command),
+        }
+    }
 }
 
 impl From<BulkCommand> for Command {
@@ -68,42 +88,78 @@ impl Proposal for BulkCommand {
 /// Sessions that the operations revoke are closed before the response is sent.
 impl ServeAtLeader for ApplyBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let operations = Arc::unwrap_or_clone(self.operations);
-        let CheckedIds {
-            indexes,
-            operations,
-            mut failures,
-        } = check_ids(leadership, operations)?;
-        if operations.is_empty() {
-            return Ok(failures);
+        apply_bulk(leadership, self, None).await
+    }
+}
+
+impl ServeAtLeader for RestoreBulk {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        apply_bulk(leadership, self.bulk, Some(&self.generations)).await
+    }
+}
+
+/// Runs the operations. `generations` holds the generation to keep for each, or is `None` if none are kept.
+async fn apply_bulk(
+    leadership: &Leadership,
+    bulk: ApplyBulk,
+    generations: Option<&[Option<Generation>]>,
+) -> Answer<ApplyBulk> {
+    let operations = Arc::unwrap_or_clone(bulk.operations);
+    let CheckedIds {
+        indexes,
+        operations,
+        mut failures,
+    } = check_ids(leadership, operations)?;
+    if operations.is_empty() {
+        return Ok(failures);
+    }
+    let twins = TwinLimits::from(&leadership.context.limits());
+    let registry = if operations.iter().any(may_create) {
+        remaining_quota(leadership).await
+    } else {
+        RegistryLimits::from(&leadership.context.limits())
+    };
+    let limits = (registry, twins);
+    let disables: Vec<bool> = operations.iter().map(disables).collect();
+    let commands = operations
+        .into_iter()
+        .map(|operation| command(operation, limits))
+        .collect::<Result<Vec<_>, _>>()?;
+    let (commands, mut costs) = prepare(leadership, commands).await?;
+    if generations.is_some() {
+        isolate_recreations(&commands, &mut costs);
+    }
+    let mut items = commands.into_iter().zip(indexes.into_iter().zip(disables));
+    for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
+        if number > 0 {
+            tokio::time::sleep(ENTRY_DELAY).await;
         }
-        let twins = TwinLimits::from(&leadership.context.limits());
-        let registry = if operations.iter().any(may_create) {
-            remaining_quota(leadership).await
-        } else {
-            RegistryLimits::from(&leadership.context.limits())
-        };
-        let limits = (registry, twins);
-        let disables: Vec<bool> = operations.iter().map(disables).collect();
-        let commands = operations
-            .into_iter()
-            .map(|operation| command(operation, limits))
-            .collect::<Result<Vec<_>, _>>()?;
-        let (commands, costs) = prepare(leadership, commands).await?;
-        let mut items = commands.into_iter().zip(indexes.into_iter().zip(disables));
-        for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
-            if number > 0 {
-                tokio::time::sleep(ENTRY_DELAY).await;
-            }
-            let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
-            match apply_entry(leadership, commands, items).await {
-                Ok(failed) => failures.extend(failed),
-                // Earlier entries are already applied, so the caller must not treat the request as unstarted.
-                Err(_) if number > 0 => return Err(Refused::Unknown),
-                Err(refused) => return Err(refused),
-            }
+        let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
+        match apply_entry(leadership, commands, items, generations).await {
+            Ok(failed) => failures.extend(failed),
+            // Earlier entries are already applied, so the caller must not treat the request as unstarted.
+            Err(_) if number > 0 => return Err(Refused::Unknown),
+            Err(refused) => return Err(refused),
         }
-        Ok(failures)
+    }
+    Ok(failures)
+}
+
+/// Gives an entry of its own to each command that may create an identity after an earlier one has deleted it. Streams
+/// are revalidated between entries, and would outlive the deletion if they found the same generation and keys again.
+fn isolate_recreations(commands: &[Command], costs: &mut [usize]) {
+    let mut deleted = BTreeSet::new();
+    for (command, cost) in commands.iter().zip(costs) {
+        match command {
+            Command::DeleteIdentity(delete) => {
+                deleted.insert(&delete.identity.device);
+            }
+            Command::PutIdentity(put) if deleted.contains(&put.draft.identity.device) => {
+                *cost = ENTRY_TWIN_BYTES + 1;
+                deleted.clear();
+            }
+            _ => {}
+        }
     }
 }
 
@@ -113,6 +169,7 @@ async fn apply_entry(
     leadership: &Leadership,
     commands: Vec<Command>,
     items: Vec<(u32, bool)>,
+    generations: Option<&[Option<Generation>]>,
 ) -> Result<Vec<(u32, ItemFailure)>, Refused> {
     let deleted = commands.iter().filter_map(|command| match command {
         Command::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
@@ -125,9 +182,12 @@ async fn apply_entry(
         _ => None,
     });
     let gateways = gateways_among(leadership, changing)?;
-    let outcomes = leadership
-        .propose_many(commands.into_iter().map(BulkCommand))
-        .await?;
+    let proposals: Vec<_> = commands
+        .into_iter()
+        .zip(&items)
+        .map(|(command, (index, _))| BulkCommand::new(command, *index, generations))
+        .collect();
+    let outcomes = leadership.propose_many(proposals).await?;
     let mut ended = Vec::new();
     let mut changed = Vec::new();
     let mut failures = Vec::new();

@@ -3,7 +3,7 @@
 use super::Command;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
-use crate::op::IdentityPut;
+use crate::op::{EntryOutcome, IdentityPut};
 use crate::outcome::Outcome;
 
 impl Command {
@@ -31,10 +31,7 @@ impl Command {
                 .map(|updated| Outcome::TwinUpdated(Box::new(updated))),
             Self::ReportTwin(op) => op.apply(context).map(Outcome::TwinReported),
             Self::Queue(op) => op.apply(context).map(Outcome::Queue),
-            Self::PutIdentity(op) => op.apply(context).map(|put| match put {
-                IdentityPut::Created(record) => Outcome::Created(record),
-                IdentityPut::Updated(updated) => Outcome::Updated(updated),
-            }),
+            Self::PutIdentity(op) => op.apply(None, context).map(put_outcome),
             Self::RegenerateKeys(op) => op
                 .apply(context)
                 .map(|updated| Outcome::Updated(Box::new(updated))),
@@ -51,7 +48,10 @@ impl Command {
             Self::SetLogin(op) => op
                 .apply(context)
                 .map(|updated| Outcome::Updated(Box::new(updated))),
-            Self::EntryCommand(op) => op.apply(context).map(Outcome::EntriesWritten),
+            Self::EntryCommand(op) => op.apply(context).map(|outcome| match outcome {
+                EntryOutcome::Written(etag) => Outcome::EntriesWritten(etag),
+                EntryOutcome::Restored(put) => put_outcome(put),
+            }),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };
         match outcome {
@@ -59,5 +59,12 @@ impl Command {
             Err(Stop::Rejected(rejection)) => Ok(Outcome::Rejected(rejection)),
             Err(Stop::Failed(error)) => Err(error),
         }
+    }
+}
+
+fn put_outcome(put: IdentityPut) -> Outcome {
+    match put {
+        IdentityPut::Created(record) => Outcome::Created(record),
+        IdentityPut::Updated(updated) => Outcome::Updated(updated),
     }
 }

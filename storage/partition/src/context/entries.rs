@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use roost_model::kv::{Key, Keyspace, MoveLock};
 use roost_model::plain::Login;
-use roost_model::{DeviceId, Identity, IdentityRecord};
+use roost_model::{DeviceId, Identity, IdentityRecord, Level};
 
 use super::{Context, Stop};
 use crate::error::PartitionError;
@@ -127,6 +127,9 @@ impl Context<'_> {
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::LinkCredentials, identity));
         if identity.is_module() {
+            if self.level >= Level::V0_5 {
+                self.delete_entry(&entry::key_of_identity(Keyspace::PendingModule, identity));
+            }
             return Ok(());
         }
         self.reparent(device, &record.parent_scopes, &[])?;

@@ -250,4 +250,10 @@ impl Context<'_> {
         queue.close(self);
         Ok(())
     }
+
+    /// Returns whether an identity has neither queued messages nor dead letters.
+    pub(crate) fn is_queue_empty(&self, identity: &Identity) -> Result<bool, PartitionError> {
+        let queue = Queue::open(self, identity)?;
+        Ok(queue.header.depth == 0 && queue.header.dead == 0)
+    }
 }

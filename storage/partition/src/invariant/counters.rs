@@ -9,7 +9,7 @@ use crate::error::PartitionError;
 use crate::reader::Reader;
 
 /// Checks that entity tags and generations are unique. That holds only among identities that were created in one
-/// partition, so not after a restore with more partitions.
+/// partition, so not after a restore with more partitions, or an import of another hub's generations.
 pub(super) fn check_unique(reader: &Reader, findings: &mut Findings) -> Result<(), PartitionError> {
     let mut etags = BTreeSet::new();
     let mut generations = BTreeSet::new();

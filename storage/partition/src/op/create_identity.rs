@@ -1,7 +1,9 @@
 //! Adds a device or module to the registry.
 
 use roost_model::limits::{MAX_MANAGED_BY_CHARS, MAX_STATUS_REASON_CHARS};
-use roost_model::{Authentication, Identity, IdentityRecord, Limits, Status, Timestamp, TwinRef};
+use roost_model::{
+    Authentication, Generation, Identity, IdentityRecord, Limits, Status, Timestamp, TwinRef,
+};
 
 use super::edge::EdgeKeys;
 use super::scopes::Scopes;
@@ -49,13 +51,15 @@ pub struct CreateIdentity {
 
 impl CreateIdentity {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<IdentityRecord, Stop> {
-        self.create(TwinRef::NEW, context)
+        self.create(TwinRef::NEW, None, context)
     }
 
-    /// Like `apply`, but includes `twin` in the lifecycle event. The caller must store the twin.
+    /// Like `apply`, but includes `twin` in the lifecycle event. The caller must store the twin. A generation is
+    /// allocated unless one is given.
     pub(super) fn create(
         self,
         twin: TwinRef<'_>,
+        generation: Option<Generation>,
         context: &mut Context<'_>,
     ) -> Result<IdentityRecord, Stop> {
         let Self { mut draft, limits } = self;
@@ -70,7 +74,7 @@ impl CreateIdentity {
         if context.row.devices + context.row.modules + added > limits.identities {
             return Err(Rejection::TooManyIdentities.into());
         }
-        let record = new_record(draft, edge.is_some(), context)?;
+        let record = new_record(draft, edge.is_some(), generation, context)?;
         if record.identity.is_module() {
             context.row.modules += 1;
         } else {
@@ -128,11 +132,15 @@ fn check_module(
 fn new_record(
     draft: NewIdentity,
     edge: bool,
+    generation: Option<Generation>,
     context: &mut Context<'_>,
 ) -> Result<IdentityRecord, Stop> {
     // Work on a copy of the row, so that a refusal does not advance the generation counter.
     let mut row = context.row;
-    let generation = row.next_generation(context.at);
+    let generation = match generation {
+        Some(imported) => row.reserve_generation(imported),
+        None => row.next_generation(context.at),
+    };
     let device = &draft.identity.device;
     let requested_scope = draft.device_scope;
     let parents = draft.parent_scopes;

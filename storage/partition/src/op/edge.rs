@@ -2,7 +2,7 @@
 
 use roost_model::identity::{EDGE_AGENT, EDGE_HUB, EDGE_MODULE_OWNER};
 use roost_model::{
-    Authentication, DetachReason, Generation, Identity, IdentityRecord, ModuleId, Status,
+    Authentication, DetachReason, DeviceId, Generation, Identity, IdentityRecord, ModuleId, Status,
     SymmetricKeys, Timestamp, TwinRef,
 };
 
@@ -27,7 +27,7 @@ impl EdgeKeys {
         context: &mut Context<'_>,
     ) -> Result<(), Stop> {
         for (name, keys) in [(EDGE_AGENT, self.agent), (EDGE_HUB, self.hub)] {
-            let Some(identity) = module_identity(device, name) else {
+            let Some(identity) = module_identity(&device.identity.device, name) else {
                 continue;
             };
             if context.identity(&identity)?.is_none() {
@@ -47,10 +47,7 @@ pub(super) fn remove_modules(
     context: &mut Context<'_>,
 ) -> Result<Vec<EndedSession>, Stop> {
     let mut ended = Vec::new();
-    for identity in [EDGE_AGENT, EDGE_HUB]
-        .into_iter()
-        .filter_map(|name| module_identity(device, name))
-    {
+    for identity in runtime_modules(&device.identity.device) {
         if let Some(mut record) = context.identity(&identity)? {
             ended.extend(context.end_session(&mut record, DetachReason::Revoked)?);
             remove(&record, context)?;
@@ -66,9 +63,16 @@ pub(crate) fn is_runtime_module(identity: &Identity) -> bool {
     module.is_some_and(|name| [EDGE_AGENT, EDGE_HUB].contains(&name))
 }
 
-fn module_identity(device: &IdentityRecord, name: &str) -> Option<Identity> {
+/// Returns the identities of a device's runtime modules, whether or not they exist.
+pub(super) fn runtime_modules(device: &DeviceId) -> impl Iterator<Item = Identity> {
+    [EDGE_AGENT, EDGE_HUB]
+        .into_iter()
+        .filter_map(|name| module_identity(device, name))
+}
+
+fn module_identity(device: &DeviceId, name: &str) -> Option<Identity> {
     let module = ModuleId::parse(name).ok()?;
-    Some(Identity::module(device.identity.device.clone(), module))
+    Some(Identity::module(device.clone(), module))
 }
 
 fn new_module(

@@ -7,6 +7,8 @@ use roost_model::plain::{Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber};
 
 use super::alarm::AlarmChange;
+use super::put_identity::IdentityPut;
+use super::restore_identity::RestoreIdentity;
 use super::slot::SlotChange;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -49,6 +51,17 @@ pub enum EntryCommand {
         name: String,
         change: SlotChange,
     },
+    /// Has the outcomes of [`crate::PutIdentity`]. It is a variant of this type because [`crate::Command`] is
+    /// exhaustive. Since level 8.
+    #[doc(hidden)]
+    RestoreIdentity(Box<RestoreIdentity>),
+}
+
+/// The result of an [`EntryCommand`].
+#[derive(Debug)]
+pub(crate) enum EntryOutcome {
+    Written(ETag),
+    Restored(IdentityPut),
 }
 
 impl EntryCommand {
@@ -56,6 +69,7 @@ impl EntryCommand {
         match self {
             Self::Commit(transaction) => transaction.size(),
             Self::ChangeSlot { name, .. } => name.len(),
+            Self::RestoreIdentity(restore) => restore.put.size_hint(),
             Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
@@ -63,9 +77,14 @@ impl EntryCommand {
         }
     }
 
-    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<ETag, Stop> {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<EntryOutcome, Stop> {
         match self {
-            Self::Commit(transaction) => return commit(transaction, context),
+            Self::Commit(transaction) => {
+                return commit(transaction, context).map(EntryOutcome::Written);
+            }
+            Self::RestoreIdentity(restore) => {
+                return restore.apply(context).map(EntryOutcome::Restored);
+            }
             Self::RemoveRetained(topics) => {
                 for (topic, sequence) in topics {
                     let row: Option<Retained> =
@@ -92,7 +111,7 @@ impl EntryCommand {
                 }
             }
         }
-        Ok(ETag::default())
+        Ok(EntryOutcome::Written(ETag::default()))
     }
 }
 

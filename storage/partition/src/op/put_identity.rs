@@ -1,6 +1,6 @@
 //! Creates or updates an identity: one line of a bulk call or import.
 
-use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
+use roost_model::{Generation, IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 use super::imported_twin::{ImportedTwin, Prepared, check_etag};
@@ -45,7 +45,12 @@ impl PutIdentity {
         self.twin.as_ref().map_or(0, ImportedTwin::size_hint)
     }
 
-    pub(crate) fn apply(mut self, context: &mut Context<'_>) -> Result<IdentityPut, Stop> {
+    /// Applies the command. If it creates the identity, that gets `generation`, or a new one.
+    pub(crate) fn apply(
+        mut self,
+        generation: Option<Generation>,
+        context: &mut Context<'_>,
+    ) -> Result<IdentityPut, Stop> {
         let twin = self.twin.take();
         let creates = match self.mode {
             PutMode::Create => true,
@@ -53,7 +58,7 @@ impl PutIdentity {
             PutMode::CreateOrUpdate => !context.has_identity(&self.draft.identity)?,
         };
         if creates {
-            return self.create(twin.as_ref(), context);
+            return self.create(twin.as_ref(), generation, context);
         }
         let before = match &twin {
             Some(_) => context.twin(&self.draft.identity)?,
@@ -79,6 +84,7 @@ impl PutIdentity {
     fn create(
         self,
         twin: Option<&ImportedTwin>,
+        generation: Option<Generation>,
         context: &mut Context<'_>,
     ) -> Result<IdentityPut, Stop> {
         let prepared = match twin {
@@ -90,7 +96,7 @@ impl PutIdentity {
             limits: self.limits,
         };
         let view = prepared.as_ref().map_or(TwinRef::NEW, Prepared::view);
-        let record = create.create(view, context)?;
+        let record = create.create(view, generation, context)?;
         if let Some(prepared) = prepared {
             prepared.store_new(&record, context)?;
         }

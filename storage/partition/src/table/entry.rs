@@ -23,6 +23,7 @@
 //! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
 //! | `LastMessage` | device | [`Timestamp`] |
 //! | `Alarm` | device, 0, rule | [`Alarm`] |
+//! | `PendingModule` | identity key | the [`ETag`] with which the module was created |
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::Alarm;
@@ -146,6 +147,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
         Keyspace::Alarm => decode_internal::<Alarm>(row).map(drop),
         Keyspace::CloseCauses => decode_internal::<CloseCauses>(row).map(drop),
+        Keyspace::PendingModule => decode_internal::<ETag>(row).map(drop),
         Keyspace::Login => decode_internal::<Login>(row).map(drop),
         Keyspace::PublishRules => decode_internal::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_internal::<u64>(row).map(drop),

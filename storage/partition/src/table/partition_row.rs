@@ -124,9 +124,15 @@ impl PartitionRow {
 
     /// Allocates an increasing generation. Derived from the clock, so that a recreated hub does not reuse any.
     pub(crate) fn next_generation(&mut self, at: Timestamp) -> Generation {
-        let next = at.as_millis().max(self.last_generation.get() + 1);
-        self.last_generation = Generation(next);
+        let next = self.last_generation.get().saturating_add(1);
+        self.last_generation = Generation(next.max(at.as_millis()));
         self.last_generation
+    }
+
+    /// Records an imported generation, so that it is never allocated.
+    pub(crate) fn reserve_generation(&mut self, generation: Generation) -> Generation {
+        self.last_generation = self.last_generation.max(generation);
+        generation
     }
 
     /// Allocates the next cloud-to-device sequence number.

@@ -69,6 +69,8 @@ struct Identity<'a> {
     capabilities: Option<Capabilities>,
     #[serde(borrow)]
     managed_by: Option<&'a RawValue>,
+    #[serde(borrow)]
+    generation_id: Option<&'a RawValue>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize, Serialize)]
@@ -98,6 +100,8 @@ struct Line<'a> {
     id: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     module_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    generation_id: Option<&'a RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<&'a RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -245,6 +249,7 @@ impl<'a> Line<'a> {
         Self {
             id,
             module_id: None,
+            generation_id: identity.generation_id,
             status: identity.status,
             status_reason: identity.status_reason,
             authentication: identity.authentication,
