@@ -38,17 +38,22 @@ const BUFFERED_CHUNKS: usize = 16;
 
 /// Starts an import and returns the response body.
 ///
-/// Errors: ServiceUnavailable before the cluster is formed.
+/// Errors: ServiceUnavailable before the cluster is formed, and GenericConflict if generations cannot be kept yet.
 pub(crate) fn start(
     call: &Call,
     payload: web::Payload,
     first_line: u64,
     stop_on_disconnect: bool,
+    keep_generations: bool,
     shutdown: CancellationToken,
 ) -> Result<impl Stream<Item = Result<Bytes, Infallible>> + use<>, ApiError> {
     let hub = call.hub();
     let (reports, receiver) = Reports::new();
-    let importer = hub.importer(reports.on_failure())?;
+    let importer = if keep_generations {
+        hub.importer_keeping_generations(reports.on_failure())?
+    } else {
+        hub.importer(reports.on_failure())?
+    };
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     actix_web::rt::spawn(feed::run(payload, send, shutdown));
     let params = ImportParams {
@@ -57,6 +62,7 @@ pub(crate) fn start(
         record: Record::take(&call.request),
         first_line,
         stop_on_disconnect,
+        keep_generations,
     };
     hub.spawn(work::run(chunks, importer, reports, hub.clone(), params));
     Ok(stream::unfold(receiver, |mut receiver| async move {

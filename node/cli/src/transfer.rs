@@ -17,4 +17,4 @@ mod source;
 
 pub(crate) use enrollments::{export_enrollments, import_enrollments};
 pub(crate) use export::{export, export_to_temporary};
-pub(crate) use import::{Import, Imported};
+pub(crate) use import::{Generations, Import, Imported};

@@ -18,6 +18,8 @@ pub(crate) struct ExportLine {
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     module_id: Option<String>,
+    /// Used by imports with `keepGenerations`. A Roost extension.
+    generation_id: String,
     #[serde(rename = "eTag")]
     etag: String,
     status: &'static str,
@@ -123,6 +125,7 @@ impl ExportLine {
             tags: twin.clone().map(TagsDocument),
             properties: twin.map(PropertiesDocument),
             id: record.identity.device.to_string(),
+            generation_id: record.generation.to_string(),
             etag: record.etag.to_string(),
             status: record.status.name(),
             status_reason: record.status_reason,

@@ -51,6 +51,9 @@ pub(crate) enum ImportReport {
         /// Devices and modules that lines have deleted so far; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         deleted: Option<u64>,
+        /// With `keepGenerations`, the lines that may create an identity and have no `generationId`; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        without_generation: Option<u64>,
         /// Whether the whole request was read.
         complete: bool,
         /// Why the import is incomplete.
@@ -94,6 +97,7 @@ impl ImportReport {
             unlisted_errors,
             new_keys,
             deleted: None,
+            without_generation: None,
             complete: abort_reason.is_none(),
             reason: abort_reason,
         }
@@ -102,6 +106,16 @@ impl ImportReport {
     pub(crate) fn with_deleted(mut self, count: u64) -> Self {
         if let Self::Progress { deleted, .. } | Self::Result { deleted, .. } = &mut self {
             *deleted = (count > 0).then_some(count);
+        }
+        self
+    }
+
+    pub(crate) fn with_missing_generations(mut self, count: u64) -> Self {
+        if let Self::Result {
+            without_generation, ..
+        } = &mut self
+        {
+            *without_generation = (count > 0).then_some(count);
         }
         self
     }

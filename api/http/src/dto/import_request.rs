@@ -5,8 +5,9 @@ use roost_actors::client::{BulkOperation, IdentityDraft, TwinDraft};
 use roost_broker::LoginChange;
 use roost_model::plain::PasswordHash;
 use roost_model::twin::Object;
-use roost_model::{DeviceId, Identity, Limits, ModuleId, Precondition};
+use roost_model::{DeviceId, Generation, Identity, Limits, ModuleId, Precondition};
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::bulk_result::UncheckedIds;
 use super::device_request::{DeviceRequest, managed_by};
@@ -14,6 +15,9 @@ use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
 use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
 use crate::error::ApiError;
+
+/// The highest generation that can be imported. Later identities get higher ones, so the counter needs room above it.
+const MAX_GENERATION: u64 = i64::MAX as u64;
 
 /// One operation of a bulk call, or one line of `devices.txt`.
 #[derive(Debug, Default, Deserialize)]
@@ -23,6 +27,9 @@ use crate::error::ApiError;
 pub(crate) struct ImportRequest {
     id: Option<String>,
     module_id: Option<String>,
+    /// The generation of the identity, if an import with `keepGenerations` creates it. Ignored otherwise.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    generation_id: Option<Value>,
     /// The ETag that the `IfMatchETag` modes require.
     #[serde(rename = "eTag")]
     etag: Option<String>,
@@ -69,6 +76,27 @@ impl ImportRequest {
         self.authentication
             .as_ref()
             .is_some_and(AuthenticationRequest::has_chosen_type)
+    }
+
+    /// Returns the generation that the line names.
+    ///
+    /// Errors: ArgumentInvalid unless it is a decimal number from 1 to [`MAX_GENERATION`].
+    pub(crate) fn generation(&self) -> Result<Option<Generation>, ApiError> {
+        let Some(value) = &self.generation_id else {
+            return Ok(None);
+        };
+        let parsed = value
+            .as_str()
+            .and_then(|text| text.parse::<Generation>().ok());
+        match parsed {
+            Some(generation) if (1..=MAX_GENERATION).contains(&generation.get()) => {
+                Ok(Some(generation))
+            }
+            _ => Err(ApiError::invalid(format!(
+                "generationId is {:.40}; it must be a string with a decimal number from 1 to {MAX_GENERATION}",
+                value.to_string()
+            ))),
+        }
     }
 
     /// Removes and parses the MQTT login, which is stored separately from the operation.

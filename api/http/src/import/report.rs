@@ -25,6 +25,7 @@ pub(super) struct Reports {
     pub(super) items: PendingItems,
     deleted: Arc<AtomicU64>,
     unlisted: Arc<AtomicU64>,
+    without_generation: Arc<AtomicU64>,
 }
 
 impl Reports {
@@ -37,6 +38,7 @@ impl Reports {
             items: PendingItems::default(),
             deleted: Arc::default(),
             unlisted: Arc::default(),
+            without_generation: Arc::default(),
         };
         (reports, receiver)
     }
@@ -76,6 +78,11 @@ impl Reports {
         }
     }
 
+    /// Counts a line that has no generation to keep.
+    pub(super) fn count_missing_generation(&self) {
+        self.without_generation.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Returns the items changed up to `line` since the last call, and counts the deletions among them.
     pub(super) fn finished_items(&self, line: u64) -> Vec<ChangedItem> {
         let items = self.items.drain(line);
@@ -102,6 +109,7 @@ impl Reports {
         let unlisted = self.unlisted.load(Ordering::Relaxed);
         let (progress, new_keys) = self.new_keys.count(progress);
         let report = ImportReport::result(progress, unlisted, new_keys, abort_reason)
+            .with_missing_generations(self.without_generation.load(Ordering::Relaxed))
             .with_deleted(self.deleted.load(Ordering::Relaxed));
         // Sending fails only if the client has disconnected.
         let _ = self.lines.send(report.to_line()).await;

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
+use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
 use roost_model::twin::check_object_count;
-use roost_model::{Action, Limits};
+use roost_model::{Action, Generation, Limits};
 use tokio::sync::mpsc;
 
 use super::feed::BodyError;
@@ -32,6 +33,8 @@ pub(super) struct ImportParams {
     pub(super) first_line: u64,
     /// Whether lines that were already received are dropped when the client disconnects.
     pub(super) stop_on_disconnect: bool,
+    /// Whether new identities get the generations that their lines name.
+    pub(super) keep_generations: bool,
 }
 
 struct ImportTask {
@@ -135,6 +138,8 @@ pub(crate) struct ParsedLine {
     operation: BulkOperation,
     login: Option<LoginChange>,
     has_chosen_type: bool,
+    /// An error only if the import keeps generations: all others ignore the field.
+    generation: Result<Option<Generation>, ApiError>,
 }
 
 /// Returns a line's operation and login. Generates keys if the line switches an existing identity to SAS
@@ -173,6 +178,7 @@ pub(crate) fn operation(
     let name = request.name();
     let login = request.take_login();
     let has_chosen_type = request.has_chosen_type();
+    let generation = request.generation();
     let operation = request.operation(limits).and_then(|operation| {
         check_twin(&operation, can_write_twins)?;
         let is_put = matches!(operation, BulkOperation::Put { .. });
@@ -180,6 +186,7 @@ pub(crate) fn operation(
             operation,
             login: login?.filter(|_| is_put),
             has_chosen_type,
+            generation,
         })
     });
     (name, operation)
@@ -242,7 +249,12 @@ impl ImportTask {
         let can_write_twins = self.can_write_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, can_write_twins))).await;
         let (name, operation) = read.unwrap_or_else(|error| (UncheckedIds::default(), Err(error)));
-        let operation = resolve_line(&self.hub, operation).await;
+        let (operation, generation) =
+            match operation.and_then(|parsed| self.take_generation(parsed)) {
+                Ok(found) => found,
+                Err(error) => return self.refuse(line, &name, &error),
+            };
+        let operation = resolve_line(&self.hub, Ok(operation)).await;
         let operation = self.params.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
@@ -250,10 +262,30 @@ impl ImportTask {
                 if let Some(probe) = self.reports.new_keys.probe(line, &operation) {
                     self.importer.push(line, probe, 0).await;
                 }
-                self.importer.push(line, operation, size).await;
+                self.importer
+                    .push_with_generation(line, operation, generation, size)
+                    .await;
             }
             Err(error) => self.refuse(line, &name, &error),
         }
+    }
+
+    /// Returns the line, and the generation to keep for its identity.
+    fn take_generation(
+        &self,
+        mut line: ParsedLine,
+    ) -> Result<(ParsedLine, Option<Generation>), ApiError> {
+        let BulkOperation::Put { mode, .. } = line.operation else {
+            return Ok((line, None));
+        };
+        if !self.params.keep_generations {
+            return Ok((line, None));
+        }
+        let generation = std::mem::replace(&mut line.generation, Ok(None))?;
+        if generation.is_none() && mode != PutMode::Update {
+            self.reports.count_missing_generation();
+        }
+        Ok((line, generation))
     }
 
     fn refuse(&self, line: u64, name: &UncheckedIds, error: &ApiError) {

@@ -62,6 +62,8 @@ pub(crate) async fn export(mut call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
     params(("firstLine" = Option<u64>, Query, minimum = 1,
         description = "The number of the body's first line; 1 when absent"),
+        ("keepGenerations" = Option<bool>, Query,
+        description = "Gives new identities the `generationId` of their lines. Needs the right to manage the hub"),
         ("roost-stop-on-disconnect" = Option<bool>, Header,
         description = "Whether a disconnect also drops the lines that were received and have not started")),
     request_body(content = ImportRequest, content_type = NDJSON,
@@ -70,6 +72,7 @@ pub(crate) async fn export(mut call: Call) -> HandlerResult {
         (status = 200, description = "One document per line; the last one has the type `result`",
             content_type = NDJSON, body = ImportReport),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 409, description = "`keepGenerations` before the cluster's upgrade is finished", body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn import(mut call: Call) -> HandlerResult {
     call.rely_on(Actions::of(&[
@@ -78,6 +81,12 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         Action::SendMessages,
     ]));
     let first = call.query.number("firstLine", 1..=u64::MAX, 1)?;
+    let keep_generations = call.query.flag("keepGenerations")?;
+    if keep_generations {
+        // Back ends rely on the generation to tell a device from an earlier one with its id.
+        call.require(Action::ManageHub)?;
+        call.rely_on(Action::ManageHub.into());
+    }
     let stop_on_disconnect = call
         .headers()
         .get(STOP_ON_DISCONNECT)
@@ -85,7 +94,14 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;
     let shutdown = call.shutdown().clone();
-    let stream = import::start(&call, payload, first, stop_on_disconnect, shutdown)?;
+    let stream = import::start(
+        &call,
+        payload,
+        first,
+        stop_on_disconnect,
+        keep_generations,
+        shutdown,
+    )?;
     Ok(HttpResponse::Ok()
         .insert_header((CONTENT_TYPE, NDJSON))
         .streaming(stream))

@@ -79,7 +79,7 @@ impl Placement<'_> {
         let Some(record) = record else {
             return Ok(None);
         };
-        // An identity restored from a backup has a new generation.
+        // An identity that was imported again may have a new generation.
         let is_same =
             record.generation == former.generation || self.accepts_proof(&hub, &record)?;
         Ok(is_same.then_some((hub, record)))

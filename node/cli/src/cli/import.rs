@@ -10,7 +10,7 @@ use roost::output::{Paint, one_line, outln};
 use roost::{backup, files};
 
 use crate::service::{ServiceClient, TargetArgs};
-use crate::transfer::{Import, Imported};
+use crate::transfer::{Generations, Import, Imported};
 
 /// The error file to use when the input is not a regular file.
 const DEFAULT_ERROR_FILE: &str = "roost-import.errors";
@@ -20,6 +20,7 @@ Examples:
   roost import devices.txt
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     resume an interrupted import
+  roost import devices.txt --keep-generations      keep IoT Edge modules working
   roost import - < devices.txt
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
   roost import --mosquitto-passwords /etc/mosquitto/passwd --mosquitto-acl /etc/mosquitto/acl
@@ -38,7 +39,7 @@ pub(super) struct ImportArgs {
     file: Option<PathBuf>,
 
     /// Import a mosquitto password file instead: each user becomes a device with the same password
-    #[arg(long, value_name = "FILE", requires = "permissions", conflicts_with_all = ["file", "errors", "first_line"])]
+    #[arg(long, value_name = "FILE", requires = "permissions", conflicts_with_all = ["file", "errors", "first_line", "keep_generations"])]
     mosquitto_passwords: Option<PathBuf>,
 
     /// A mosquitto ACL file, whose rules become the profiles of these devices
@@ -69,6 +70,11 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     first_line: u64,
 
+    /// Give new identities the generation ids in the file, from which IoT Edge derives the keys of its modules; needs
+    /// the owner's rights
+    #[arg(long)]
+    keep_generations: bool,
+
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -92,7 +98,18 @@ impl ImportArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let errors = self.errors.unwrap_or_else(|| error_file_for(&file));
         let import = Import::new(client, &file, &errors, self.first_line)?;
-        let imported = import.run().await?;
+        let generations = if self.keep_generations {
+            Generations::Keep
+        } else {
+            Generations::New
+        };
+        let imported = import.with_generations(generations).run().await?;
+        if imported.without_generation > 0 {
+            let lines = format_count(imported.without_generation, &imported);
+            eprintln!(
+                "warning: {lines} had no generationId, so any new identity among them got a new one"
+            );
+        }
         if !imported.skipped_parts.is_empty() {
             let parts = imported.skipped_parts.join(" and ");
             let parts = one_line(&parts);

@@ -284,10 +284,15 @@ impl ServiceClient {
     pub(crate) async fn start_import(
         &self,
         first_line: u64,
+        keep_generations: bool,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
-        let query = [("firstLine", first_line.as_str())];
+        let mut query = vec![("firstLine", first_line.as_str())];
+        // Releases before 0.5 refuse the parameter, whatever its value.
+        if keep_generations {
+            query.push(("keepGenerations", "true"));
+        }
         let request = self
             .request(Method::POST, &["admin", "import"], &query)
             .header("roost-stop-on-disconnect", "true")

@@ -10,6 +10,7 @@ use futures::StreamExt;
 use reqwest::Body;
 use roost::output::Bar;
 use roost::{files, output};
+use roost_model::ErrorCode;
 use tokio::time::timeout;
 
 use super::causes::Causes;
@@ -17,7 +18,7 @@ use super::feed::Feed;
 use super::journal::Journal;
 use super::report::{Parser, Report};
 use super::source::{End as SourceEnd, Source};
-use crate::service::ServiceClient;
+use crate::service::{ServiceClient, ServiceError};
 
 /// The hub reports its progress twice a second; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -37,6 +38,18 @@ pub(crate) struct Import {
     imported: Imported,
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
+    generations: Generations,
+}
+
+/// The generations of the identities that an import creates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Generations {
+    /// The hub allocates new ones.
+    New,
+    /// They are taken from the lines. The import fails if the hub refuses that.
+    Keep,
+    /// Like `Keep`, but falls back to `New` if the hub is too old or the caller lacks the right.
+    KeepIfAllowed,
 }
 
 /// The result of an import.
@@ -54,6 +67,10 @@ pub(crate) struct Imported {
     pub(crate) new_keys: u64,
     /// Devices and modules that the import deleted.
     pub(crate) deleted: u64,
+    /// Lines that had no generation to keep.
+    pub(crate) without_generation: u64,
+    /// Why [`Generations::KeepIfAllowed`] fell back to new generations, if it did.
+    pub(crate) generations_refusal: Option<&'static str>,
     /// Whether the file had one document per line.
     pub(crate) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
@@ -125,6 +142,7 @@ impl Import {
             journal: Journal::new(errors, earlier_lines + 1)?,
             imported: Imported::default(),
             is_resumable: false,
+            generations: Generations::New,
         })
     }
 
@@ -143,7 +161,15 @@ impl Import {
             journal: Journal::new(errors, first_line)?,
             imported: Imported::default(),
             is_resumable: true,
+            generations: Generations::New,
         })
+    }
+
+    pub(crate) fn with_generations(self, generations: Generations) -> Self {
+        Self {
+            generations,
+            ..self
+        }
     }
 
     /// Sends the file. After a broken connection, resumes after the last line that the hub confirmed.
@@ -207,13 +233,16 @@ impl Import {
 
     async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
-        let request = self.client.start_import(first, Body::wrap_stream(body));
+        let keep_generations = self.generations != Generations::New;
+        let request = self
+            .client
+            .start_import(first, keep_generations, Body::wrap_stream(body));
         let response = match request.await {
             Ok(response) => response,
             Err(error) if error.is_transient() => {
                 return Ok(AttemptEnd::Interrupted(error.to_string()));
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return self.handle_refusal(error),
         };
         let deleted_before = self.imported.deleted;
         let mut parser = Parser::default();
@@ -248,6 +277,27 @@ impl Import {
         }
     }
 
+    /// Fails with the hub's refusal, unless the import may go on with new generations.
+    fn handle_refusal(&mut self, error: ServiceError) -> anyhow::Result<AttemptEnd> {
+        let cause = if error.lacks_rights() {
+            "keeping generation ids needs the owner's rights"
+        } else if error.is_conflict() || error.is(ErrorCode::ArgumentInvalid) {
+            // A node of an earlier release refuses the parameter as unknown.
+            "keeping generation ids needs release 0.5 on all nodes, and then `roost cluster upgrade`"
+        } else {
+            return Err(error.into());
+        };
+        match self.generations {
+            Generations::New => Err(error.into()),
+            Generations::Keep => Err(anyhow::Error::new(error).context(cause)),
+            Generations::KeepIfAllowed => {
+                self.generations = Generations::New;
+                self.imported.generations_refusal = Some(cause);
+                Ok(AttemptEnd::Interrupted(cause.to_owned()))
+            }
+        }
+    }
+
     /// Applies a report from the hub. `deleted_before` counts the deletions of earlier connections.
     fn apply_report(
         &mut self,
@@ -265,12 +315,14 @@ impl Import {
                 unlisted_errors,
                 new_keys,
                 deleted,
+                without_generation,
                 complete,
                 reason,
             } => {
                 self.confirm(line)?;
                 self.imported.unlisted += unlisted_errors;
                 self.imported.new_keys += new_keys;
+                self.imported.without_generation += without_generation;
                 self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {
                     AttemptEnd::Complete

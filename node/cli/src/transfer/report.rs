@@ -33,6 +33,9 @@ pub(super) enum Report {
         /// Identities that this request has deleted so far.
         #[serde(default)]
         deleted: u64,
+        /// Lines that had no generation to keep.
+        #[serde(default)]
+        without_generation: u64,
         complete: bool,
         reason: Option<String>,
     },

@@ -13,7 +13,7 @@ use super::registry::Registry;
 use super::saved::{Saved, SavedDevice};
 use crate::service::ServiceClient;
 use crate::style;
-use crate::transfer::Import;
+use crate::transfer::{Generations, Import};
 
 /// The file that lists the writes that the hub rejected.
 const ERROR_FILE: &str = "roost-restore.errors";
@@ -23,6 +23,7 @@ const INCOMPLETE: &str = "the restore is incomplete; run the command again to fi
 struct Batch {
     file: BufWriter<File>,
     is_empty: bool,
+    has_generations: bool,
 }
 
 #[derive(Default)]
@@ -33,6 +34,10 @@ struct Totals {
     sent: u64,
     failed: u64,
     causes: String,
+    /// Why the hub does not keep generations, once it has refused to.
+    generations_refusal: Option<&'static str>,
+    /// The identities that `--device` found missing. They are not announced as creations.
+    missing: u64,
 }
 
 pub(super) async fn restore(
@@ -54,6 +59,7 @@ pub(super) async fn restore(
         let registry = Registry::fetch(client, saved).await?;
         run_steps(client, saved, policy, registry, &mut totals).await?;
     }
+    totals.warn_of_new_generations();
     totals.report(saved, policy)
 }
 
@@ -75,7 +81,9 @@ async fn overwrite_all(
                 Ok(response) => response.json::<Value>().await,
                 Err(error) => Err(error),
             };
-            if !matches!(&current, Err(error) if error.is_not_found()) {
+            if matches!(&current, Err(error) if error.is_not_found()) {
+                totals.missing += 1;
+            } else {
                 totals.announce(&overwrite(&line, current.as_ref().ok()));
             }
             batch.push(&line)?;
@@ -123,11 +131,13 @@ impl Batch {
         Ok(Self {
             file: BufWriter::new(file),
             is_empty: true,
+            has_generations: false,
         })
     }
 
     fn push(&mut self, line: &Value) -> anyhow::Result<()> {
         self.is_empty = false;
+        self.has_generations |= line["generationId"].is_string();
         writeln!(self.file, "{line}").context("cannot write a temporary file; check TMPDIR")
     }
 
@@ -136,7 +146,15 @@ impl Batch {
         file.rewind()?;
         let import =
             Import::from_temporary(client.clone(), file, Path::new(ERROR_FILE), totals.sent)?;
-        let imported = Box::pin(import.run()).await.context(INCOMPLETE)?;
+        let generations = if self.has_generations && totals.generations_refusal.is_none() {
+            Generations::KeepIfAllowed
+        } else {
+            Generations::New
+        };
+        let imported = Box::pin(import.with_generations(generations).run())
+            .await
+            .context(INCOMPLETE)?;
+        totals.generations_refusal = totals.generations_refusal.or(imported.generations_refusal);
         totals.sent += imported.total;
         totals.failed += imported.failed + imported.unlisted;
         totals.causes.push_str(&imported.causes.to_string());
@@ -148,6 +166,17 @@ impl Totals {
     fn warn(&mut self, text: &str) {
         self.warnings += 1;
         outln!("{}: {text}", Paint::stdout().bad("warning"));
+    }
+
+    fn warn_of_new_generations(&mut self) {
+        if let Some(cause) = self.generations_refusal
+            && self.creations + self.missing > 0
+        {
+            self.warn(&format!(
+                "the restored identities have new generation ids, because {cause}; IoT Edge modules among them cannot \
+                 connect until you delete their device and restore it that way"
+            ));
+        }
     }
 
     /// Prints and counts a change before it is made, because the import may fail halfway.

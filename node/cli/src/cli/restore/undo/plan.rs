@@ -267,7 +267,13 @@ impl Change {
 
     fn restore_hierarchy(&mut self, saved: &Value, current: &Value) {
         if saved["capabilities"] != current["capabilities"] {
-            let fields = ["capabilities", "deviceScope", "parentScopes"];
+            // With a generation, the runtime modules that this creates can still take their saved ones.
+            let fields = [
+                "capabilities",
+                "deviceScope",
+                "parentScopes",
+                "generationId",
+            ];
             self.copy_fields(saved, current, "capabilities", &fields);
         } else if parent(saved) != parent(current) {
             // An Edge device's own scope cannot change.
@@ -301,7 +307,9 @@ impl Change {
         }
         if force {
             self.warnings.push(OLD_CREDENTIALS);
-            self.copy_fields(saved, current, "credentials", &["authentication", "mqtt"]);
+            // The hub uses the generation only for a runtime module that this restore has created.
+            let fields = ["authentication", "mqtt", "generationId"];
+            self.copy_fields(saved, current, "credentials", &fields);
         } else {
             self.warnings
                 .push("keeps its new credentials; --force restores the old ones");
