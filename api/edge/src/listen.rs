@@ -5,6 +5,13 @@ use std::net::{SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
+/// The maximum TCP segment size of a listener that can be reached over loopback, in bytes.
+///
+/// Loopback's own segments have 64 KiB. If a client shrinks its receive buffer below that after connecting, as the
+/// Event Hubs client for .NET does, no segment fits its window and Linux sends only when a probe timer fires. The limit
+/// must be set before the handshake, when the peer is not known yet. Paths with an MTU of up to 8,040 are unaffected.
+const LOOPBACK_SEGMENT_BYTES: u32 = 8000;
+
 /// Binds a listening socket to `address`. `all` lists every address that this listener is configured with.
 ///
 /// An IPv6 socket also accepts IPv4, unless `all` has an IPv4 address with the same port. This lets `0.0.0.0:8883` and
@@ -23,10 +30,19 @@ pub fn listen(address: SocketAddr, all: &[SocketAddr], backlog: u32) -> io::Resu
     if needs_only_v6(address, all) {
         socket.set_only_v6(true)?;
     }
+    if accepts_loopback(address) {
+        // This affects only speed, and some systems refuse it.
+        let _ = socket.set_tcp_mss(LOOPBACK_SEGMENT_BYTES);
+    }
     socket.bind(&address.into())?;
     socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
     socket.set_nonblocking(true)?;
     Ok(socket.into())
+}
+
+fn accepts_loopback(address: SocketAddr) -> bool {
+    let ip = address.ip().to_canonical();
+    ip.is_loopback() || ip.is_unspecified()
 }
 
 /// Returns whether `address` is an IPv6 address that shares its port with an IPv4 address in `all`.
@@ -41,6 +57,25 @@ mod tests {
     use std::net::{Ipv4Addr, Ipv6Addr, TcpStream};
 
     use super::*;
+
+    #[test]
+    fn only_listeners_that_accept_loopback_connections_limit_their_segments() {
+        let listener = listen((Ipv4Addr::LOCALHOST, 0).into(), &[], 1).unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let bytes = Socket::from(client).tcp_mss().unwrap();
+        assert!((1500..=LOOPBACK_SEGMENT_BYTES).contains(&bytes), "{bytes}");
+        for (address, expected) in [
+            ("[::1]:1", true),
+            ("0.0.0.0:1", true),
+            ("10.0.0.1:1", false),
+        ] {
+            assert_eq!(
+                accepts_loopback(address.parse().unwrap()),
+                expected,
+                "{address}"
+            );
+        }
+    }
 
     #[test]
     fn ipv4_and_ipv6_listeners_can_share_a_port() {
