@@ -1,6 +1,6 @@
 //! Parses the ClientHello fields (RFC 5246 §7.4.1.2, RFC 8446 §4.1.2) that the TLS library does not expose.
 
-use std::ops::BitOr;
+use std::ops::{BitOr, RangeInclusive};
 
 /// The capabilities in a ClientHello. Those missing from truncated input are assumed to be supported.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -11,6 +11,12 @@ pub(crate) struct Hello {
     pub(super) signatures: CertificateTypes,
     /// The requested maximum plaintext size of a record, in bytes (RFC 6066 §4).
     pub(crate) max_fragment_length: Option<u16>,
+    /// Whether the client sent no server name. False for truncated input.
+    pub(crate) lacks_server_name: bool,
+    /// Certificate types usable with the TLS 1.2 cipher suites that client and hub share.
+    pub(super) tls12_suites: CertificateTypes,
+    /// Whether the client lists its versions, and TLS 1.2 is among them.
+    pub(super) lists_tls12: bool,
 }
 
 /// Certificate types that a client supports.
@@ -37,10 +43,17 @@ const ECDSA: CertificateTypes = CertificateTypes {
     ecdsa: true,
 };
 
+/// The extension `server_name`.
+const SERVER_NAME: u16 = 0;
 /// The extension `max_fragment_length`.
 const MAX_FRAGMENT_LENGTH: u16 = 1;
 /// The extension `signature_algorithms`.
 const SIGNATURE_ALGORITHMS: u16 = 13;
+/// The extension `supported_versions`.
+const SUPPORTED_VERSIONS: u16 = 43;
+
+const TLS_1_2: u16 = 0x0303;
+const TLS_1_3_SUITES: RangeInclusive<u16> = 0x1301..=0x1303;
 
 impl Hello {
     /// Parses a possibly truncated ClientHello record.
@@ -59,6 +72,11 @@ impl Hello {
         }
     }
 
+    /// Returns whether the client lists TLS 1.2, with cipher suites for either kind of certificate.
+    pub(crate) fn can_use_tls12(self) -> bool {
+        self.lists_tls12 && self.tls12_suites == BOTH
+    }
+
     fn parse_fields(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
         // Skip the record and handshake headers, the version and the random.
         bytes.take(5 + 4 + 2 + 32)?;
@@ -69,14 +87,24 @@ impl Hello {
         self.suites = u16_values(suites)
             .map(certificates_for_suite)
             .fold(NONE, BitOr::bitor);
+        self.tls12_suites = u16_values(suites)
+            .filter(|suite| !TLS_1_3_SUITES.contains(suite))
+            .map(certificates_for_suite)
+            .fold(NONE, BitOr::bitor);
         let compressions = bytes.read_u8()?;
         bytes.take(compressions.into())?;
-        bytes.read_u16()?;
-        loop {
+        let mut unread = usize::from(bytes.read_u16()?);
+        let mut has_server_name = false;
+        while unread > 0 {
             let kind = bytes.read_u16()?;
             let length = bytes.read_u16()?;
             let content = bytes.take(length.into())?;
-            if kind == SIGNATURE_ALGORITHMS {
+            unread = unread.saturating_sub(4 + content.len());
+            if kind == SERVER_NAME {
+                has_server_name = true;
+            } else if kind == SUPPORTED_VERSIONS {
+                self.lists_tls12 = u16_values(content.get(1..)?).any(|version| version == TLS_1_2);
+            } else if kind == SIGNATURE_ALGORITHMS {
                 let schemes = content.get(2..)?;
                 self.signatures = u16_values(schemes)
                     .map(certificates_for_scheme)
@@ -85,6 +113,8 @@ impl Hello {
                 self.max_fragment_length = Some(256 << code);
             }
         }
+        self.lacks_server_name = !has_server_name;
+        Some(())
     }
 }
 
@@ -98,7 +128,7 @@ fn u16_values(bytes: &[u8]) -> impl Iterator<Item = u16> {
 /// work with any type.
 fn certificates_for_suite(suite: u16) -> CertificateTypes {
     match suite {
-        0x1301..=0x1303 => BOTH,
+        _ if TLS_1_3_SUITES.contains(&suite) => BOTH,
         0xc02b | 0xc02c | 0xcca9 => ECDSA,
         0xc02f | 0xc030 | 0xcca8 => RSA,
         _ => NONE,
@@ -174,13 +204,14 @@ mod tests {
         };
         let schemes = bytes(schemes);
         let length = u16::try_from(schemes.len()).unwrap().to_be_bytes();
+        let extensions_length = u16::try_from(5 + 4 + schemes.len()).unwrap().to_be_bytes();
         [
             [0x16, 3, 1, 0, 0, 1, 0, 0, 0, 3, 3].as_slice(),
             &[7; 32],
             &[2, 9, 9],
             &bytes(suites),
             &[1, 0],
-            &[0, 0],
+            &extensions_length,
             // An unrelated extension comes first.
             &[0, 23, 0, 1, 5],
             &[0, 13],

@@ -13,8 +13,8 @@ use super::ProxyConfig;
 use crate::opening::DetectedProtocol;
 use crate::proxy_header::{Header, InvalidHeader};
 
-/// The number of bytes peeked at once. An old library's ClientHello takes about 300 bytes.
-const PEEK_BYTES: usize = 1024;
+/// The number of bytes peeked at once. A ClientHello takes from 300 bytes to 2 KiB, with post-quantum keys.
+const PEEK_BYTES: usize = 4096;
 
 /// A new connection whose first bytes have arrived.
 #[derive(Debug, Clone, Copy)]
