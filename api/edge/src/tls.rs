@@ -5,16 +5,19 @@
 //!              ▲ read again on SIGHUP, and           identity that the client supports
 //!                when a file has changed
 //!  meta state ──► HubIdentities ──► ServerTls: a hub's own identity comes first if SNI names the hub
+//!  a revocation list in the certificate's file ──► served by plain HTTP, at the URL that the certificate names
 //!  client's certificate ──► PossessionVerifier: its key signed this handshake, nothing more
 //!                               └─► Credential::Certificate ──► the device's leader decides
 //! ```
 
+mod distribution_point;
 mod failure;
 mod hubs;
 mod identity;
 mod key;
 mod possession;
 mod reload;
+mod revocation_list;
 mod sessions;
 
 use std::path::PathBuf;
@@ -115,8 +118,9 @@ impl TlsSettings {
 /// Builds the server config. Client certificates are optional. TLS 1.2 stays on, as the Python device SDK needs it.
 fn server_config(
     certificates: Arc<dyn rustls::server::ResolvesServerCert>,
+    versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
-    let mut config = ServerConfig::builder()
+    let mut config = ServerConfig::builder_with_protocol_versions(versions)
         .with_client_cert_verifier(Arc::new(PossessionVerifier::new()))
         .with_cert_resolver(certificates);
     config.session_storage = Arc::new(BoundedSessionCache::new());

@@ -20,6 +20,12 @@ impl Edge {
         self
     }
 
+    /// Returns the TLS state that was given to [`Edge::presenting`].
+    #[doc(hidden)]
+    pub fn server_tls(&self) -> Option<&ServerTls> {
+        self.node.tls.as_ref()
+    }
+
     /// The hub's own certificate, if it has one.
     pub fn certificate(&self) -> Option<CertificateSummary> {
         let meta = self.node.directory.meta();

@@ -81,7 +81,8 @@ impl HubIdentity {
         let key = signing_key(&private_key_from(source.key_pem.as_bytes())?)?;
         let chain = sort_chain(chain, &*key).ok_or(InvalidHubCertificate::OtherKey)?;
         Ok(HubIdentity {
-            identity: Identity::new(chain, key).map_err(InvalidHubCertificate::Certificate)?,
+            identity: Identity::new(chain, key, source.chain_pem.as_bytes())
+                .map_err(InvalidHubCertificate::Certificate)?,
             source: source.clone(),
         })
     }

@@ -14,6 +14,7 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Version};
 
 use super::CertificateFiles;
 use super::key::{InvalidKey, private_key_from, signing_key};
+use super::revocation_list::RevocationList;
 
 /// Why the certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +47,7 @@ pub(super) struct Identity {
     pub(super) dns_names: Vec<String>,
     /// Whether the certificate has any subject alternative name.
     has_names: bool,
+    revocation_list: Option<RevocationList>,
 }
 
 // === impl Identity ===
@@ -61,18 +63,24 @@ impl Identity {
             path: files.key.clone(),
             reason,
         };
-        let chain = certificates_from(&read(path)?).map_err(|error| unusable(error.to_string()))?;
+        let file = read(path)?;
+        let chain = certificates_from(&file).map_err(|error| unusable(error.to_string()))?;
         let key = private_key_from(&read(&files.key)?).map_err(key_error)?;
         let key = signing_key(&key).map_err(key_error)?;
         let chain = sort_chain(chain, &*key).ok_or_else(|| {
             let key = files.key.display();
             unusable(format!("the key {key} does not belong to this certificate"))
         })?;
-        Identity::new(chain, key).map_err(unusable)
+        Identity::new(chain, key, &file).map_err(unusable)
     }
 
-    /// Builds an identity from a chain in handshake order and the leaf's key. The error says why it is unusable.
-    pub(super) fn new(chain: Vec<Vec<u8>>, key: Arc<dyn SigningKey>) -> Result<Identity, String> {
+    /// Builds an identity from a chain in handshake order and the leaf's key. `file` is where the chain was read from,
+    /// and may also hold a revocation list. The error says why the identity is unusable.
+    pub(super) fn new(
+        chain: Vec<Vec<u8>>,
+        key: Arc<dyn SigningKey>,
+        file: &[u8],
+    ) -> Result<Identity, String> {
         let leaf = chain.first().map_or(&[][..], Vec::as_slice);
         let facts = CertificateFacts::read(leaf).map_err(|error| error.to_string())?;
         let (_, certificate) =
@@ -92,13 +100,22 @@ impl Identity {
         });
         let dns_names = dns_names.collect();
         let has_names = names.is_some_and(|names| !names.value.general_names.is_empty());
+        let revocation_list = RevocationList::read(&certificate, file);
         let chain = chain.into_iter().map(CertificateDer::from).collect();
         Ok(Identity {
             key: Arc::new(CertifiedKey::new(chain, key)),
             facts,
             dns_names,
             has_names,
+            revocation_list,
         })
+    }
+
+    /// Returns the revocation list, if the certificate's distribution point has this path.
+    pub(super) fn revocation_list_at(&self, path: &str) -> Option<&RevocationList> {
+        self.revocation_list
+            .as_ref()
+            .filter(|list| list.path == path)
     }
 
     /// Returns whether the certificate covers a lower-case host. A wildcard matches one label (RFC 6125 §6.4.3).
@@ -117,6 +134,16 @@ impl Identity {
         let renew = "`roost pki issue server` makes a new one";
         if let Err(error) = self.facts.check_validity(now) {
             Some(format!("{error}; clients will refuse it: {renew}"))
+        } else if let Some(end) = self
+            .revocation_list
+            .as_ref()
+            .and_then(|list| list.next_update)
+            && end < self.facts.not_after
+        {
+            Some(format!(
+                "the revocation list in its file expires before it does, at {end}; clients that check revocation \
+                 will refuse it from then on: put a newer list into the file"
+            ))
         } else if self.has_names {
             None
         } else {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 use roost_cluster::{Clock as _, MetaState, SystemClock};
 use roost_model::Timestamp;
-use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio::sync::watch;
 
 use super::hubs::{CertificateSummary, HubIdentities};
@@ -23,6 +24,7 @@ use crate::metrics;
 pub struct ServerTls {
     files: TlsSettings,
     config: Arc<ServerConfig>,
+    tls12_config: Arc<ServerConfig>,
     current: Arc<CertificateResolver>,
 }
 
@@ -46,19 +48,23 @@ impl ServerTls {
     pub(super) fn load(files: TlsSettings) -> Result<ServerTls, TlsError> {
         let presented = NodeCertificates::read(&files)?;
         presented.report("serving with the certificate");
-        let path = files.certificate.clone();
         let current = Arc::new(CertificateResolver {
             node: ArcSwap::from_pointee(presented),
             hubs: ArcSwap::default(),
         });
         let resolver: Arc<dyn ResolvesServerCert> = Arc::<CertificateResolver>::clone(&current);
-        let config = server_config(resolver).map_err(|error| TlsError::Use {
-            path,
-            reason: error.to_string(),
-        })?;
+        let build = |versions: &[&'static SupportedProtocolVersion]| {
+            server_config(Arc::clone(&resolver), versions).map_err(|error| TlsError::Use {
+                path: files.certificate.clone(),
+                reason: error.to_string(),
+            })
+        };
+        let config = build(rustls::DEFAULT_VERSIONS)?;
+        let tls12_config = build(&[&rustls::version::TLS12])?;
         Ok(ServerTls {
             files,
             config,
+            tls12_config,
             current,
         })
     }
@@ -66,6 +72,28 @@ impl ServerTls {
     /// The listeners' configuration. Their handshakes always see the newest certificates.
     pub fn config(&self) -> &Arc<ServerConfig> {
         &self.config
+    }
+
+    /// Like [`ServerTls::config`], without TLS 1.3.
+    #[doc(hidden)]
+    pub fn tls12_config(&self) -> &Arc<ServerConfig> {
+        &self.tls12_config
+    }
+
+    /// Returns the newest revocation list, in DER, that a certificate of this node has at `path`; or else that of the
+    /// certificate of the hub with the lower-case name `host`.
+    pub(super) fn revocation_list(&self, host: &str, path: &str) -> Option<Bytes> {
+        let node = self.current.node.load();
+        let hubs = self.current.hubs.load();
+        let lists = node.identities.iter();
+        let newest = lists
+            .filter_map(|identity| identity.revocation_list_at(path))
+            .max_by_key(|list| list.this_update);
+        let of_hub = || {
+            hubs.for_host(host, &node.identities)?
+                .revocation_list_at(path)
+        };
+        newest.or_else(of_hub).map(|list| list.der.clone())
     }
 
     /// Reloads the files. New handshakes use the new certificates; open connections are unaffected.

@@ -119,3 +119,44 @@ fn a_certificate_that_clients_will_refuse_causes_a_warning() {
     let expired = warning(expired).unwrap();
     assert!(expired.contains("roost pki issue server"), "{expired}");
 }
+
+#[test]
+fn the_issuers_revocation_list_is_kept_and_reported_if_it_expires_first() {
+    let authority = |name| Issuer::new(params(name), KeyPair::generate().unwrap());
+    let list = |issuer: &Issuer<'_, KeyPair>, year| {
+        let list = rcgen::CertificateRevocationListParams {
+            this_update: rcgen::date_time_ymd(2020, 1, 1),
+            next_update: rcgen::date_time_ymd(year, 1, 1),
+            crl_number: 1_u64.into(),
+            issuing_distribution_point: None,
+            revoked_certs: Vec::new(),
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        list.signed_by(issuer).unwrap().pem().unwrap()
+    };
+    let root = authority("root");
+    let key = KeyPair::generate().unwrap();
+    let mut leaf = params("hub");
+    leaf.not_after = rcgen::date_time_ymd(2040, 1, 1);
+    let uris = ["ldap://hub/other", "http://hub:443/root.crl"].map(str::to_owned);
+    leaf.crl_distribution_points = vec![rcgen::CrlDistributionPoint { uris: uris.into() }];
+    let leaf = leaf.signed_by(&key, &root).unwrap().pem();
+    let with = |list: String| {
+        load(
+            format!("{leaf}{list}").as_bytes(),
+            key.serialize_pem().as_bytes(),
+        )
+        .unwrap()
+    };
+    let now = Timestamp(1_800_000_000_000);
+
+    let lasting = with(list(&root, 2041));
+    assert!(lasting.revocation_list_at("/root.crl").is_some());
+    assert!(lasting.revocation_list_at("/other").is_none());
+    assert_eq!(lasting.warning(now), None);
+    let warning = with(list(&root, 2039)).warning(now).unwrap();
+    assert!(warning.contains("2039-01-01"), "{warning}");
+    for other in [String::new(), list(&authority("other"), 2041)] {
+        assert!(with(other).revocation_list_at("/root.crl").is_none());
+    }
+}
