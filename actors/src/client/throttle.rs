@@ -1,6 +1,7 @@
 //! The hub's rate limits for back ends, and the reports by which nodes share them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use roost_model::Identity;
@@ -35,6 +36,21 @@ impl HubClient {
         Ok(self
             .context
             .try_throttle(Demand::one(class, Some(device)))?)
+    }
+
+    /// Like [`Self::throttle_device`], but waits for the limit. Waiting devices are served in order of arrival.
+    ///
+    /// # Errors
+    /// 429001 if the limit has not admitted the operation within `max_wait`.
+    #[doc(hidden)]
+    pub async fn wait_for_device_rate(
+        &self,
+        class: OperationClass,
+        device: &Identity,
+        max_wait: Duration,
+    ) -> Result<(), HubError> {
+        let demand = Demand::one(class, Some(device));
+        Ok(self.context.throttle(demand, max_wait).await?)
     }
 
     /// Returns each limit that is set: its setting, its value, and whether it is enforced.
