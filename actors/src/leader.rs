@@ -41,6 +41,7 @@ mod session;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin;
+mod twin_size;
 
 use std::sync::{Arc, OnceLock};
 

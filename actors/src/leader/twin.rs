@@ -9,6 +9,7 @@ use roost_partition::{ReportTwin, SessionState, UpdateTwin};
 use super::desired::{encode_notice, notify_desired};
 use super::jobs::failures::Watched;
 use super::proposal::Applied;
+use super::twin_size::ProposedChange;
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;
 use crate::wire::error::{Refused, not_found, storage_error};
@@ -46,7 +47,9 @@ impl ServeAtLeader for ChangeTwin {
             desired: change.desired,
             limits: TwinLimits::from(&leadership.context.limits()),
         };
-        let updated = leadership.propose(command).await?;
+        let proposed = ProposedChange::of_update(&command);
+        let outcome = leadership.try_propose(command).await?;
+        let updated = outcome.map_err(|rejection| proposed.refusal(leadership, rejection))?;
         metrics::twin_updated_by_backend(&leadership.context.hub);
         if let Some(change) = updated.desired {
             notify_desired(leadership, identity, change);
@@ -84,15 +87,20 @@ impl ServeAtLeader for ReportProperties {
             limits,
         };
         let commands: Vec<_> = self.reports.into_iter().map(command).collect();
+        let proposed: Vec<_> = commands.iter().map(ProposedChange::of_report).collect();
         let outcomes = match Watched::find(leadership, &self.identity)? {
             Some(watched) => Box::pin(report_sequentially(leadership, watched, commands)).await?,
             None => leadership.propose_many(commands).await?,
         };
-        let responses = outcomes.into_iter().map(|outcome| {
-            let version = outcome?;
-            metrics::twin_updated_by_device(&leadership.context.hub);
-            Ok(version)
-        });
+        let responses = outcomes
+            .into_iter()
+            .zip(proposed)
+            .map(|(outcome, proposed)| {
+                let version =
+                    outcome.map_err(|rejection| proposed.refusal(leadership, rejection))?;
+                metrics::twin_updated_by_device(&leadership.context.hub);
+                Ok(version)
+            });
         Ok(responses.collect())
     }
 }

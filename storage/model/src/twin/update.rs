@@ -125,6 +125,20 @@ impl TwinUpdate {
         update.apply(twin, Timestamp::NEVER, limits).map(drop)
     }
 
+    /// Returns the size that `section` would have after the update, as its limit counts it, or `None` if the bytes are
+    /// corrupt.
+    #[doc(hidden)]
+    pub fn size_after(&self, old: &TwinRef<'_>, section: TwinSection) -> Option<usize> {
+        let unlimited = TwinLimits {
+            tags: u32::MAX,
+            desired: u32::MAX,
+            reported: u32::MAX,
+        };
+        let updated = self.apply(old, Timestamp::NEVER, unlimited).ok()?;
+        let twin = TwinRef::parse(&updated.bytes).ok()?;
+        Some(size::of(twin.section(section)))
+    }
+
     /// Creates the twin of a new identity. A restored section keeps its exported `$version`.
     ///
     /// # Errors
