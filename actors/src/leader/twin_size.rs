@@ -5,7 +5,7 @@
 
 use roost_model::twin::{SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{Identity, TwinSection};
-use roost_partition::{Command, EntryCommand, PutIdentity, Rejection, ReportTwin, UpdateTwin};
+use roost_partition::{Command, Rejection, ReportTwin, UpdateTwin};
 
 use super::Leadership;
 use crate::wire::error::{ItemFailure, Refused};
@@ -45,21 +45,13 @@ impl ProposedChange {
     pub(super) fn of_bulk(command: &Command) -> Option<Self> {
         match command {
             Command::UpdateTwin(update) => Some(Self::of_update(update)),
-            Command::PutIdentity(put) => Self::of_put(put),
-            Command::EntryCommand(command) => match &**command {
-                EntryCommand::RestoreIdentity(restore) => Self::of_put(&restore.put),
-                _ => None,
-            },
+            Command::PutIdentity(put) => put.twin.as_ref().map(|twin| Self {
+                identity: put.draft.identity.clone(),
+                update: twin.update.clone(),
+                limits: twin.limits,
+            }),
             _ => None,
         }
-    }
-
-    fn of_put(command: &PutIdentity) -> Option<Self> {
-        command.twin.as_ref().map(|twin| Self {
-            identity: command.draft.identity.clone(),
-            update: twin.update.clone(),
-            limits: twin.limits,
-        })
     }
 
     /// Returns the text for the command's rejection.

@@ -19,6 +19,7 @@ use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
 use crate::leader::proposal::Proposal;
 use crate::leader::revocation::revoke_module_sessions;
+use crate::leader::twin_size::ProposedChange;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;
@@ -182,6 +183,7 @@ async fn apply_entry(
         _ => None,
     });
     let gateways = gateways_among(leadership, changing)?;
+    let twin_changes: Vec<_> = commands.iter().map(ProposedChange::of_bulk).collect();
     let proposals: Vec<_> = commands
         .into_iter()
         .zip(&items)
@@ -191,7 +193,8 @@ async fn apply_entry(
     let mut ended = Vec::new();
     let mut changed = Vec::new();
     let mut failures = Vec::new();
-    for (outcome, (index, disables)) in outcomes.into_iter().zip(items) {
+    let items = items.into_iter().zip(twin_changes);
+    for (outcome, ((index, disables), twin_change)) in outcomes.into_iter().zip(items) {
         match outcome {
             Ok(BulkOutcome::Created) => {}
             Ok(BulkOutcome::Updated(updated)) => {
@@ -210,7 +213,10 @@ async fn apply_entry(
             Ok(BulkOutcome::Deleted(deleted)) => {
                 ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
             }
-            Err(rejection) => failures.push((index, ItemFailure::from(rejection))),
+            Err(rejection) => {
+                let failure = twin_change.map(|change| change.failure(leadership, rejection));
+                failures.push((index, failure.unwrap_or_else(|| rejection.into())));
+            }
         }
     }
     close_revoked(leadership, ended).await;
