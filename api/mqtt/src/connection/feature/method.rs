@@ -58,7 +58,7 @@ pub(super) async fn invoke(connection: &Connection, request: MethodRequest) {
 }
 
 /// Builds the request topic. The id must come last: the C and C# SDKs read everything after `$rid=`.
-fn topic(name: &str, rid: u64) -> String {
+fn topic(name: &str, rid: u32) -> String {
     let name = utf8_percent_encode(name, ESCAPED_IN_NAME);
     format!("$iothub/methods/POST/{name}/?$rid={rid:x}")
 }

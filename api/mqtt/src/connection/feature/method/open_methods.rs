@@ -3,27 +3,36 @@
 use std::cell::{Cell, RefCell};
 
 use roost_edge::MethodReply;
+use uuid::Uuid;
 
-/// Pending method calls. Request ids count up from 1, in hexadecimal.
+/// The highest request id. Clients such as nanoFramework's parse it as a signed 32-bit number.
+const MAX_ID: u32 = i32::MAX.unsigned_abs();
+
+/// Pending method calls.
+///
+/// A handler on the device may outlive its connection, and respond on the next one. Request ids therefore count up
+/// from a random number for each connection. The session's epoch would not do: it goes back when a backup is restored,
+/// and leaves too few of the 31 bits for a counter.
 #[derive(Default)]
 pub(crate) struct PendingMethods {
-    last: Cell<u64>,
-    open: RefCell<Vec<(u64, MethodReply)>>,
+    /// The id of the latest request, or 0 before the first.
+    last: Cell<u32>,
+    open: RefCell<Vec<(u32, MethodReply)>>,
 }
 
 impl PendingMethods {
-    pub(crate) fn add(&self, reply: MethodReply) -> u64 {
-        let rid = self.last.get() + 1;
-        self.last.set(rid);
+    pub(crate) fn add(&self, reply: MethodReply) -> u32 {
+        let rid = self.next_id();
         let mut open = self.open.borrow_mut();
         open.retain(|(_, reply)| !reply.is_over());
         open.push((rid, reply));
         rid
     }
 
-    /// Removes and returns the reply handle for `rid`, or `None` if the call is unknown or has ended.
+    /// Removes and returns the reply handle for `rid`, or `None` if the call is unknown or has ended. Ids are compared
+    /// as numbers, because a client that parses them may write them back in another form.
     pub(crate) fn take(&self, rid: &str) -> Option<MethodReply> {
-        let rid = u64::from_str_radix(rid, 16).ok()?;
+        let rid = u32::from_str_radix(rid, 16).ok()?;
         let mut open = self.open.borrow_mut();
         let index = open.iter().position(|(entry, _)| *entry == rid)?;
         let (_, reply) = open.swap_remove(index);
@@ -31,5 +40,28 @@ impl PendingMethods {
             *open = Vec::new();
         }
         (!reply.is_over()).then_some(reply)
+    }
+
+    /// Returns an id from 1 to [`MAX_ID`].
+    fn next_id(&self) -> u32 {
+        let last = match self.last.get() {
+            // The first field of a version 4 UUID is entirely random.
+            0 => Uuid::new_v4().as_fields().0,
+            last => last,
+        };
+        self.last.set(last % MAX_ID + 1);
+        self.last.get()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_wrap_around_below_two_to_the_power_of_31() {
+        let methods = PendingMethods::default();
+        methods.last.set(0x7fff_fffe);
+        assert_eq!([(); 3].map(|()| methods.next_id()), [0x7fff_ffff, 1, 2]);
     }
 }
