@@ -14,38 +14,67 @@ use roost_model::{SequenceNumber, Timestamp};
 
 use crate::codec::{Map, Value};
 
-/// A filter that is not understood.
+/// A selector that cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid position {0:?}: it must be amqp.annotation.x-opt-offset, x-opt-sequence-number or \
-     x-opt-enqueued-time, > or >=, and a number or @latest"
-)]
-pub(crate) struct InvalidSelector(String);
+pub(crate) enum InvalidSelector {
+    #[error(
+        "invalid position {0:?} in the filter of type {SELECTOR}: it must be \
+         amqp.annotation.x-opt-offset, x-opt-sequence-number or x-opt-enqueued-time, > or >=, and \
+         a number or @latest"
+    )]
+    Position(String),
+    #[error("the filters of type {SELECTOR} name different positions: send only one")]
+    Conflict,
+}
 
 /// Maximum number of characters of a filter quoted in an error.
 const MAX_QUOTED_CHARS: usize = 200;
 
-const KEY: &str = "apache.org:selector-filter:string";
+/// The symbolic descriptor of a selector, which the Event Hubs clients also use as its key.
+const SELECTOR: &str = "apache.org:selector-filter:string";
+/// The numeric descriptor of a selector.
+const SELECTOR_CODE: u64 = 0x0000_468C_0000_0004;
 const ANNOTATION: &str = "amqp.annotation.";
 
-/// Returns the start position. Defaults to the oldest event.
+/// Returns the start position. Defaults to the oldest event. Filters that are not selectors are ignored.
 ///
 /// # Errors
 /// [`InvalidSelector`]
 pub(crate) fn start(filter: Option<&Map>) -> Result<ReadFrom, InvalidSelector> {
-    let Some(value) = filter.and_then(|filter| filter.get(KEY)) else {
-        return Ok(ReadFrom::Earliest);
+    let entries = filter.into_iter().flat_map(|filter| &filter.0);
+    let mut start = None;
+    for selector in entries.filter_map(|(key, value)| selector_of(key, value)) {
+        let position = position(selector)?;
+        if *start.get_or_insert(position) != position {
+            return Err(InvalidSelector::Conflict);
+        }
+    }
+    Ok(start.unwrap_or(ReadFrom::Earliest))
+}
+
+/// Returns the expression of a filter that is a selector. The descriptor gives a filter's type, and the client chooses
+/// the key [3.5.8]: Qpid JMS and rhea write `jms-selector`, and Proton writes `selector`.
+fn selector_of<'a>(key: &Value, value: &'a Value) -> Option<&'a Value> {
+    let has_usual_key = key.as_text() == Some(SELECTOR);
+    let Value::Described(described) = value else {
+        return has_usual_key.then_some(value);
     };
-    let value = match value {
-        Value::Described(described) => &described.value,
-        value => value,
-    };
-    let text = match value {
+    let descriptor = &described.descriptor;
+    let is_selector =
+        descriptor.as_text() == Some(SELECTOR) || *descriptor == Value::Ulong(SELECTOR_CODE);
+    // In JMS, an empty selector is the same as none.
+    let is_empty = described.value == Value::Null || described.value.as_text() == Some("");
+    (has_usual_key || (is_selector && !is_empty)).then_some(&described.value)
+}
+
+fn position(selector: &Value) -> Result<ReadFrom, InvalidSelector> {
+    let text = match selector {
         Value::Binary(bytes) => std::str::from_utf8(bytes).ok(),
         value => value.as_text(),
     };
     let text = text.unwrap_or_default();
-    parse(text).ok_or_else(|| InvalidSelector(text.chars().take(MAX_QUOTED_CHARS).collect()))
+    parse(text)
+        .ok_or_else(|| InvalidSelector::Position(text.chars().take(MAX_QUOTED_CHARS).collect()))
 }
 
 fn parse(text: &str) -> Option<ReadFrom> {
@@ -171,7 +200,7 @@ mod tests {
             "amqp.annotation.x-opt-enqueued-time > 'yesterday'",
             "amqp.annotation.x-opt-partition-key > '5'",
         ] {
-            let filter = Map::new().symbol(KEY, text);
+            let filter = Map::new().symbol(SELECTOR, text);
             let refused = start(Some(&filter)).unwrap_err();
             assert!(
                 refused.to_string().contains(&format!("{text:?}")),
@@ -183,17 +212,64 @@ mod tests {
     #[test]
     fn a_filter_may_be_described_binary_or_absent() {
         let described = Described {
-            descriptor: Value::Symbol(Symbol::constant(KEY)),
+            descriptor: Value::Symbol(Symbol::constant(SELECTOR)),
             value: "amqp.annotation.x-opt-offset > '@latest'".into(),
         };
-        let filter = Map::new().symbol(KEY, described);
+        let filter = Map::new().symbol(SELECTOR, described);
         assert_eq!(start(Some(&filter)), Ok(ReadFrom::Latest));
         assert_eq!(start(None), Ok(ReadFrom::Earliest));
         let bytes = Bytes::from_static(b"amqp.annotation.x-opt-offset > '@latest'");
-        let filter = Map::new().symbol(KEY, bytes);
+        let filter = Map::new().symbol(SELECTOR, bytes);
         assert_eq!(start(Some(&filter)), Ok(ReadFrom::Latest));
-        let wrong = Map::new().symbol(KEY, 5_i32);
+        let wrong = Map::new().symbol(SELECTOR, 5_i32);
         assert!(start(Some(&wrong)).is_err());
+    }
+
+    fn described(descriptor: Value, text: &str) -> Described {
+        let value = text.to_owned().into();
+        Described { descriptor, value }
+    }
+
+    #[test]
+    fn a_selector_is_found_by_its_descriptor_under_any_key() {
+        let symbol = Value::Symbol(Symbol::constant(SELECTOR));
+        for descriptor in [Value::Ulong(SELECTOR_CODE), symbol] {
+            let start_at = |text| {
+                let filter = Map::new()
+                    .symbol("other", "x")
+                    .symbol("jms-selector", described(descriptor.clone(), text));
+                start(Some(&filter))
+            };
+            let after = ReadFrom::After(SequenceNumber(5));
+            assert_eq!(start_at("amqp.annotation.x-opt-offset > '5'"), Ok(after));
+            assert_eq!(start_at(""), Ok(ReadFrom::Earliest));
+            let refused = InvalidSelector::Position("color = 'red'".into());
+            assert_eq!(start_at("color = 'red'"), Err(refused));
+        }
+    }
+
+    #[test]
+    fn filters_that_are_not_selectors_are_ignored() {
+        let latest = "amqp.annotation.x-opt-offset > '@latest'";
+        let no_local = Value::Ulong(SELECTOR_CODE - 1);
+        let filter = Map::new()
+            .symbol("no-local", described(no_local, latest))
+            .symbol("jms-selector", latest);
+        assert_eq!(start(Some(&filter)), Ok(ReadFrom::Earliest));
+    }
+
+    #[test]
+    fn several_selectors_must_agree() {
+        let latest = "amqp.annotation.x-opt-offset > '@latest'";
+        let beside_latest = |text| {
+            let filter = Map::new()
+                .symbol(SELECTOR, latest)
+                .symbol("selector", described(Value::Ulong(SELECTOR_CODE), text));
+            start(Some(&filter))
+        };
+        assert_eq!(beside_latest(latest), Ok(ReadFrom::Latest));
+        let other = "amqp.annotation.x-opt-offset > '5'";
+        assert_eq!(beside_latest(other), Err(InvalidSelector::Conflict));
     }
 
     proptest! {
