@@ -43,7 +43,7 @@ impl InvalidContent {
 }
 
 /// System properties that clients send by name, as annotations or application properties.
-const SENT_BY_NAME: [SystemProperty; 7] = [
+pub(super) const SENT_BY_NAME: [SystemProperty; 7] = [
     SystemProperty::CreationTimeUtc,
     SystemProperty::InterfaceId,
     SystemProperty::Subject,

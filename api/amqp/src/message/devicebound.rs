@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use roost_edge::ReceivedMessage;
-use roost_model::{Acknowledge, Identity};
+use roost_model::{Acknowledge, Identity, SystemProperty};
 
+use super::content::SENT_BY_NAME;
 use super::sections::{application, properties, timestamp_value};
 use crate::codec::message::{Body, Message};
 use crate::codec::{Encode as _, Map, Value};
@@ -23,7 +24,12 @@ pub(crate) fn encode_devicebound(identity: &Identity, message: &ReceivedMessage)
         .symbol("iothub-deliverycount", message.delivery_count)
         .symbol("x-opt-sequence-number", message.sequence)
         .symbol("x-opt-lock-token", Value::Uuid(*message.lock.as_bytes()));
-    let mut app_properties = application(&message.content);
+    // The C# SDK fails to receive a message whose creation time it cannot parse.
+    let has_creation_time = standard.creation_time.is_some();
+    let by_name = SENT_BY_NAME
+        .into_iter()
+        .filter(|property| has_creation_time || *property != SystemProperty::CreationTimeUtc);
+    let mut app_properties = application(&message.content, by_name);
     if message.acknowledge != Acknowledge::None {
         let map = app_properties.take().unwrap_or_default();
         app_properties = Some(map.string("iothub-ack", message.acknowledge.name()));
@@ -41,7 +47,7 @@ pub(crate) fn encode_devicebound(identity: &Identity, message: &ReceivedMessage)
 
 #[cfg(test)]
 mod tests {
-    use roost_model::{Event, LockToken, SystemProperty, Timestamp};
+    use roost_model::{Event, LockToken, Timestamp};
 
     use super::*;
     use crate::codec::message::MessageId;

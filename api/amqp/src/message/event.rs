@@ -59,7 +59,8 @@ pub(crate) fn event(stored: &StoredEvent) -> Result<Bytes, RecordError> {
     let message = Message {
         message_annotations: Some(annotations),
         properties: properties(&event),
-        application_properties: application(&event),
+        // Readers written for IoT Hub look for the creation time here (azure-iot-sdk-csharp#376).
+        application_properties: application(&event, [SystemProperty::CreationTimeUtc]),
         body: Body::Data(vec![event.body]),
         ..Message::default()
     };
@@ -170,5 +171,21 @@ mod tests {
         let annotations = message.delivery_annotations.unwrap();
         let last = annotations.get("last_enqueued_offset").unwrap();
         assert_eq!(last.as_text(), Some("-1"));
+    }
+
+    #[test]
+    fn an_application_property_named_like_the_creation_time_is_kept_and_not_repeated() {
+        let name = SystemProperty::CreationTimeUtc.name();
+        let bytes = event(&stored(&Event {
+            system: vec![(
+                SystemProperty::CreationTimeUtc,
+                "2024-01-02T03:04:05Z".into(),
+            )],
+            properties: vec![(name.into(), Some("own".into()))],
+            body: Bytes::new(),
+        }));
+        let message = Message::decode(&bytes.unwrap()).unwrap();
+        let expected = Map::new().string(name, "own");
+        assert_eq!(message.application_properties, Some(expected));
     }
 }

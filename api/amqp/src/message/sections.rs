@@ -39,12 +39,25 @@ pub(super) fn properties(event: &Event) -> Option<Properties> {
     (properties != Properties::default()).then_some(properties)
 }
 
-/// Returns an event's application properties, if it has any.
-pub(super) fn application(event: &Event) -> Option<Map> {
+/// Returns an event's application properties, followed by its values of the `system` properties under their names.
+/// Returns `None` if there are none.
+pub(super) fn application(
+    event: &Event,
+    system: impl IntoIterator<Item = SystemProperty>,
+) -> Option<Map> {
     let entry = |(name, value): &(String, Option<String>)| {
         let value = value.clone().map_or(Value::Null, Value::String);
         (Value::String(name.clone()), value)
     };
-    let map = Map(event.properties.iter().map(entry).collect());
+    let mut map = Map(event.properties.iter().map(entry).collect());
+    for property in system {
+        // Over MQTT and HTTPS, an application property can have the same name. A map must not repeat a key.
+        if let Some(value) = event.system_property(property)
+            && !value.is_empty()
+            && map.get(property.name()).is_none()
+        {
+            map = map.string(property.name(), value);
+        }
+    }
     (!map.is_empty()).then_some(map)
 }
