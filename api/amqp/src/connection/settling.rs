@@ -16,7 +16,9 @@ use crate::link::service_queue::ServiceQueue;
 
 impl Connection {
     /// Handles the client's outcome for the delivery with `token`. `unsettled` is set if the client waits for the
-    /// server to settle first. In that case the client is sent the result once the hub has applied the outcome.
+    /// server to settle first. In that case the hub settles with `accepted` once it has applied the outcome, whichever
+    /// that was: the C# SDKs throw for every other state (azure-iot-sdk-csharp, `AmqpIotOutcome.ThrowIfError` and
+    /// `AmqpClientHelper.DisposeMessageAsync`).
     pub(super) fn on_disposition(
         &mut self,
         link: LinkId,
@@ -47,7 +49,7 @@ impl Connection {
             Done::Settled {
                 link,
                 delivery,
-                state,
+                state: DeliveryState::Accepted,
                 result,
             }
         });
