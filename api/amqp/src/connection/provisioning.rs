@@ -21,6 +21,9 @@ use crate::link::Service;
 use crate::request::{ReplyTo, property};
 use crate::{error, limits, metrics};
 
+/// The operation type of a registration request.
+const REGISTER: &str = "iotdps-register";
+
 /// The authentication state of a provisioning device.
 #[derive(Debug)]
 pub(super) enum Registrant {
@@ -143,7 +146,7 @@ impl Connection {
         to.correlation = correlation.or(to.correlation.take());
         self.start_work(async move {
             let result = match property(&message, "iotdps-operation-type") {
-                Some("iotdps-register") => applicant.register(&body_of(&message.body)).await,
+                Some(REGISTER) => applicant.register(&body_of(&message.body)).await,
                 Some("iotdps-get-operationstatus") => {
                     applicant.poll(property(&message, "iotdps-operation-id").unwrap_or_default()).await
                 }
@@ -185,6 +188,8 @@ impl Connection {
 fn body_of(body: &Body) -> Vec<u8> {
     match (body, body.to_value()) {
         (Body::Data(sections), _) => sections.concat(),
+        // Until April 2019, the SDK for C# sent the operation type as the body of a request without a payload.
+        (_, Some(Ok(Value::String(text)))) if text == REGISTER => Vec::new(),
         (_, Some(Ok(Value::String(text)))) => text.into_bytes(),
         (_, Some(Ok(Value::Binary(bytes)))) => bytes.to_vec(),
         _ => Vec::new(),
