@@ -27,7 +27,7 @@ const REQUEST_WINDOW: u32 = 32;
 const REGISTRATION_WINDOW: u32 = 4;
 
 /// The number of bytes allowed for a message's headers and properties, in addition to its body.
-const MAX_METADATA_BYTES: usize = 64 * 1024;
+pub(crate) const MAX_METADATA_BYTES: usize = 64 * 1024;
 /// Maximum size in bytes of a `$cbs` or `$management` request, which holds a token and its audience.
 const MAX_REQUEST: u64 = 2 * roost_model::limits::MAX_JWT_BYTES as u64;
 

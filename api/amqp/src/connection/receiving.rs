@@ -1,14 +1,14 @@
 //! Messages from the client: each goes to the handler of its link, and gets an outcome.
 
 use roost_edge::Refusal;
-use roost_model::Identity;
+use roost_model::{ErrorCode, Identity};
 
 use super::Connection;
 use crate::address::{DeviceNode, IdEncoding};
 use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Delivery, DeliveryId, LinkId};
-use crate::link::{Kind, Service};
+use crate::link::{Kind, MAX_METADATA_BYTES, Service};
 use crate::{error, metrics};
 
 /// The kind of delivery that a link receives. It is copied from the link, so that the link does not stay borrowed.
@@ -36,6 +36,12 @@ impl Connection {
             Kind::Commands(id_encoding) => Incoming::Command(*id_encoding),
             _ => Incoming::None,
         };
+        if let Err(refusal) = self.check_delivery_size(delivery) {
+            if let Incoming::Device(identity, _) = &incoming {
+                self.edge.note_undelivered(identity, &refusal);
+            }
+            return self.send_outcome(delivery.link, delivery.delivery, Err(refusal));
+        }
         match incoming {
             Incoming::Request(Service::Cbs) => self.on_put_token(delivery, guard),
             Incoming::Request(Service::Management) => self.on_management_request(delivery, guard),
@@ -48,6 +54,26 @@ impl Connection {
             Incoming::Command(id_encoding) => self.on_command(delivery, id_encoding, guard),
             Incoming::None => {}
         }
+    }
+
+    /// Refuses a delivery above its link's `max-message-size` before it is decoded.
+    fn check_delivery_size(&self, delivery: &Delivery) -> Result<(), Refusal> {
+        let size = delivery.payload.len();
+        // The usual case needs no lookup of the limits.
+        if size <= MAX_METADATA_BYTES {
+            return Ok(());
+        }
+        let limit = match self.links.get(&delivery.link).map(|link| &link.kind) {
+            // An oversized response to a method must fail its call, which would otherwise wait for its timeout.
+            None | Some(Kind::Device(_, DeviceNode::Methods, _)) => return Ok(()),
+            Some(kind) => kind.max_message_size(Role::Sender, &self.edge.limits()),
+        };
+        if size as u64 <= limit {
+            return Ok(());
+        }
+        let limit = limit.saturating_sub(MAX_METADATA_BYTES as u64);
+        let reason = format!("the message has {size} bytes; at most {limit} are allowed");
+        Err(Refusal::new(ErrorCode::MessageTooLarge, reason))
     }
 
     /// Settles a client's message as accepted or rejected.

@@ -12,6 +12,7 @@ pub(in crate::engine) struct Receiving {
     delivery_count: SequenceNo,
     credit: u32,
     draining: bool,
+    /// The size in bytes above which a delivery ends the link.
     pub(in crate::engine) max_message_size: u64,
     pub(in crate::engine) partial: Option<Box<Partial>>,
 }

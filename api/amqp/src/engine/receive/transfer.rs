@@ -11,6 +11,27 @@ use crate::engine::Engine;
 use crate::limits;
 
 impl Engine {
+    /// Makes an attached link report deliveries of up to `bytes`, although it has advertised a smaller size. The host
+    /// can then reject such a delivery alone, where the engine would detach the link.
+    #[doc(hidden)]
+    pub fn tolerate_message_size(&mut self, link: LinkId, bytes: u64) {
+        let session = self.sessions.get_mut(&link.channel);
+        if let Some(link) = session.and_then(|session| session.link(link))
+            && let LinkEnd::Receiving(receiving) = &mut link.end
+        {
+            receiving.max_message_size = receiving.max_message_size.max(bytes);
+        }
+    }
+
+    /// Returns whether this side has detached the link, and the client has not yet answered.
+    #[doc(hidden)]
+    pub fn is_detaching(&self, link: LinkId) -> bool {
+        let session = self.sessions.get(&link.channel);
+        session
+            .and_then(|session| session.links.get(&link.handle))
+            .is_some_and(|entry| entry.id == link && matches!(entry.state, LinkState::Detaching))
+    }
+
     pub(super) fn receive_transfer(
         &mut self,
         channel: u16,
