@@ -6,11 +6,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Buf as _, BytesMut};
+use roost_edge::client_exceptions::tls::needs_tls12;
 use roost_edge::tunnel::{Preface, PrefaceError};
 use roost_edge::{Arrival, ArrivalError, Protocol};
 use roost_model::CertificateChain;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::{TcpStream, UnixStream};
+use tokio_rustls::TlsAcceptor;
 
 use super::Server;
 use crate::connection::{self, Peer};
@@ -36,7 +38,8 @@ impl Server {
                 .proxies()
                 .receive(&mut socket, peer)
                 .await?;
-            Ok::<_, ArrivalError>((arrival, self.acceptor.accept(socket).await))
+            let handshake = self.acceptor_for(&arrival).accept(socket);
+            Ok::<_, ArrivalError>((arrival, handshake.await))
         });
         let (peer, socket) = match accepted.await {
             Ok(Ok((arrival, Ok(socket)))) => (arrival.client, socket),
@@ -72,6 +75,18 @@ impl Server {
         };
         let context = Arc::clone(&self.context);
         connection::serve(socket, context, peer, self.shutdown.clone()).await;
+    }
+
+    fn acceptor_for(&self, arrival: &Arrival) -> TlsAcceptor {
+        match self.context.edge.server_tls() {
+            // A listener that was given another configuration keeps it.
+            Some(tls)
+                if needs_tls12(arrival) && Arc::ptr_eq(tls.config(), self.acceptor.config()) =>
+            {
+                TlsAcceptor::from(Arc::clone(tls.tls12_config()))
+            }
+            _ => self.acceptor.clone(),
+        }
     }
 
     pub(super) async fn over_web_socket(&self, mut socket: UnixStream) {
