@@ -76,6 +76,7 @@ pub fn serve_probes_within(
         name: "probes",
         listen: vec![address],
         tls: None,
+        revocation_lists: None,
         config: HttpConfig {
             workers: 1,
             max_connections,

@@ -13,12 +13,14 @@
 //! able to sign for nodes.
 
 mod authority;
+mod distribution_point;
 mod error;
 mod issued;
 mod key;
 mod revoked;
 
 pub(crate) use authority::{Authority, self_signed};
+pub(crate) use distribution_point::DistributionPoint;
 pub(crate) use error::PkiError;
 pub(crate) use issued::{IssuedFiles, ServerName};
 pub(crate) use key::KeyKind;

@@ -19,7 +19,7 @@ use actix_web::middleware::from_fn;
 use actix_web::rt::net::TcpStream;
 use actix_web::web::ServiceConfig;
 use actix_web::{App, HttpResponse};
-use roost_edge::FileBudget;
+use roost_edge::{FileBudget, ServerTls};
 use rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
@@ -39,6 +39,7 @@ type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse
 pub(super) struct ServiceStack<R> {
     pub(super) config: HttpConfig,
     pub(super) routes: R,
+    pub(super) revocation_lists: Option<ServerTls>,
     pub(super) files: FileBudget,
     pub(super) shutdown: CancellationToken,
 }
@@ -90,9 +91,17 @@ where
         let proxies = self.config.proxies.clone();
         let limit = self.config.handshake_timeout;
         let proxies = Arc::new(proxies);
+        let lists = self.revocation_lists.clone().map(Arc::new);
         let proxy_stage = fn_service(move |socket: TcpStream| {
             let proxies = Arc::clone(&proxies);
-            async move { connection::read_proxy_header(socket, &proxies, limit).await }
+            let lists = lists.clone();
+            async move {
+                let mut socket = connection::read_proxy_header(socket, &proxies, limit).await?;
+                if let Some(lists) = lists {
+                    connection::serve_revocation_list(&mut socket, &lists, limit).await?;
+                }
+                Ok::<_, ConnectionError>(socket)
+            }
         });
         self.with_refusal_logging(
             proxy_stage

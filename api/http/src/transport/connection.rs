@@ -10,7 +10,7 @@ use actix_http::error::DispatchError;
 use actix_tls::accept::TlsError;
 use actix_web::rt::net::TcpStream;
 use futures::future::LocalBoxFuture;
-use roost_edge::{Arrival, ArrivalError, ProxyConfig};
+use roost_edge::{Arrival, ArrivalError, ProxyConfig, ServerTls};
 
 use crate::metrics;
 
@@ -82,6 +82,24 @@ pub(crate) async fn read_proxy_header(
     };
     let _ = CONNECTION.try_with(|connection| connection.arrival.set(Some(arrival)));
     Ok(socket)
+}
+
+/// Responds to a plain HTTP request for a server certificate's revocation list, and then ends the connection with an
+/// error that is not logged. Leaves any other connection untouched.
+pub(crate) async fn serve_revocation_list(
+    socket: &mut TcpStream,
+    tls: &ServerTls,
+    limit: Duration,
+) -> Result<(), ConnectionError> {
+    let Ok(Some(arrival)) = CONNECTION.try_with(|connection| connection.arrival.get()) else {
+        return Ok(());
+    };
+    let served = tokio::time::timeout(limit, tls.serve_revocation_list(&arrival, socket)).await;
+    match served.map_err(|_| TlsError::Timeout)? {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(TlsError::Tls(ErrorKind::UnexpectedEof.into())),
+        Err(error) => Err(TlsError::Tls(error)),
+    }
 }
 
 /// Serves a connection until it closes, and logs it as refused if no valid request arrived.

@@ -49,12 +49,15 @@ pub(super) fn prepare(
     let policies = policies::load_or_create(&policies_file, key)?;
     let authority = Authority::load_or_create(directory, "Roost development authority")?;
     let names = server_names(settings, nodes);
+    let distribution_point = authority.distribution_point(&[server_name(&settings.host())]);
+    let authority = authority.with_revocation_list(distribution_point.clone(), Vec::new());
     let server = authority
         .issue_server(&names, CERTIFICATE_LIFETIME)?
         .write(directory, "server")?;
     let rsa = RsaCertificate {
         directory: directory.to_owned(),
         names: names.clone(),
+        distribution_point,
     };
     if rsa.key().is_file() {
         rsa.issue(&authority)?;
@@ -171,13 +174,16 @@ fn peers(nodes: &[DevNode]) -> Vec<PeerConfig> {
     nodes.iter().map(peer).collect()
 }
 
-/// Returns every name and address at which a client may reach the hub.
-fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
-    let parse = |name: &str| match name.parse() {
+fn server_name(name: &str) -> ServerName {
+    match name.parse() {
         Ok(address) => ServerName::Address(address),
         Err(_) => ServerName::Dns(name.to_ascii_lowercase()),
-    };
-    let mut names = vec![parse(&settings.hub)];
+    }
+}
+
+/// Returns every name and address at which a client may reach the hub.
+fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
+    let mut names = vec![server_name(&settings.hub)];
     let local = LOCAL_NAMES
         .iter()
         .map(|name| ServerName::Dns((*name).to_owned()));
@@ -187,7 +193,7 @@ fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
     let ipv6 = ServerName::Address(IpAddr::V6(Ipv6Addr::LOCALHOST));
     for name in local
         .chain(addresses)
-        .chain([ipv6, parse(&settings.host())])
+        .chain([ipv6, server_name(&settings.host())])
     {
         if !names.contains(&name) {
             names.push(name);

@@ -10,7 +10,7 @@ use roost::output::note;
 use roost_edge::CertificateFiles;
 
 use super::CERTIFICATE_LIFETIME;
-use crate::pki::{Authority, KeyKind, PkiError, ServerName};
+use crate::pki::{Authority, DistributionPoint, KeyKind, PkiError, ServerName};
 
 const NAME: &str = "server-rsa";
 const BITS: usize = 2048;
@@ -20,6 +20,7 @@ const BITS: usize = 2048;
 pub(super) struct RsaCertificate {
     pub(super) directory: PathBuf,
     pub(super) names: Vec<ServerName>,
+    pub(super) distribution_point: Option<DistributionPoint>,
 }
 
 impl RsaCertificate {
@@ -54,7 +55,9 @@ impl RsaCertificate {
         let rsa = self.clone();
         let generate = move || {
             let result = Authority::load(&rsa.directory).and_then(|authority| {
-                let authority = authority.with_keys(KeyKind::Rsa(BITS));
+                let authority = authority
+                    .with_keys(KeyKind::Rsa(BITS))
+                    .with_revocation_list(rsa.distribution_point.clone(), Vec::new());
                 let issued = authority.issue_server(&rsa.names, CERTIFICATE_LIFETIME)?;
                 Ok(issued.write(&rsa.directory, NAME)?)
             });

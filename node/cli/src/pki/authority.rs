@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use rcgen::string::Ia5String;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_RSA_SHA256,
-    RevokedCertParams, SanType, SerialNumber,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CrlDistributionPoint,
+    DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    PKCS_RSA_SHA256, RevokedCertParams, SanType, SerialNumber,
 };
 use roost::files::{self, Access};
 use roost_model::x509::{SubjectKey, certificates_from};
 use time::OffsetDateTime;
+use x509_parser::extensions::ParsedExtension;
 
+use super::distribution_point::DistributionPoint;
 use super::issued::{Issued, ServerName};
 use super::key::{self, KeyKind};
 use super::{PkiError, node_name};
@@ -30,9 +32,12 @@ const KEY_FILE: &str = "ca-key.pem";
 #[derive(Debug)]
 pub(crate) struct Authority {
     certificate: PathBuf,
+    der: Vec<u8>,
     issuer: Issuer<'static, KeyPair>,
     /// The kind of key in the certificates that it issues.
     keys: KeyKind,
+    /// The distribution point that its server certificates name, and the serial numbers in the list that they come with.
+    revocation: Option<(DistributionPoint, Vec<Vec<u8>>)>,
 }
 
 impl Authority {
@@ -84,8 +89,10 @@ impl Authority {
         files::write(&certificate, &signed.pem(), Access::Everyone)?;
         Ok(Self {
             certificate,
+            der: signed.der().to_vec(),
             issuer: Issuer::new(params, key),
             keys: KeyKind::default(),
+            revocation: None,
         })
     }
 
@@ -123,14 +130,39 @@ impl Authority {
         let issuer = Issuer::from_ca_cert_der(&matching.as_slice().into(), pair);
         Ok(Self {
             certificate: certificate.to_owned(),
+            der: matching.clone(),
             issuer: issuer.map_err(|error| unusable(error.to_string()))?,
             keys: KeyKind::default(),
+            revocation: None,
         })
     }
 
     /// Sets the kind of key for the certificates that this CA issues.
     pub(crate) fn with_keys(self, keys: KeyKind) -> Self {
         Self { keys, ..self }
+    }
+
+    /// Returns the default distribution point for a server with these names: at the first that is not a wildcard.
+    /// Returns `None` if there is no such name, or if this CA may not sign revocation lists.
+    pub(crate) fn distribution_point(&self, names: &[ServerName]) -> Option<DistributionPoint> {
+        let usages = self.issuer.key_usages();
+        if !usages.is_empty() && !usages.contains(&KeyUsagePurpose::CrlSign) {
+            return None;
+        }
+        names
+            .iter()
+            .find_map(|name| DistributionPoint::at(name, &self.der))
+    }
+
+    /// Makes this CA's server certificates name `point`, if given, and appends to each a list of the `revoked` serial
+    /// numbers, which the nodes serve there.
+    pub(crate) fn with_revocation_list(
+        self,
+        point: Option<DistributionPoint>,
+        revoked: Vec<Vec<u8>>,
+    ) -> Self {
+        let revocation = point.map(|point| (point, revoked));
+        Self { revocation, ..self }
     }
 
     /// Loads the CA in `folder`, or creates one if there is none.
@@ -187,7 +219,7 @@ impl Authority {
         names: &[ServerName],
         lifetime: Duration,
     ) -> Result<Issued, PkiError> {
-        self.sign(server_params(names, lifetime)?, &self.keys.generate()?)
+        self.sign_server(server_params(names, lifetime)?, &self.keys.generate()?)
     }
 
     /// Like [`Authority::issue_server`], for an existing key.
@@ -203,7 +235,7 @@ impl Authority {
         let mut params = server_params(names, lifetime)?;
         // The default serial number is derived from the key, but a CA must not reuse one (RFC 5280, 4.1.2.2).
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
-        self.sign(params, &key::read(key)?)
+        self.sign_server(params, &key::read(key)?)
     }
 
     /// Issues a client certificate for a device, or for a proof of possession.
@@ -230,22 +262,51 @@ impl Authority {
         revoked: &[Vec<u8>],
         lifetime: Duration,
     ) -> Result<String, PkiError> {
-        let now = OffsetDateTime::now_utc();
+        self.sign_list(number, revoked, OffsetDateTime::now_utc(), lifetime)
+    }
+
+    fn sign_list(
+        &self,
+        number: u64,
+        revoked: &[Vec<u8>],
+        start: OffsetDateTime,
+        lifetime: Duration,
+    ) -> Result<String, PkiError> {
         let entry = |serial: &Vec<u8>| RevokedCertParams {
             serial_number: SerialNumber::from_slice(serial),
-            revocation_time: now,
+            revocation_time: start,
             reason_code: None,
             invalidity_date: None,
         };
         let list = CertificateRevocationListParams {
-            this_update: now,
-            next_update: now + lifetime,
+            this_update: start,
+            next_update: start + lifetime,
             crl_number: SerialNumber::from(number),
             issuing_distribution_point: None,
             revoked_certs: revoked.iter().map(entry).collect(),
-            key_identifier_method: KeyIdMethod::Sha256,
+            key_identifier_method: key_identifier(&self.der),
         };
         Ok(list.signed_by(&self.issuer)?.pem()?)
+    }
+
+    fn sign_server(
+        &self,
+        mut params: CertificateParams,
+        key: &KeyPair,
+    ) -> Result<Issued, PkiError> {
+        let Some((point, revoked)) = &self.revocation else {
+            return self.sign(params, key);
+        };
+        let uris = vec![point.as_str().to_owned()];
+        params.crl_distribution_points = vec![CrlDistributionPoint { uris }];
+        // The CA's key is not on the nodes, so they cannot renew the list. It must outlive every certificate, because
+        // clients refuse a server whose list has expired. Numbering it by time needs no counter in the CA's folder.
+        let start = params.not_before;
+        let number = start.unix_timestamp().unsigned_abs();
+        let list = self.sign_list(number, revoked, start, AUTHORITY_LIFETIME)?;
+        let mut issued = self.sign(params, key)?;
+        issued.certificate.push_str(&list);
+        Ok(issued)
     }
 
     fn issue(&self, params: CertificateParams) -> Result<Issued, PkiError> {
@@ -282,6 +343,19 @@ pub(crate) fn self_signed(
         certificate: certificate.pem(),
         key: key.serialize_pem(),
     })
+}
+
+/// Returns the key identifier in a CA's certificate, which its lists must repeat. Each tool derives it differently.
+fn key_identifier(authority: &[u8]) -> KeyIdMethod {
+    let Ok((_, certificate)) = x509_parser::parse_x509_certificate(authority) else {
+        return KeyIdMethod::Sha256;
+    };
+    let mut extensions = certificate.extensions().iter();
+    let identifier = extensions.find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(identifier) => Some(identifier.0.to_vec()),
+        _ => None,
+    });
+    identifier.map_or(KeyIdMethod::Sha256, KeyIdMethod::PreSpecified)
 }
 
 /// Returns the key usages. Old clients require key encipherment on RSA keys, although it is no longer used.

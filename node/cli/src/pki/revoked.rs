@@ -61,6 +61,11 @@ impl Revoked {
     /// Increments the list number, and returns it with the revoked serial numbers.
     pub(crate) fn next(&mut self) -> (u64, Vec<Vec<u8>>) {
         self.number += 1;
+        (self.number, self.serials())
+    }
+
+    /// Returns the revoked serial numbers.
+    pub(crate) fn serials(&self) -> Vec<Vec<u8>> {
         let decode = |serial: &String| {
             let digits = serial.as_bytes().chunks(2);
             let pairs = digits.filter_map(|pair| std::str::from_utf8(pair).ok());
@@ -68,7 +73,7 @@ impl Revoked {
                 .filter_map(|pair| u8::from_str_radix(pair, 16).ok())
                 .collect()
         };
-        (self.number, self.serials.iter().map(decode).collect())
+        self.serials.iter().map(decode).collect()
     }
 
     /// Saves the state in `folder`.

@@ -226,3 +226,45 @@ fn an_external_ca_signs_if_its_key_matches() {
     let error = error.unwrap_err().to_string();
     assert!(error.contains("does not belong to it"), "{error}");
 }
+
+#[test]
+fn the_list_that_comes_with_a_server_certificate_covers_it_for_its_whole_life() {
+    let folder = tempfile::tempdir().unwrap();
+    let authority = Authority::create(folder.path(), "test", KeyKind::default()).unwrap();
+    let hub = names(&["*.example.com", "hub"]);
+    let old = authority.issue_server(&hub, YEAR).unwrap();
+    let old_files = old.write(folder.path(), "old").unwrap();
+    let mut revoked = Revoked::default();
+    revoked.add(&old_files.certificate, &authority).unwrap();
+    let point = authority.distribution_point(&hub);
+    assert!(
+        point
+            .as_ref()
+            .unwrap()
+            .as_str()
+            .starts_with("http://hub:443/")
+    );
+    let authority = authority.with_revocation_list(point, revoked.serials());
+    let new = authority.issue_server(&hub, 10 * YEAR).unwrap();
+
+    let list =
+        rustls_pki_types::CertificateRevocationListDer::from_pem_slice(new.certificate.as_bytes());
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = WebPkiServerVerifier::builder_with_provider(root_store(&authority), provider)
+        .with_crls([list.unwrap()])
+        .enforce_revocation_expiration()
+        .build()
+        .unwrap();
+    let check = |issued: &Issued, after: Duration| {
+        let certificate = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(UnixTime::now().as_secs()) + after);
+        verifier
+            .verify_server_cert(&certificate, &[], &"hub".try_into().unwrap(), &[], at)
+            .map(drop)
+    };
+    check(&new, 10 * YEAR - Duration::from_secs(3600)).unwrap();
+    assert_eq!(
+        check(&old, Duration::ZERO),
+        Err(CertificateError::Revoked.into())
+    );
+}

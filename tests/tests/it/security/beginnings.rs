@@ -1,7 +1,8 @@
-//! Connection setup: server certificate selection and the PROXY protocol.
+//! Connection setup: the TLS version, the server certificate and its revocation list, and the PROXY protocol.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::process::Command;
 use std::sync::Arc;
 
 use roost_chaos::harness::{DevNode, until};
@@ -44,6 +45,24 @@ fn handshake(node: &DevNode, port: u16) -> std::io::Result<()> {
         tls.complete_io(&mut socket)?;
     }
     Ok(())
+}
+
+/// Connects with `openssl s_client`, and returns what it prints.
+fn s_client(node: &DevNode, port: u16, options: &[&str]) -> String {
+    let output = Command::new("openssl")
+        .args([
+            "s_client",
+            "-connect",
+            &format!("{}:{port}", node.address),
+            "-CAfile",
+        ])
+        .arg(&file().ca)
+        .args(options)
+        .env_remove("http_proxy")
+        .env_remove("HTTP_PROXY")
+        .output()
+        .unwrap();
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
 /// Sends bytes and returns everything received until the connection closes.
@@ -116,5 +135,44 @@ async fn the_client_behind_a_load_balancer_is_logged() {
             }
         });
         logged.await.unwrap();
+    }
+}
+
+#[test]
+fn only_amqp_clients_without_a_server_name_are_held_to_tls_1_2() {
+    let node = &file().nodes[0];
+    for (port, options, expected) in [
+        (node.amqp, &["-noservername"][..], "New, TLSv1.2"),
+        (node.amqp, &["-noservername", "-tls1_3"], "New, TLSv1.3"),
+        (node.amqp, &["-servername", "localhost"], "New, TLSv1.3"),
+        (node.mqtt, &["-noservername"], "New, TLSv1.3"),
+        (node.https, &["-noservername"], "New, TLSv1.3"),
+    ] {
+        let output = s_client(node, port, options);
+        assert!(output.contains(expected), "{port} {options:?}: {output}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_checks_revocation_accepts_both_server_certificates() {
+    let node = &file().nodes[1];
+    for cipher in [
+        "ECDHE-ECDSA-AES128-GCM-SHA256",
+        "ECDHE-RSA-AES128-GCM-SHA256",
+    ] {
+        let options = ["-crl_check", "-crl_download", "-tls1_2", "-cipher", cipher];
+        // The RSA key is generated after the cluster starts serving.
+        let accepted = until("a verified certificate", WAIT_TIMEOUT, async || {
+            let output = s_client(node, node.mqtt, &options);
+            let is_verified = output.contains(&format!("Cipher is {cipher}"))
+                && output.contains("Verify return code: 0 (ok)");
+            is_verified.then_some(()).ok_or(output)
+        });
+        accepted.await.unwrap();
+    }
+    for path in ["/crl/other.crl", "/devices"] {
+        let request = format!("GET {path} HTTP/1.1\r\n\r\n");
+        let response = exchange(node, node.https, request.as_bytes());
+        assert!(!response.starts_with(b"HTTP"), "{path}");
     }
 }

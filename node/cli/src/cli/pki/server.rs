@@ -11,7 +11,7 @@ use roost_model::x509::certificates_from;
 
 use super::authority::KeyArgs;
 use super::{IssueOptions, print_files};
-use crate::pki::{Authority, KeyKind, ServerName};
+use crate::pki::{Authority, DistributionPoint, KeyKind, Revoked, ServerName};
 use crate::style;
 
 /// The certificate that devices and back ends see; one may serve all nodes
@@ -29,6 +29,14 @@ pub(super) struct ServerArgs {
     #[arg(long)]
     keep_key: bool,
 
+    /// The http:// URL at which clients download the CA's revocation list [default: at port 443 of the first name]
+    #[arg(long, value_name = "URL")]
+    crl_url: Option<DistributionPoint>,
+
+    /// Name no revocation list and append none to the certificate; clients that check revocation will refuse it
+    #[arg(long, conflicts_with = "crl_url")]
+    no_crl: bool,
+
     #[command(flatten)]
     key: KeyArgs,
 
@@ -42,6 +50,13 @@ impl ServerArgs {
         let authority = Authority::load(&self.options.pki)?.with_keys(kind);
         let addresses = self.ip.iter().copied().map(ServerName::Address);
         let names: Vec<ServerName> = self.dns.iter().cloned().chain(addresses).collect();
+        let point = self
+            .crl_url
+            .clone()
+            .or_else(|| authority.distribution_point(&names));
+        let point = point.filter(|_| !self.no_crl);
+        let revoked = Revoked::load(&self.options.pki)?.serials();
+        let authority = authority.with_revocation_list(point.clone(), revoked);
         let name = match kind {
             KeyKind::P256 => "server",
             // A separate file, because a node keeps both and presents the one that each client supports.
@@ -61,6 +76,14 @@ impl ServerArgs {
         outln!("names        {}", names.join(", "));
         if let Some(facts) = read_certificate(&files.certificate) {
             outln!("valid until  {}", style::time(facts.not_after));
+        }
+        if let Some(point) = point {
+            outln!("revocation   {}", point.as_str());
+        } else if !self.no_crl {
+            eprintln!(
+                "warning: the certificate names no revocation list, so clients that check revocation will refuse it; \
+                 a list needs a CA that may sign one, and --crl-url or a name that is not a wildcard"
+            );
         }
         if let Some(previous) = previous {
             let subject = one_line(&previous.subject);
