@@ -66,8 +66,7 @@ pub(crate) async fn serve(
     let (applicant, return_code) = match authenticate(&worker, &peer, &connect, certificates).await
     {
         Ok(applicant) => (Some(applicant), ConnectAckReason::ConnectionAccepted),
-        Err(error) if error.is_transient() => (None, ConnectAckReason::ServiceUnavailable),
-        Err(_) => (None, ConnectAckReason::NotAuthorized),
+        Err(code) => (None, code),
     };
     // The SDK for C# fails if a session is present.
     let response = ConnectAck {
@@ -92,15 +91,15 @@ pub(crate) async fn serve(
     let _ = packets.io.shutdown().await;
 }
 
-/// Checks the credential of CONNECT, and logs a refusal.
-async fn authenticate(
+/// Checks the credential of CONNECT. A refusal is logged, and returned as its CONNACK code.
+pub(crate) async fn authenticate(
     worker: &Worker,
     peer: &str,
     connect: &Connect,
     certificates: Option<Certificates>,
-) -> Result<Applicant, Error> {
+) -> Result<Applicant, ConnectAckReason> {
     let address = connect.username.as_deref().and_then(DeviceAddress::parse);
-    let address = address.ok_or_else(|| Error::unauthorized("the user name has no id scope"))?;
+    let address = address.ok_or(ConnectAckReason::NotAuthorized)?;
     let credential = match (connect.password.as_deref(), certificates) {
         (Some(token), _) if !token.is_empty() => {
             Credential::Sas(String::from_utf8_lossy(token).into_owned())
@@ -108,7 +107,15 @@ async fn authenticate(
         (_, Some(Ok(chain))) => Credential::Certificate(chain),
         _ => Credential::None,
     };
-    Applicant::connect(&worker.edge, address, credential, peer).await
+    let applicant = match Applicant::connect(&worker.edge, address, credential, peer).await {
+        Ok(applicant) => applicant,
+        Err(error) if error.is_transient() => return Err(ConnectAckReason::ServiceUnavailable),
+        Err(_) => return Err(ConnectAckReason::NotAuthorized),
+    };
+    let mut parameters = connect.username.as_deref().unwrap_or_default().split('&');
+    let agent = parameters.find_map(|parameter| parameter.strip_prefix("ClientVersion="));
+    applicant.set_agent(agent.unwrap_or_default());
+    Ok(applicant)
 }
 
 impl PacketIo {

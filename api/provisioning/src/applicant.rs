@@ -1,18 +1,22 @@
 //! Protocol-independent handling of a device's provisioning requests.
 
+mod delay;
 mod ownership;
+mod payload;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use roost_admin::provisioning::{RegistrationRequest, RegistrationState};
+use roost_admin::provisioning::RegistrationState;
+use roost_edge::client_exceptions::provisioning::{needs_object_payload, unquote_object};
 use roost_edge::{ClientKind, Credential, Edge};
-use roost_model::exact::check_integers;
+use roost_model::Timestamp;
 use roost_model::network::peer_address;
-use roost_model::throttle::OperationClass;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use self::delay::{Delay, wait_for_rate_limit};
 use crate::attest::{Attested, Attester};
 use crate::catalog::{self, Catalog};
 use crate::enrollment::AllocationPolicy;
@@ -47,6 +51,8 @@ struct Claim {
     scope: String,
     id: Id,
     credential: Credential,
+    delay: Delay,
+    needs_object_payload: AtomicBool,
 }
 
 /// A device whose credential was accepted, and its registration.
@@ -81,6 +87,8 @@ impl Applicant {
                 scope: address.scope.to_owned(),
                 id,
                 credential,
+                delay: Delay::default(),
+                needs_object_payload: AtomicBool::new(false),
             })
         });
         let claim = claim.inspect_err(|error| metrics::refused("", error.code()))?;
@@ -90,6 +98,15 @@ impl Applicant {
     /// Returns the edge handle for the hub that owns the id scope.
     pub fn edge(&self) -> &Edge {
         &self.0.edge
+    }
+
+    /// Records how the client names its software, for the exceptions of single clients.
+    #[doc(hidden)]
+    pub fn set_agent(&self, agent: &str) {
+        let is_needed = needs_object_payload(agent);
+        self.0
+            .needs_object_payload
+            .store(is_needed, Ordering::Relaxed);
     }
 
     /// Returns whether an address names this device.
@@ -122,7 +139,7 @@ impl Applicant {
     /// # Errors
     /// 401002 for a credential that matches no enrollment, 503001 without a leader.
     pub async fn authenticate(&self) -> Result<(), Error> {
-        self.serve(|claim| async move { claim.attest().await.map(drop) })
+        self.serve(|claim, token_time| async move { claim.attest(token_time).await.map(drop) })
             .await
     }
 
@@ -130,16 +147,24 @@ impl Applicant {
     /// status 202, because several clients accept nothing else.
     ///
     /// # Errors
-    /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 if the hub's connection rate limit is
-    /// exceeded.
+    /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 if the hub's connection rate limit
+    /// does not admit it within 20 s.
     pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
         let payload = Arc::new(self.0.parse_payload(body));
-        let number = self.serve(move |claim| {
+        let was_admitted = Arc::new(AtomicBool::new(false));
+        let number = self.serve(move |claim, token_time| {
             let payload = Arc::clone(&payload);
+            let was_admitted = Arc::clone(&was_admitted);
             async move {
-                let caller = claim.attest().await?;
+                let mut caller = claim.attest(token_time).await?;
                 let payload = Result::as_ref(&payload).map_err(Error::clone)?;
-                claim.edge.throttle(OperationClass::Connect)?;
+                // A repeated attempt neither counts nor waits again.
+                if !was_admitted.swap(true, Ordering::Relaxed)
+                    && wait_for_rate_limit(&claim.edge, &caller.attested.device).await?
+                {
+                    // The enrollment may have changed meanwhile.
+                    caller = claim.attest(token_time).await?;
+                }
                 claim.register(caller, payload.as_ref()).await
             }
         });
@@ -153,10 +178,10 @@ impl Applicant {
     pub async fn poll(&self, operation_id: &str) -> Result<Reply, Error> {
         let requested = operation_number(operation_id);
         let id = excerpt(operation_id);
-        self.serve(move |claim| {
+        self.serve(move |claim, token_time| {
             let id = id.clone();
             async move {
-                match (claim.state().await?, requested) {
+                match (claim.state(token_time).await?, requested) {
                     (Some((number, state)), Some(requested)) if requested <= number => {
                         Ok(Reply::new(requested, state))
                     }
@@ -172,8 +197,8 @@ impl Applicant {
     /// # Errors
     /// As [`Applicant::authenticate`]; 404201 if the device has not registered.
     pub async fn last_state(&self) -> Result<RegistrationState, Error> {
-        self.serve(|claim| async move {
-            let state = claim.state().await?.map(|(_, state)| state);
+        self.serve(|claim, token_time| async move {
+            let state = claim.state(token_time).await?.map(|(_, state)| state);
             state.ok_or_else(|| Error::not_found("registration", claim.id.as_str()))
         })
         .await
@@ -191,19 +216,22 @@ impl Applicant {
     }
 
     /// Runs a request to completion on the hub's runtime. Retries after conflicts and while there is no leader.
+    /// `request` gets the time at which the token must have been valid.
     async fn serve<T, F>(
         &self,
-        request: impl Fn(Arc<Claim>) -> F + Send + 'static,
+        request: impl Fn(Arc<Claim>, Timestamp) -> F + Send + 'static,
     ) -> Result<T, Error>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
         let claim = Arc::clone(&self.0);
+        let token_time = claim.delay.token_time(claim.edge.now());
+        let started = Instant::now();
         let task = self.0.edge.runtime().spawn(async move {
-            let deadline = Instant::now() + LEADER_TIMEOUT;
+            let deadline = started + LEADER_TIMEOUT;
             loop {
-                let attempt = Box::pin(request(Arc::clone(&claim)));
+                let attempt = Box::pin(request(Arc::clone(&claim), token_time));
                 let error = match attempt.await {
                     Err(error) if error.is_conflict() || error.code().http_status() == 503 => error,
                     result => return result,
@@ -217,12 +245,13 @@ impl Applicant {
         let result = task
             .await
             .unwrap_or_else(|_| Err(Error::unavailable("the node is stopping")));
+        self.0.delay.add(started.elapsed());
         result.inspect_err(|error| metrics::refused(self.0.edge.hub_label(), error.code()))
     }
 }
 
 impl Claim {
-    async fn attest(&self) -> Result<AuthenticatedDevice, Error> {
+    async fn attest(&self, token_time: Timestamp) -> Result<AuthenticatedDevice, Error> {
         self.edge
             .check_peer(ClientKind::Device)
             .map_err(Error::unauthorized)?;
@@ -235,12 +264,13 @@ impl Claim {
             .enrollment_and_registration(&self.id)
             .await?;
         let catalog = Catalog::of(&self.edge)?;
+        let now = self.edge.now();
         let attester = Attester {
             catalog: &catalog,
             scope: &self.scope,
             id: &self.id,
-            now: self.edge.now(),
-            clock_skew: self.edge.token_clock_skew(),
+            now,
+            clock_skew: self.edge.token_clock_skew() + now.since(token_time),
         };
         let last_group = row.as_ref().and_then(|row| row.value.group.as_ref());
         let attested = attester.attest(&self.credential, individual, last_group)?;
@@ -252,8 +282,11 @@ impl Claim {
     }
 
     /// Returns the number of the last operation and its state. Resumes the operation if it has stalled.
-    async fn state(&self) -> Result<Option<(u64, RegistrationState)>, Error> {
-        let caller = self.attest().await?;
+    async fn state(
+        &self,
+        token_time: Timestamp,
+    ) -> Result<Option<(u64, RegistrationState)>, Error> {
+        let caller = self.attest(token_time).await?;
         let Some(registration) = caller.own_registration() else {
             if !caller.attested.enrollment.is_enabled {
                 return Ok(Some((0, self.minimal_state("disabled"))));
@@ -268,6 +301,11 @@ impl Claim {
         operation::resume_if_stalled(&self.edge, registration);
         let mut state = registration.state_for_device(&self.edge);
         state.registration_id = self.id.as_str().to_owned();
+        if let Some(payload) = &mut state.payload
+            && self.needs_object_payload.load(Ordering::Relaxed)
+        {
+            unquote_object(payload);
+        }
         Ok(Some((registration.number, state)))
     }
 
@@ -276,48 +314,6 @@ impl Claim {
             registration_id: self.id.as_str().to_owned(),
             status: status.to_owned(),
             ..RegistrationState::default()
-        }
-    }
-
-    /// Validates the body of a registration request, which may be empty, and returns its payload.
-    fn parse_payload(&self, body: &[u8]) -> Result<Option<Value>, Error> {
-        if body.len() > MAX_REQUEST_BYTES {
-            return Err(Error::field(
-                "body",
-                format!("must have at most {MAX_REQUEST_BYTES} bytes"),
-            ));
-        }
-        // C clients may include the terminating NUL.
-        let body = body.strip_suffix(&[0]).unwrap_or(body);
-        let text = roost_model::text::decode(body).map_err(|error| Error::field("body", error))?;
-        if text.trim().is_empty() {
-            return Ok(None);
-        }
-        check_integers(text.as_bytes()).map_err(|error| Error::field("body", error))?;
-        let request: RegistrationRequest =
-            serde_json::from_str(&text).map_err(|error| Error::field("body", error))?;
-        if request.tpm.is_some() {
-            return Err(Error::field(
-                "tpm",
-                "TPM attestation is not supported: use a key or a certificate",
-            ));
-        }
-        if request.csr.is_some() {
-            return Err(Error::field(
-                "csr",
-                "certificate signing requests are not supported",
-            ));
-        }
-        match request.registration_id {
-            Some(id) if !self.id.matches(&id) => Err(Error::field(
-                "registrationId",
-                format!(
-                    "the body has {:?}; it must be {:?}, as in the request address",
-                    excerpt(&id),
-                    self.id.as_str()
-                ),
-            )),
-            _ => Ok(request.payload),
         }
     }
 

@@ -162,19 +162,25 @@ impl AllocationPolicy {
 }
 
 impl WebhookDefinition {
-    /// Returns the URL without its query and password, which may be secrets.
+    /// Returns the URL without its query and password, which may be secrets. The rest stays as it was written, unless
+    /// there is a password.
     pub(crate) fn masked_url(&self) -> String {
         let Ok(mut url) = url::Url::parse(&self.url) else {
             return String::new();
         };
-        if url.query().is_some() {
-            url.set_query(Some("****"));
+        let has_password = url.password().is_some();
+        // Fails only for URLs without a host.
+        let is_rewritten = has_password && url.set_password(Some("****")).is_ok();
+        let text = if is_rewritten {
+            url.as_str()
+        } else {
+            &self.url
+        };
+        let (address, fragment) = text.split_at(text.find('#').unwrap_or(text.len()));
+        match address.split_once('?') {
+            Some((before_query, _)) => format!("{before_query}?****{fragment}"),
+            None => text.to_owned(),
         }
-        if url.password().is_some() {
-            // Fails only for URLs without a host.
-            let _ = url.set_password(Some("****"));
-        }
-        url.into()
     }
 }
 
@@ -226,4 +232,32 @@ impl InitialTwin {
 /// Returns `now`, advanced if necessary to be strictly later than `before`.
 pub(crate) fn next_time(before: Option<Timestamp>, now: Timestamp) -> Timestamp {
     before.map_or(now, |before| now.max(Timestamp(before.0.saturating_add(1))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_masked_url_hides_its_secrets_and_keeps_its_spelling() {
+        for (url, expected) in [
+            ("https://Hook.example:443", "https://Hook.example:443"),
+            ("https://hook.example?code=a?b", "https://hook.example?****"),
+            (
+                "https://hook.example/a?code=b#c",
+                "https://hook.example/a?****#c",
+            ),
+            ("https://hook.example/a#b?c", "https://hook.example/a#b?c"),
+            (
+                "https://me:secret@hook.example/?a",
+                "https://me:****@hook.example/?****",
+            ),
+        ] {
+            let webhook = WebhookDefinition {
+                url: url.to_owned(),
+                api_version: None,
+            };
+            assert_eq!(webhook.masked_url(), expected);
+        }
+    }
 }

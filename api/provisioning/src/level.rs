@@ -13,7 +13,12 @@ pub(crate) fn has_v0_4_features(edge: &Edge) -> bool {
 
 /// Fails with 409000, naming `feature`, unless the cluster has reached the level of release 0.4.
 pub(crate) fn require_upgrade(edge: &Edge, feature: &str) -> Result<(), Error> {
-    if has_v0_4_features(edge) {
+    require_level(edge, Level::V0_4, feature)
+}
+
+/// Fails with 409000, naming `feature`, unless the cluster has reached `level`.
+pub(crate) fn require_level(edge: &Edge, level: Level, feature: &str) -> Result<(), Error> {
+    if edge.unit().cluster().meta().borrow().level >= level {
         return Ok(());
     }
     let cause = format!(

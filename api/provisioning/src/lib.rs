@@ -48,5 +48,7 @@ pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
 pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
+#[doc(hidden)]
+pub use service::with_configured_aliases;
 pub use service::with_webhook;
 pub use webhook::Webhook;

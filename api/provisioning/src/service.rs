@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_edge::Edge;
-use roost_model::UnitId;
+use roost_model::{HubName, UnitId};
 
 use crate::id::Id;
+use crate::settings::ConfiguredAliases;
 use crate::webhook::Webhook;
 
 /// Maximum number of concurrent operations per hub and node. Others stay stored until they are resumed.
@@ -37,6 +38,14 @@ pub fn with_webhook(edge: Edge, webhook: Arc<dyn Webhook>) -> Edge {
     };
     edge.with_extension(Arc::new(service))
         .with_extension(Arc::new(crate::catalog::Cache::default()))
+}
+
+/// Tells provisioning which aliases of the first hub are in the node's configuration file. Call it before the edge is
+/// cloned.
+#[doc(hidden)]
+#[must_use]
+pub fn with_configured_aliases(edge: Edge, aliases: Vec<HubName>) -> Edge {
+    edge.with_extension(Arc::new(ConfiguredAliases(aliases)))
 }
 
 impl Service {

@@ -46,6 +46,30 @@ impl Document for GroupOptions {
     }
 }
 
+/// The options for changing enrollments. Stored only from level 8 on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct EnrollmentOptions {
+    /// Whether a `PUT` without `If-Match` only creates.
+    pub(crate) requires_if_match: bool,
+}
+
+impl EnrollmentOptions {
+    pub(crate) const ID: &str = "enrollments";
+}
+
+impl Document for EnrollmentOptions {
+    const KIND: DocumentKind = DocumentKind::ProvisioningSettings;
+    const VERSION: u8 = 1;
+
+    fn validate(&self) -> Result<(), InvalidDocument> {
+        Ok(())
+    }
+}
+
+/// The aliases of the first hub in the node's configuration file.
+#[derive(Debug, Default)]
+pub(crate) struct ConfiguredAliases(pub(crate) Vec<HubName>);
+
 /// The right to create identities in another hub of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Link {
@@ -174,24 +198,33 @@ impl HubRef {
 }
 
 /// Returns the hub's host name. The development name does not resolve, so it is replaced by an alias: a configured host
-/// name, or else the first node's address.
+/// name, or else the first node's address. An alias that was added later, such as the name of the hub that a fleet is
+/// leaving, is used only if no configured one remains.
 fn host_name(edge: &Edge) -> String {
     let name = edge.hub().to_string();
     let settings = edge
         .client()
         .access_settings()
         .filter(|_| name == DEVELOPMENT_NAME);
-    let aliases = settings
-        .iter()
-        .flat_map(|settings| &settings.configuration.aliases);
+    let Some(settings) = settings else {
+        return name;
+    };
+    let aliases = &settings.configuration.aliases;
+    let configured = edge.extension::<ConfiguredAliases>().unwrap_or_default();
+    let remaining = configured.0.iter().filter(|alias| aliases.contains(alias));
+    let best = best_alias(remaining).or_else(|| best_alias(aliases.iter()));
+    best.map_or(name, str::to_owned)
+}
+
+/// Returns the first name that other machines may resolve, or else the first address, preferring those outside loopback.
+fn best_alias<'a>(aliases: impl Iterator<Item = &'a HubName>) -> Option<&'a str> {
     let usable = aliases
         .map(HubName::as_str)
         .filter(|alias| ![DEVELOPMENT_NAME, "localhost"].contains(alias));
-    let best = usable.min_by_key(|alias| {
+    usable.min_by_key(|alias| {
         alias
             .parse::<IpAddr>()
             .map(|address| address.is_loopback())
             .ok()
-    });
-    best.map_or(name, str::to_owned)
+    })
 }

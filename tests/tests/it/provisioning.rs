@@ -104,6 +104,19 @@ async fn devices_change_hubs_by_a_webhook_while_leaders_are_killed() {
 }
 
 #[tokio::test]
+async fn the_clients_for_csharp_java_and_iot_edge_get_the_answers_that_they_rely_on() {
+    let roost = roost_binary().unwrap();
+    let cluster = TestCluster::dev("provisioning-habits", 1, [127, 0, 43, 21]);
+    let arguments = [
+        format!("--folder={}", cluster.folder().display()),
+        format!("--roost={}", roost.display()),
+    ];
+    python::run_with(&cluster.file().ca, "provisioning_habits.py", &arguments)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
 async fn a_gateway_serves_a_thousand_children_on_one_amqp_connection() {
     let cluster = TestCluster::dev("provisioning-children", 1, [127, 0, 43, 11]);
     let own = cluster.file();

@@ -64,6 +64,9 @@ pub struct ProvisioningReport {
     pub status: ProvisioningStatus,
     #[serde(default)]
     pub group_authentication: GroupAuthentication,
+    /// Whether a `PUT` replaces an enrollment or group only with `If-Match`, as in Azure.
+    #[serde(default)]
+    pub require_if_match: bool,
 }
 
 impl ProvisioningReport {
@@ -71,6 +74,7 @@ impl ProvisioningReport {
         Self {
             status,
             group_authentication,
+            require_if_match: false,
         }
     }
 }
@@ -89,6 +93,9 @@ pub struct ProvisioningChange {
     /// Applies to each device at its next registration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group_authentication: Option<GroupAuthentication>,
+    /// Whether a `PUT` replaces an enrollment or group only with `If-Match`, and otherwise fails with 409000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub require_if_match: Option<bool>,
 }
 
 impl From<ProvisioningUpdate> for ProvisioningChange {
@@ -97,6 +104,7 @@ impl From<ProvisioningUpdate> for ProvisioningChange {
             id_scope: update.id_scope,
             overwrite: update.overwrite,
             group_authentication: None,
+            require_if_match: None,
         }
     }
 }

@@ -92,6 +92,11 @@ impl Connection {
             Some(Registrant::Accepted(applicant))
                 if address.is_some_and(|address| applicant.has_address(address)) =>
             {
+                let properties = attaching.properties.as_ref();
+                let agent = properties.and_then(|map| map.get("com.microsoft:client-version"));
+                if let Some(agent) = agent.and_then(Value::as_text) {
+                    applicant.set_agent(agent);
+                }
                 self.attach_service(attaching, Service::Registration);
             }
             Some(Registrant::Checking(waiting)) if waiting.len() < limits::MAX_UNPROVEN_LINKS => {

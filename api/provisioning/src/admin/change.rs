@@ -25,6 +25,8 @@ const TRANSACTION_BYTES: usize = 512 * 1024;
 pub(super) enum Mode {
     Create,
     Put,
+    /// A `PUT` without `If-Match`, at a hub that requires that header for replacements.
+    PutNew,
     Delete,
 }
 
@@ -49,6 +51,12 @@ impl Change {
                 ErrorCode::GenericConflict,
                 format!("the {name} {id:?} exists already"),
             )),
+            (Mode::PutNew, Some(_)) => Err(Error::new(
+                ErrorCode::GenericConflict,
+                format!(
+                    "the {name} {id:?} exists already: to replace it, send If-Match with its ETag or *"
+                ),
+            )),
             _ if !self.precondition.allows(stored.map(Enrollment::etag)) => {
                 Err(Error::changed(name, id))
             }
@@ -57,6 +65,17 @@ impl Change {
                 .parse(&self.id, self.document.clone(), stored)
                 .map(Some),
         }
+    }
+
+    /// Returns whether the change enables a disabled enrollment that its sender may not know to exist.
+    fn enables_unconditionally(
+        &self,
+        stored: Option<&Enrollment>,
+        after: Option<&Enrollment>,
+    ) -> bool {
+        self.precondition == Precondition::None
+            && stored.is_some_and(|stored| !stored.is_enabled)
+            && after.is_some_and(|after| after.is_enabled)
     }
 }
 
@@ -177,15 +196,18 @@ impl Administration {
         let rows = store.rows::<Enrollment>(partition, keys.clone()).await?;
         let mut transaction = Transaction::default();
         let mut outcomes = Vec::new();
+        let mut enabled = Vec::new();
         let mut bytes = 0;
         for ((change, key), row) in changes.iter().zip(keys).zip(rows) {
             if bytes >= TRANSACTION_BYTES {
                 break;
             }
-            let outcome = self
-                .authorize_change(parser, change, row.as_ref().map(|row| &row.value))
-                .await;
+            let stored = row.as_ref().map(|row| &row.value);
+            let outcome = self.authorize_change(parser, change, stored).await;
             if let Ok(after) = &outcome {
+                if change.enables_unconditionally(stored, after.as_ref()) {
+                    enabled.push(&change.id);
+                }
                 let value = after.as_ref().map(encode);
                 bytes += value.as_ref().map_or(0, Vec::len);
                 transaction = transaction.expect(key.clone(), row.map(|row| row.etag));
@@ -198,6 +220,9 @@ impl Administration {
         }
         if !transaction.writes.is_empty() {
             store.commit(partition, transaction).await?;
+        }
+        for id in enabled {
+            self.warn_of_enabling(parser.kind, id);
         }
         Ok(outcomes)
     }
@@ -213,9 +238,22 @@ impl Administration {
                 check_group_conflicts(&*Catalog::of(&self.edge)?, group)?;
             }
             if self.swap_document(&id, etag, after.as_ref()).await? {
+                if change.enables_unconditionally(stored.as_ref(), after.as_ref()) {
+                    self.warn_of_enabling(parser.kind, &change.id);
+                }
                 return Ok(after);
             }
         }
+    }
+
+    fn warn_of_enabling(&self, kind: EnrollmentKind, id: &Id) {
+        tracing::warn!(
+            hub = self.edge.hub_label(),
+            id = id.as_str(),
+            "a disabled {} was replaced without an ETag, and is enabled again; \
+             `roost provisioning set --require-if-match` refuses a PUT that would do so",
+            kind.name()
+        );
     }
 }
 

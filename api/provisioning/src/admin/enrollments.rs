@@ -47,7 +47,7 @@ impl Administration {
     ///
     /// # Errors
     /// 400004 with the name of an invalid field, 401002 for a twin or webhook without the permission, 409000 for the
-    /// certificate of another group, 412001 when the precondition fails.
+    /// certificate of another group or for a replacement without a precondition that the hub requires, 412001 when the precondition fails.
     pub async fn put_enrollment_json(
         &self,
         kind: EnrollmentKind,
@@ -64,9 +64,10 @@ impl Administration {
             );
             return Err(Error::field(kind.id_field(), problem));
         }
+        let is_creation = precondition == Precondition::None && self.requires_if_match()?;
         let change = Change {
             id,
-            mode: Mode::Put,
+            mode: if is_creation { Mode::PutNew } else { Mode::Put },
             document,
             precondition,
         };

@@ -5,15 +5,15 @@ use roost_admin::provisioning::{
     ProvisioningStatus, ProvisioningUpdate,
 };
 use roost_model::kv::Keyspace;
-use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Precondition};
+use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Level, Precondition};
 
 use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
 use crate::error::Error;
 use crate::id::{check_scope, excerpt};
-use crate::level::require_upgrade;
+use crate::level::{require_level, require_upgrade};
 use crate::random;
-use crate::settings::{GroupOptions, HubRef, Link, Settings};
+use crate::settings::{EnrollmentOptions, GroupOptions, HubRef, Link, Settings};
 use crate::store::Store;
 
 const MAX_LINKS: usize = 50;
@@ -59,13 +59,24 @@ impl Administration {
         } else {
             GroupAuthentication::CertificateAuthority
         };
-        Ok(ProvisioningReport::new(status, authentication))
+        let mut report = ProvisioningReport::new(status, authentication);
+        report.require_if_match = self.requires_if_match()?;
+        Ok(report)
+    }
+
+    /// Returns whether a `PUT` without `If-Match` may only create an enrollment.
+    pub(super) fn requires_if_match(&self) -> Result<bool, Error> {
+        let stored = self
+            .edge
+            .client()
+            .document::<EnrollmentOptions>(EnrollmentOptions::ID)?;
+        Ok(stored.is_some_and(|(options, _)| options.requires_if_match))
     }
 
     /// Changes the settings, including the group options.
     ///
     /// # Errors
-    /// As [`Administration::update`]; 409000 for `selfSigned` before the cluster's upgrade is finished.
+    /// As [`Administration::update`]; 409000 for `selfSigned` or `requireIfMatch` before the cluster's upgrade is finished.
     pub async fn configure(&self, change: ProvisioningChange) -> Result<(), Error> {
         let current = Catalog::of(&self.edge)?.group_options;
         let options = change
@@ -76,6 +87,13 @@ impl Administration {
         let options = options.filter(|options| *options != current);
         if options.is_some() {
             require_upgrade(&self.edge, "groupAuthentication")?;
+        }
+        let required_before = self.requires_if_match()?;
+        let required = change
+            .require_if_match
+            .filter(|required| *required != required_before);
+        if required.is_some() {
+            require_level(&self.edge, Level::V0_5, "requireIfMatch")?;
         }
         let update = ProvisioningUpdate {
             id_scope: change.id_scope,
@@ -88,6 +106,17 @@ impl Administration {
                 .update_document::<GroupOptions>(GroupOptions::ID, Precondition::None, |_| {
                     Ok(options)
                 })
+                .await?;
+        }
+        if let Some(requires_if_match) = required {
+            let options = EnrollmentOptions { requires_if_match };
+            let client = self.edge.client();
+            client
+                .update_document::<EnrollmentOptions>(
+                    EnrollmentOptions::ID,
+                    Precondition::None,
+                    |_| Ok(Some(options)),
+                )
                 .await?;
         }
         Ok(())

@@ -409,7 +409,13 @@ fn checked_url(text: &str) -> Result<String, String> {
     if url.query() == Some("****") || url.password() == Some("****") {
         return Err("the URL is partly masked as ****: the whole URL is required".to_owned());
     }
-    Ok(url.into())
+    // The parser ignores stray whitespace, which must not be stored.
+    let has_whitespace = text.contains(|c: char| c.is_whitespace() || c.is_control());
+    Ok(if has_whitespace {
+        url.into()
+    } else {
+        text.to_owned()
+    })
 }
 
 fn keys(

@@ -32,7 +32,7 @@ pub(super) struct ProvisioningArgs {
 enum ProvisioningCommand {
     /// Show the id scope, the linked hubs and the counts
     Show(CommonArgs),
-    /// Change the id scope, or how registrations create and update devices
+    /// Change the id scope, how registrations create and update devices, or how enrollments are replaced
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Set {
         /// The new id scope: a digit, then letters and digits. Devices with the former scope can no longer register
@@ -50,6 +50,9 @@ enum ProvisioningCommand {
             ignore_case = true
         )]
         group_authentication: Option<AuthenticationType>,
+        /// Refuse a PUT without If-Match for an enrollment or group that exists, as Azure does
+        #[arg(long, value_name = "true|false", group = "change", num_args = 0..=1, default_missing_value = "true")]
+        require_if_match: Option<bool>,
         #[command(flatten)]
         common: CommonArgs,
     },
@@ -126,6 +129,7 @@ impl ProvisioningArgs {
                 id_scope,
                 overwrite,
                 group_authentication,
+                require_if_match,
                 common,
             } => {
                 let id_scope = id_scope.map(|scope| roost_model::text::tidy(&scope).to_owned());
@@ -139,6 +143,7 @@ impl ProvisioningArgs {
                     }
                     AuthenticationType::SelfSigned => GroupAuthentication::SelfSigned,
                 });
+                change.require_if_match = require_if_match;
                 let client = common.connect()?;
                 let response = client
                     .send_json(Method::PATCH, &["admin", "provisioning"], &change)
@@ -189,6 +194,9 @@ fn show(report: &ProvisioningReport, as_json: bool) -> anyhow::Result<()> {
     outln!("registrations      {}", status.registrations);
     if report.group_authentication == GroupAuthentication::SelfSigned {
         outln!("X.509 groups       selfSigned");
+    }
+    if report.require_if_match {
+        outln!("If-Match           required to replace an enrollment");
     }
     if !status.linked_hubs.is_empty() {
         let mut table = Table::new(["linked hub", "policy", "link"]);

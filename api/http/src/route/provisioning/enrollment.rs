@@ -22,6 +22,8 @@ use crate::offload;
 use crate::respond::{self, HandlerResult};
 use crate::throttle;
 
+const NO_CREDENTIAL_POLICIES: &str = "`credentialPolicyName` is not supported: the hub issues no certificates to devices that register";
+
 /// Lists individual enrollments.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", tag = "registry", operation_id = "queryEnrollments",
     params(("x-ms-max-item-count" = Option<u32>, Header, minimum = 1, description = "100 by default, 1,000 at most"),
@@ -267,7 +269,14 @@ async fn read_body<T: DeserializeOwned + Send + 'static>(
         let text = json::text(&body)?;
         check_size(&text)?;
         // The check comes first, so that only one parsed copy exists at a time.
-        let checked = check_fields::<T>(&text);
+        let checked = check_fields::<T>(&text).map_err(|problem| {
+            // Only the first problem is logged, and this one matters most.
+            if names_credential_policy(&text) {
+                NO_CREDENTIAL_POLICIES.to_owned()
+            } else {
+                problem
+            }
+        });
         let document: T = UnknownFields::Ignore.read("the body", &text)?;
         Ok((document, checked))
     };
@@ -282,6 +291,29 @@ async fn read_body<T: DeserializeOwned + Send + 'static>(
     Ok(document)
 }
 
+/// Returns whether an enrollment, or one of a bulk operation, has a value in `credentialPolicyName`.
+fn names_credential_policy(text: &str) -> bool {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Fields {
+        credential_policy_name: Option<String>,
+        enrollments: Option<Vec<Fields>>,
+        enrollment_groups: Option<Vec<Fields>>,
+    }
+    let read = UnknownFields::Ignore.read_verbatim::<Fields>("the body", text);
+    read.is_ok_and(|body| {
+        let items = body
+            .enrollments
+            .iter()
+            .chain(&body.enrollment_groups)
+            .flatten();
+        let mut names = items
+            .chain([&body])
+            .flat_map(|fields| &fields.credential_policy_name);
+        names.any(|name| !name.is_empty())
+    })
+}
+
 pub(super) fn tagged(enrollment: &Value) -> HandlerResult {
     respond::tagged(
         StatusCode::OK,
@@ -292,7 +324,22 @@ pub(super) fn tagged(enrollment: &Value) -> HandlerResult {
 
 #[cfg(test)]
 mod tests {
-    use super::{EnrollmentKind, check_count};
+    use super::{EnrollmentKind, check_count, names_credential_policy};
+
+    #[test]
+    fn a_credential_policy_is_found_beside_other_unknown_fields() {
+        for (text, expected) in [
+            (r#"{"a":1,"credentialPolicyName":"p"}"#, true),
+            (r#"{"enrollments":[{},{"CredentialPolicyName":"p"}]}"#, true),
+            (r#"{"a":1,"credentialPolicyName":null}"#, false),
+            (
+                r#"{"initialTwin":{"tags":{"credentialPolicyName":"p"}}}"#,
+                false,
+            ),
+        ] {
+            assert_eq!(names_credential_policy(text), expected, "{text}");
+        }
+    }
 
     #[test]
     fn enrollments_are_counted_before_they_are_parsed() {

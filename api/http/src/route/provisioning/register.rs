@@ -1,7 +1,7 @@
 //! `/{scope}/registrations/{id}`: a device registers, and polls for the result.
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER};
+use actix_web::http::header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER, USER_AGENT};
 #[cfg(test)]
 use roost_admin::provisioning::{RegistrationOperation, RegistrationRequest, RegistrationState};
 use roost_edge::Credential;
@@ -81,6 +81,12 @@ fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
     // An unusable certificate is treated as no credential.
     let credential = certificate::credential(&call.request).unwrap_or(Credential::None);
     let applicant = Applicant::new(call.edge(), address, credential)?;
+    let agent = call.headers().get(USER_AGENT);
+    applicant.set_agent(
+        agent
+            .and_then(|agent| agent.to_str().ok())
+            .unwrap_or_default(),
+    );
     call.set_edge(applicant.edge().clone());
     Ok(applicant)
 }

@@ -19,7 +19,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     respond::document(&service(&call).report().await?)
 }
 
-/// Changes the id scope, or how registrations write identities. Roost extension.
+/// Changes the id scope, how registrations write identities, or how enrollments are replaced. Roost extension.
 #[cfg_attr(test, utoipa::path(patch, path = "/admin/provisioning", tag = "admin", operation_id = "changeProvisioning",
     request_body = ProvisioningChange,
     responses(

@@ -133,6 +133,7 @@ fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())
         .within(files.budget())
         .behind(config.proxy.clone());
+    let edge = roost_provisioning::with_configured_aliases(edge, config.hub.aliases.clone());
     let webhook = Arc::new(AllocationWebhook::new(&config.routing));
     (hubs, roost_provisioning::with_webhook(edge, webhook))
 }
