@@ -1,4 +1,7 @@
-"""Loads rustdoc's JSON, and finds the paths by which another crate names its items."""
+"""Loads rustdoc's JSON, and finds the paths by which another crate names its items.
+
+rustdoc omits `#[doc(hidden)]` items and the contents of hidden modules, but keeps the `pub use` lines of the latter.
+"""
 
 import json
 import re
@@ -82,6 +85,8 @@ class Crate:
     def _exports(self, module: int, prefix: str) -> Iterator[tuple[str, int]]:
         for child in self.items[module]["inner"]["module"]["items"]:
             target = self.items[child]["inner"].get("use", self.items[child])
+            if self._is_hidden(target["id"]):
+                continue
             if target.get("is_glob"):
                 yield from self._exports(target["id"], prefix)
                 continue
@@ -89,6 +94,10 @@ class Crate:
             yield path, target["id"]
             if target["id"] in self.items and "module" in self.items[target["id"]]["inner"]:
                 yield from self._exports(target["id"], path)
+
+    def _is_hidden(self, item: int) -> bool:
+        """Whether an id refers to an item of this crate that rustdoc has omitted."""
+        return item not in self.items and self.definitions.get(item, self.name).split("::")[0] == self.name
 
     def impls(self) -> Iterator[Json]:
         for _, item in sorted(self.items.items()):
@@ -101,6 +110,18 @@ class Crate:
             is_closed_enum = "enum" in item["inner"] and "non_exhaustive" not in item["attrs"]
             if is_closed_enum or ("struct" in item["inner"] and fields_of(item)[1]):
                 yield item["name"]
+
+
+def drop_hidden_reexports(crates: list[Crate]) -> None:
+    """Removes the exports that refer to a hidden item of another of these crates."""
+    names = {crate.name for crate in crates}
+    documented = {crate.definitions.get(item) for crate in crates for item in crate.items}
+    for crate in crates:
+        crate.exports = [
+            (path, item)
+            for path, item in crate.exports
+            if crate.definitions[item] in documented or crate.definitions[item].split("::")[0] not in names
+        ]
 
 
 class Names:

@@ -1,8 +1,13 @@
 //! New public types must be able to grow, because an exhaustive type is frozen once it is released.
+//!
+//! Types that are `#[doc(hidden)]`, or defined in a hidden module, are not offered and may be exhaustive.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use roost_house::{lexer, tree};
+
+use crate::hidden::{attributes, hidden_files, is_hidden};
 
 /// Folders whose crates have no stable API.
 const INTERNAL: [&str; 4] = ["api/amqp/fuzz", "benches", "node", "tests"];
@@ -11,27 +16,45 @@ const RELEASED: &str = include_str!("../../released/36eda4f/exhaustive.txt");
 
 #[test]
 fn new_public_enums_and_structs_are_non_exhaustive() {
-    let mut files_by_name: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for path in tree::rust_files() {
-        let is_internal = INTERNAL.iter().any(|folder| path.starts_with(folder));
-        if is_internal || !path.iter().any(|part| part == "src") {
-            continue;
-        }
+    let is_library = |path: &PathBuf| {
+        !INTERNAL.iter().any(|folder| path.starts_with(folder))
+            && path.iter().any(|part| part == "src")
+    };
+    let read = |path: PathBuf| {
         let source = std::fs::read_to_string(tree::root().join(&path)).unwrap();
-        for name in exhaustive_types(&source) {
-            files_by_name.entry(name).or_default().push(path.clone());
-        }
-    }
+        (path, source)
+    };
+    let sources = Vec::from_iter(tree::rust_files().into_iter().filter(is_library).map(read));
+    let mut files_by_name = files_by_exhaustive_type(&sources);
     assert!(files_by_name.contains_key("Command"), "the scan is broken");
     files_by_name
         .retain(|name, files| files.len() > RELEASED.lines().filter(|line| line == name).count());
     assert!(
         files_by_name.is_empty(),
-        "these new public types need #[non_exhaustive], a private field or pub(crate): {files_by_name:#?}"
+        "these new public types need #[non_exhaustive], #[doc(hidden)] on their definition, a private field or pub(crate): {files_by_name:#?}"
     );
 }
 
-/// Returns the public enums, and public structs without a private field, that lack `#[non_exhaustive]`.
+/// Returns the files that define an offered exhaustive type, by its name. `sources` has each file's path and text.
+fn files_by_exhaustive_type(sources: &[(PathBuf, String)]) -> BTreeMap<String, Vec<&PathBuf>> {
+    let hidden: Vec<PathBuf> = sources
+        .iter()
+        .flat_map(|(path, source)| hidden_files(path, &lexer::blank(source)))
+        .collect();
+    let mut files_by_name: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for (path, source) in sources {
+        let module = path.with_extension("");
+        if !hidden.iter().any(|parent| module.starts_with(parent)) {
+            for name in exhaustive_types(source) {
+                files_by_name.entry(name).or_default().push(path);
+            }
+        }
+    }
+    files_by_name
+}
+
+/// Returns the public enums, and public structs without a private field, that are neither hidden nor
+/// `#[non_exhaustive]`.
 ///
 /// The `unreachable_pub` lint ensures that every `pub` type is reachable from other crates.
 fn exhaustive_types(source: &str) -> Vec<String> {
@@ -40,8 +63,7 @@ fn exhaustive_types(source: &str) -> Vec<String> {
     let mut names = Vec::new();
     for keyword in ["pub enum ", "pub struct "] {
         for (start, _) in code.match_indices(keyword) {
-            let attributes = code[..start].rsplit([';', '{', '}']).next();
-            let is_open = attributes.is_some_and(|text| text.contains("#[non_exhaustive]"));
+            let is_open = attributes(&code, start).contains("#[non_exhaustive]");
             let declaration = &code[start + keyword.len()..];
             // Empty for `$name` in a macro's definition.
             let name: String = declaration
@@ -49,6 +71,7 @@ fn exhaustive_types(source: &str) -> Vec<String> {
                 .take_while(|c| c.is_alphanumeric() || *c == '_')
                 .collect();
             if !is_open
+                && !is_hidden(&code, start)
                 && !name.is_empty()
                 && (keyword == "pub enum " || !has_private_field(declaration))
             {
@@ -104,6 +127,38 @@ fn the_scan_finds_types_that_cannot_grow() {
     ] {
         assert_eq!(exhaustive_types(source), ["A"], "{source}");
     }
+}
+
+#[test]
+fn the_scan_skips_only_the_types_that_are_hidden() {
+    for source in [
+        "#[doc(hidden)]\n#[derive(Debug)]\npub enum B { C }\npub enum A { C }",
+        "pub enum A { #[doc(hidden)] C }",
+        "#[doc(hidden)] pub mod b { pub mod c { pub struct B; } } pub struct A;",
+        "pub struct A; #[doc(hidden)] pub mod b { pub struct B; }",
+        "#[doc(hidden)] pub mod b; pub mod c { pub struct A; }",
+        "/// Not #[doc(hidden)].\npub struct A;",
+    ] {
+        assert_eq!(exhaustive_types(source), ["A"], "{source}");
+    }
+}
+
+#[test]
+fn the_scan_skips_the_files_of_hidden_modules() {
+    let sources = [
+        ("one/src/lib.rs", "#[doc(hidden)] pub mod a; pub mod ab;"),
+        ("one/src/a.rs", "pub struct Hidden;"),
+        ("one/src/a/b.rs", "pub struct Hidden;"),
+        (
+            "one/src/ab.rs",
+            "#[doc(hidden)] pub mod c; pub struct Sibling;",
+        ),
+        ("one/src/ab/c.rs", "pub struct Hidden;"),
+        ("two/src/a.rs", "pub struct InAnotherCrate;"),
+    ];
+    let sources = sources.map(|(path, source)| (PathBuf::from(path), source.to_owned()));
+    let names = Vec::from_iter(files_by_exhaustive_type(&sources).into_keys());
+    assert_eq!(names, ["InAnotherCrate", "Sibling"]);
 }
 
 #[test]
