@@ -9,7 +9,7 @@ use roost_chaos::harness::DevCluster;
 #[test]
 fn gateways_reconnect_after_a_node_is_killed_and_no_acknowledged_message_is_lost() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fleet");
-    let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 64, 1)).unwrap();
+    let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 66, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([
             "fleet",

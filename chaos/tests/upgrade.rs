@@ -52,8 +52,14 @@ fn assert_routes_delivered(report: &Report) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of release 0.3"]
+#[ignore = "needs the binary of release 0.4"]
 async fn a_rolling_upgrade_from_the_newest_release_loses_nothing() {
+    assert_routes_delivered(&upgrade_from("1d6d079").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of release 0.3"]
+async fn a_rolling_upgrade_from_older_release_0_3_loses_nothing() {
     assert_routes_delivered(&upgrade_from("36eda4f").await);
 }
 
@@ -70,8 +76,20 @@ async fn a_rolling_upgrade_from_older_release_0_1_loses_nothing() {
 }
 
 #[test]
-#[ignore = "needs the released binaries"]
-fn an_archive_begins_after_the_upgrade_from_the_newest_release() {
+#[ignore = "needs the binary of release 0.4"]
+fn an_archive_has_no_gap_across_the_upgrade_from_the_newest_release() {
+    run_archive_story("1d6d079", "an_archive_continues_across_the_upgrade");
+}
+
+#[test]
+#[ignore = "needs the binary of release 0.3"]
+fn an_archive_begins_after_the_upgrade_from_older_release_0_3() {
+    run_archive_story("36eda4f", "an_archive_begins_after_the_upgrade");
+}
+
+/// Runs a story of `point_in_time.py` on a cluster that the release `commit` has created.
+fn run_archive_story(commit: &str, story: &str) {
+    let name = format!("upgrade-archive-{commit}");
     let script = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../tests/tests/python/point_in_time.py"
@@ -79,9 +97,10 @@ fn an_archive_begins_after_the_upgrade_from_the_newest_release() {
     let status = std::process::Command::new(python().unwrap())
         .args(["-B", script])
         .arg(roost_binary().unwrap())
-        .arg(Release::released("36eda4f").unwrap().binary)
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("upgrade-archive"))
-        .arg(loopback_network("upgrade-archive").to_string())
+        .arg(Release::released(commit).unwrap().binary)
+        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name))
+        .arg(loopback_network(&name).to_string())
+        .arg(story)
         .status();
     assert!(status.unwrap().success());
 }

@@ -4,9 +4,12 @@
 //! with one of everything, and that release's responses for it. `offered.txt` lists the public interface, one item per
 //! line.
 
+mod access;
+mod archive;
 mod commands;
 mod document;
 mod fleet;
+mod generations;
 mod jobs;
 mod offered;
 mod repartition;
@@ -18,10 +21,11 @@ use std::path::PathBuf;
 use crate::house::tree;
 
 /// The supported releases, each with the listen address stored in its data.
-const RELEASES: [(&str, Ipv4Addr); 3] = [
+const RELEASES: [(&str, Ipv4Addr); 4] = [
     ("ec11c7d", Ipv4Addr::new(127, 0, 61, 1)),
     ("01e7586", Ipv4Addr::new(127, 0, 62, 1)),
     ("36eda4f", Ipv4Addr::new(127, 0, 63, 1)),
+    ("1d6d079", Ipv4Addr::new(127, 0, 64, 1)),
 ];
 
 fn folder(release: &str) -> PathBuf {

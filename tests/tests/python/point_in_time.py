@@ -1,7 +1,7 @@
 """Continuous backup and point-in-time restore.
 
 Arguments: the `roost` binary, the one that creates the cluster, a folder, the first address, and optionally names of
-stories. If the binaries differ, only the story of an upgrade runs.
+stories. If the binaries differ, name one story of an upgrade.
 """
 
 import contextlib
@@ -376,25 +376,48 @@ def restart(hub, node):
     hub.await_ready(node)
 
 
-def a_rolling_restart_after_an_upgrade_leaves_no_gap(hub):
-    with follow(hub, "restarted") as follower:
-        follower.wait_for(0)
-        for node in range(len(hub.nodes)):
-            restart(hub, node)
-            send(hub, f"after node {node}")
-        follower.compare()
-    equal(len(follower.ranges()), 1)
-
-
-def upgrade(hub, binary):
+def an_archive_begins_after_the_upgrade(hub):
+    """For a release without continuous backups."""
     hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
     send(hub, "before the upgrade")
-    hub.binary = binary
+    hub.binary = hub.next_binary
     for node in range(len(hub.nodes)):
         with follow(hub, f"early-{node}") as follower:
             until("a refusal", lambda log=follower.log: "cannot use the slot" in log.read_text())
         equal(follower.ranges(), [])
         restart(hub, node)
+    finish_upgrade(hub)
+    with follow(hub, "restarted") as follower:
+        follower.wait_for(0)
+        restart_all(hub)
+        follower.compare()
+    equal(len(follower.ranges()), 1)
+
+
+def an_archive_continues_across_the_upgrade(hub):
+    """The follower is upgraded first, as the manual says, and continues the earlier release's archive."""
+    hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
+    with follow(hub, "upgraded") as earlier:
+        earlier.wait_for(0)
+        send(hub, "before the upgrade")
+        catch_up(earlier)
+    hub.binary = hub.next_binary
+    with follow(hub, "upgraded", target=earlier.target) as follower:
+        restart_all(hub)
+        finish_upgrade(hub)
+        hub.run("import", "-", "--keep-generations", stdin='{"id": "imported", "generationId": "7"}')
+        send(hub, "after the upgrade")
+        follower.compare()
+    equal(len(follower.ranges()), 1)
+
+
+def restart_all(hub):
+    for node in range(len(hub.nodes)):
+        restart(hub, node)
+        send(hub, f"after node {node}")
+
+
+def finish_upgrade(hub):
     hub.run("cluster", "status", "--wait")
     hub.run("cluster", "upgrade")
 
@@ -419,8 +442,8 @@ def main():
         if released == binary:
             hub.run("cluster", "key")
         else:
-            upgrade(hub, binary)
-            stories = [a_rolling_restart_after_an_upgrade_leaves_no_gap]
+            hub.next_binary = binary
+            stories = [an_archive_begins_after_the_upgrade, an_archive_continues_across_the_upgrade]
         run_stories(hub, stories, [], chosen)
 
 

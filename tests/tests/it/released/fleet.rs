@@ -12,13 +12,13 @@ use roost_model::SymmetricKey;
 use serde_json::{Map, Value, json};
 use tokio::task::block_in_place;
 
-use crate::fixture::{Connect, RawMqtt, WAIT_TIMEOUT};
+use crate::fixture::{Connect, Packet, RawMqtt, WAIT_TIMEOUT};
 
 /// The credentials of the recorded enrollments and plain MQTT devices.
 const ENROLLMENT_KEY: &str = "c3RvcmVkLWtleS1vZi1hbi1vbGRlci1yZWxlYXNlLTE=";
 const PASSWORD: &str = "stored-password-of-a-release";
 
-type Entries = Map<String, Value>;
+pub(super) type Entries = Map<String, Value>;
 
 /// Logs in and registers as devices, which changes the hub: read everything else first.
 pub(super) async fn read(hub: &ServiceClient, cluster: &DevFile) -> anyhow::Result<Entries> {
@@ -85,13 +85,8 @@ async fn read_plain_mqtt(
     Ok(())
 }
 
-/// Adds the CONNACK and the queued messages to `login`. No route shows passwords or persistent sessions.
-fn resume_session(
-    cluster: &DevFile,
-    device: &str,
-    queued: usize,
-    login: &mut Value,
-) -> anyhow::Result<()> {
+/// Connects as a plain MQTT device without a clean session. Returns the connection and its CONNACK.
+pub(super) fn log_in(cluster: &DevFile, device: &str) -> anyhow::Result<(RawMqtt, Packet)> {
     let trust = Trust::from_pem(&cluster.trust()?)?;
     let mut client = RawMqtt::open_with(&cluster.nodes[0], trust.config())?;
     let connect = Connect {
@@ -104,6 +99,17 @@ fn resume_session(
     };
     client.send(&connect.bytes());
     let connack = client.receive()?.context("no CONNACK")?;
+    Ok((client, connack))
+}
+
+/// Adds the CONNACK and the queued messages to `login`. No route shows passwords or persistent sessions.
+fn resume_session(
+    cluster: &DevFile,
+    device: &str,
+    queued: usize,
+    login: &mut Value,
+) -> anyhow::Result<()> {
+    let (mut client, connack) = log_in(cluster, device)?;
     login["session"] = connack.body[0].into();
     login["connack"] = connack.body[1].into();
     if login["session"] == 0 {
@@ -167,7 +173,7 @@ async fn register(
     .await
 }
 
-async fn get(hub: &ServiceClient, path: &str) -> anyhow::Result<Value> {
+pub(super) async fn get(hub: &ServiceClient, path: &str) -> anyhow::Result<Value> {
     let response = hub.call(Method::GET, path, None).await;
     response.with_context(|| format!("GET {path}"))
 }
@@ -179,7 +185,7 @@ async fn query(hub: &ServiceClient, collection: &str, query: &str) -> anyhow::Re
 }
 
 /// Indexes an array of objects by one of their string fields.
-fn keyed_by(field: &str, array: &Value) -> Entries {
+pub(super) fn keyed_by(field: &str, array: &Value) -> Entries {
     let entry = |object: &Value| (object[field].as_str().unwrap().to_owned(), object.clone());
     array.as_array().unwrap().iter().map(entry).collect()
 }

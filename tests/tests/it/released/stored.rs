@@ -8,13 +8,15 @@ use reqwest::Method;
 use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
-use super::{RELEASES, fleet, folder, jobs};
+use super::{RELEASES, access, fleet, folder, jobs};
 use crate::fixture::scratch;
 
 /// The entry for the devices of a second hub, in releases that have several.
 const SECOND_HUB: &str = "hub b.local";
 /// An entry that only the data of 0.3 and later has.
 const PROVISIONING: &str = "provisioning";
+/// An entry that only the data of 0.4 and later has.
+const ROLES: &str = "role list";
 /// Fields that describe live state rather than stored data.
 const VOLATILE_FIELDS: [&str; 4] = [
     "connectionState",
@@ -34,9 +36,16 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
         let mut current = read_all(&hub).await.unwrap();
         assert_history_has_the_oldest_message(&hub).await;
-        assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
-        let recorded: Map<String, Value> =
-            serde_json::from_slice(&fs::read(copy.0.join("stored.json")).unwrap()).unwrap();
+        let recorded = copy.recorded();
+        if recorded.contains_key(ROLES) {
+            current.extend(
+                access::read(&hub, cluster.file(), &copy.path())
+                    .await
+                    .unwrap(),
+            );
+        } else {
+            assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
+        }
         if recorded.contains_key(SECOND_HUB) {
             current.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
         }
@@ -122,6 +131,20 @@ impl ReleaseData {
     /// The folder of `roost dev`.
     pub(super) fn path(&self) -> PathBuf {
         self.0.join("data")
+    }
+
+    /// Returns the release's responses. Fields that describe live state are removed from its devices.
+    pub(super) fn recorded(&self) -> Map<String, Value> {
+        let bytes = fs::read(self.0.join("stored.json")).unwrap();
+        let mut recorded: Map<String, Value> = serde_json::from_slice(&bytes).unwrap();
+        for (_, device) in recorded
+            .iter_mut()
+            .filter(|(name, _)| name.starts_with("device "))
+        {
+            remove_volatile_fields(&mut device["identity"]);
+            remove_volatile_fields(&mut device["twin"]);
+        }
+        recorded
     }
 }
 
