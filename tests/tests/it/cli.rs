@@ -7,6 +7,7 @@ mod cluster;
 mod device;
 mod diagnose;
 mod files;
+mod generations;
 mod method;
 mod monitor_events;
 mod pasted;

@@ -152,7 +152,7 @@ async fn export_and_import_round_trip() {
             .as_str()
             .is_some_and(|id| id.starts_with('$'));
         let members = line.as_object_mut().unwrap();
-        members.retain(|name, _| !matches!(name.as_str(), "eTag" | "twinETag"));
+        members.retain(|name, _| !matches!(name.as_str(), "eTag" | "twinETag" | "generationId"));
         members.retain(|name, _| !own || name != "properties");
         line
     };

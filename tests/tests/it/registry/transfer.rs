@@ -90,6 +90,8 @@ async fn export_and_import_round_trip() {
     let after = lines_of(&export(2, "").await, "again-");
     for (before, after) in before.iter().zip(&after) {
         let mut before = before.clone();
+        assert_ne!(before["generationId"], after["generationId"]);
+        before["generationId"] = after["generationId"].clone();
         before["eTag"] = after["eTag"].clone();
         before["twinETag"] = after["twinETag"].clone();
         assert_eq!(before, *after, "twins keep their versions and timestamps");
