@@ -26,8 +26,8 @@ pub(crate) struct ExportLine {
     status_reason: Option<String>,
     /// With `excludeKeys`, keys and thumbprints are null.
     authentication: AuthenticationDocument,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    capabilities: Option<Capabilities>,
+    /// Modules have it too, because programs that use the C# SDK read it on every line.
+    capabilities: Capabilities,
     #[serde(skip_serializing_if = "Option::is_none")]
     device_scope: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -134,9 +134,9 @@ impl ExportLine {
             } else {
                 AuthenticationDocument::without_secrets(&record.authentication)
             },
-            capabilities: module_id.is_none().then_some(Capabilities {
+            capabilities: Capabilities {
                 iot_edge: record.iot_edge,
-            }),
+            },
             module_id,
             device_scope: record.device_scope,
             parent_scopes: record.parent_scopes,

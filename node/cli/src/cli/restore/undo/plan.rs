@@ -266,7 +266,9 @@ impl Change {
     }
 
     fn restore_hierarchy(&mut self, saved: &Value, current: &Value) {
-        if saved["capabilities"] != current["capabilities"] {
+        // Releases before 0.5 export modules without `capabilities`.
+        let is_edge = |line: &Value| line["capabilities"]["iotEdge"] == true;
+        if is_edge(saved) != is_edge(current) {
             // With a generation, the runtime modules that this creates can still take their saved ones.
             let fields = [
                 "capabilities",
@@ -277,7 +279,7 @@ impl Change {
             self.copy_fields(saved, current, "capabilities", &fields);
         } else if parent(saved) != parent(current) {
             // An Edge device's own scope cannot change.
-            let fields: &[&str] = if saved["capabilities"]["iotEdge"].as_bool() == Some(true) {
+            let fields: &[&str] = if is_edge(saved) {
                 &["parentScopes"]
             } else {
                 &["deviceScope", "parentScopes"]
