@@ -9,6 +9,7 @@
 //! User-defined objects, such as tags and desired properties, may have any names.
 
 mod findings;
+pub(crate) mod lenient;
 mod members;
 mod names;
 

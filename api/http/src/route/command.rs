@@ -11,8 +11,8 @@ use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::{ApiError, JSON, REQUEST_ID_HEADER};
-use crate::json;
 use crate::respond::HandlerResult;
+use crate::{json, offload};
 
 /// Invokes a command of a Plug and Play device.
 #[cfg_attr(test, utoipa::path(post, path = "/digitaltwins/{id}/commands/{command}", tag = "service",
@@ -22,7 +22,7 @@ use crate::respond::HandlerResult;
         ("responseTimeoutInSeconds" = Option<u32>, Query, description = "5 to 300; 30 by default")),
     request_body = Option<serde_json::Value>,
     responses(
-        (status = 200, description = "The device's payload", body = serde_json::Value,
+        (status = 200, description = "The device's payload, even if it is not JSON", body = serde_json::Value,
             headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
@@ -41,7 +41,7 @@ pub(crate) async fn of_device(call: Call) -> HandlerResult {
         ("responseTimeoutInSeconds" = Option<u32>, Query, description = "5 to 300; 30 by default")),
     request_body = Option<serde_json::Value>,
     responses(
-        (status = 200, description = "The device's payload", body = serde_json::Value,
+        (status = 200, description = "The device's payload, even if it is not JSON", body = serde_json::Value,
             headers(("x-ms-command-statuscode" = i32, description = "The device's status"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 502, body = ErrorBody),
@@ -54,23 +54,33 @@ pub(crate) async fn of_component(call: Call) -> HandlerResult {
 
 async fn invoke(mut call: Call, name: String) -> HandlerResult {
     let device = call.device()?;
+    let body = call.body().await?;
     let request = MethodRequest {
         method_name: Some(name),
-        payload: payload(&call.body().await?)?,
+        payload: offload::run(body.len(), move || payload(&body)).await?,
         response_timeout_in_seconds: seconds(&call, "responseTimeoutInSeconds")?,
         connect_timeout_in_seconds: seconds(&call, "connectTimeoutInSeconds")?,
     };
     let response = method::call_device(&call, &device, request).await?;
+    let (content_type, body) = match method::json_payload(&response.payload) {
+        Ok(json) => (JSON, json.get().as_bytes().to_vec()),
+        Err(_) if str::from_utf8(&response.payload).is_ok() => {
+            ("text/plain; charset=utf-8", response.payload)
+        }
+        Err(_) => ("application/octet-stream", response.payload),
+    };
     Ok(HttpResponse::Ok()
-        .insert_header((header::CONTENT_TYPE, JSON))
+        .insert_header((header::CONTENT_TYPE, content_type))
+        .insert_header((header::X_CONTENT_TYPE_OPTIONS, "nosniff"))
         .insert_header(("x-ms-command-statuscode", response.status.to_string()))
         .insert_header((REQUEST_ID_HEADER, Uuid::new_v4().to_string()))
-        .body(response.payload.get().to_owned()))
+        .body(body))
 }
 
 /// Parses the payload. A command without an argument has no body.
 fn payload(body: &[u8]) -> Result<Option<Box<RawValue>>, ApiError> {
     let text = json::text(body)?;
+    let text = json::lenient::payload(&text);
     let given = Some(text.trim()).filter(|text| !text.is_empty());
     let payload = given.map(serde_json::from_str).transpose();
     payload.map_err(|error| ApiError::unreadable("the body", &error))

@@ -51,6 +51,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let path_id = id.clone();
     let parsed = offload::run(body.len(), move || {
         let body = crate::json::text(&body)?;
+        let body = crate::json::lenient::payload_fields(&body);
         let request: JobRequest = UnknownFields::Ignore.read_verbatim("the body", &body)?;
         let draft = request.into_draft(&path_id, &limits)?;
         let warnings = ignored::warnings(&body, draft.action.kind());

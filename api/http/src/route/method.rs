@@ -3,6 +3,7 @@
 mod answer;
 mod request;
 
+use roost_actors::client::MethodAnswer;
 use roost_model::Identity;
 
 use crate::call::Call;
@@ -10,7 +11,9 @@ use crate::call::Call;
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
+use crate::{json, offload};
 use answer::MethodResponseDocument;
+pub(super) use answer::json_payload;
 pub(crate) use request::MethodRequest;
 
 /// Invokes a direct method on a device and waits for its response.
@@ -60,19 +63,25 @@ pub(crate) async fn invoke_module(call: Call) -> HandlerResult {
 }
 
 async fn invoke(mut call: Call, identity: Identity) -> HandlerResult {
-    let request: MethodRequest = call.json_verbatim().await?;
-    respond::document(&call_device(&call, &identity, request).await?)
+    let body = call.json_body().await?;
+    let unknown_fields = call.unknown_fields;
+    let request: MethodRequest = offload::run(body.len(), move || {
+        let text = json::text(&body)?;
+        unknown_fields.read_verbatim("the body", &json::lenient::payload_fields(&text))
+    })
+    .await?;
+    let response = call_device(&call, &identity, request).await?;
+    respond::document(&MethodResponseDocument::new(response)?)
 }
 
 pub(super) async fn call_device(
     call: &Call,
     identity: &Identity,
     request: MethodRequest,
-) -> Result<MethodResponseDocument, ApiError> {
+) -> Result<MethodAnswer, ApiError> {
     let max_payload_bytes = call.edge().limits().max_method_payload_bytes;
     let method = request.into_call(max_payload_bytes)?;
     let result = call.hub().invoke_method(identity, method).await;
     // Always report the actual reason: "try again" is bad advice if the device may have run the method.
-    let response = result.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
-    MethodResponseDocument::new(response)
+    result.map_err(|error| ApiError::new(error.code(), error.to_string()))
 }

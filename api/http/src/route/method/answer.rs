@@ -22,19 +22,23 @@ pub(crate) struct MethodResponseDocument {
 impl MethodResponseDocument {
     /// Errors: bad gateway when the device's payload is not JSON.
     pub(crate) fn new(response: MethodAnswer) -> Result<Self, ApiError> {
-        let payload = if response.payload.iter().all(u8::is_ascii_whitespace) {
-            Ok(RawValue::NULL.to_owned())
-        } else {
-            serde_json::from_slice(&response.payload)
-        };
         let not_json = |error| {
             let text = format!("the device's response is not JSON: {error}");
             ApiError::new(ErrorCode::GenericBadGateway, text)
         };
         Ok(Self {
             status: response.status,
-            payload: payload.map_err(not_json)?,
+            payload: json_payload(&response.payload).map_err(not_json)?,
         })
+    }
+}
+
+/// Parses a device's payload. An empty one is `null`.
+pub(crate) fn json_payload(payload: &[u8]) -> serde_json::Result<Box<RawValue>> {
+    if payload.iter().all(u8::is_ascii_whitespace) {
+        Ok(RawValue::NULL.to_owned())
+    } else {
+        serde_json::from_slice(payload)
     }
 }
 
