@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpMessage, HttpResponse};
+use roost_edge::client_exceptions::http::JAVA_REJECT_PARAMETER;
 use roost_edge::{QueueRequest, Receive, Refusal, Settle};
 use roost_model::limits::DEVICEBOUND_LOCK_RANGE;
 use roost_model::{ErrorCode, Identity, LockToken, Settlement};
@@ -119,7 +120,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 412, description = "The device does not hold the message's lock",
             body = ErrorBody))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
-    let rejects = call.query.get("reject")?.map(str::to_owned);
+    let rejects = call.query.get("reject")?;
+    let rejects = rejects.or(call.query.get(JAVA_REJECT_PARAMETER)?);
     let how = match rejects {
         Some(value) if !value.eq_ignore_ascii_case("false") => Settlement::Reject,
         _ => Settlement::Complete,
