@@ -63,7 +63,11 @@ pub(crate) async fn read_json(
             "the body must be application/json, not {content_type}"
         )));
     }
-    let body = read(request, payload, limits).await?;
+    refuse_empty(read(request, payload, limits).await?)
+}
+
+/// Errors: ArgumentNull if the body is empty.
+pub(crate) fn refuse_empty(body: Bytes) -> Result<Bytes, ApiError> {
     if body.is_empty() {
         return Err(ApiError::missing("the request needs a body"));
     }

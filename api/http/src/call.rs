@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::http::header::{AUTHORIZATION, HeaderMap, USER_AGENT};
+use actix_web::http::header::{AUTHORIZATION, HeaderMap};
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpMessage, HttpRequest};
 use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
+use roost_edge::client_exceptions::http::HttpClient;
 use roost_edge::{Credential, Edge, Principal, Refusal};
-use roost_model::{Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId};
+use roost_model::{
+    Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId, SasToken,
+};
 use roost_monitor::Monitor;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
@@ -53,8 +56,7 @@ pub(crate) struct HideKeys;
 pub(crate) struct Caller {
     edge: Edge,
     principal: Option<Principal>,
-    /// Whether to end a stream without an error when the token expires. `roost monitor-events` of release 0.1 renews
-    /// its token after a normal end, but treats a 401 in the stream as fatal.
+    /// Whether to end a stream without an error when the token expires.
     pub(crate) ends_silently_on_expiry: bool,
 }
 
@@ -149,12 +151,13 @@ impl Call {
         Caller {
             edge: self.edge().clone(),
             principal: self.principal.clone(),
-            ends_silently_on_expiry: self
-                .request
-                .headers()
-                .get(USER_AGENT)
-                .is_some_and(|agent| agent == "roost/0.1.0"),
+            ends_silently_on_expiry: self.back_end().needs_silent_expiry(),
         }
+    }
+
+    /// Recognizes a back end that an exception applies to.
+    pub(crate) fn back_end(&self) -> HttpClient {
+        headers::back_end(self.headers())
     }
 
     /// Returns whether the caller is a policy or user that may perform `action`.
@@ -179,12 +182,14 @@ impl Call {
         Ok(principal.check(action)?)
     }
 
-    /// Returns whether an authenticated caller's token is valid for the whole hub. A dashboard session has no token.
+    /// Returns whether an authenticated caller's token is for the whole hub. Only a policy's token can be limited to a
+    /// part of it. The token is not verified again, because it may have expired since the request arrived.
     pub(crate) fn covers_hub(&self) -> bool {
-        self.headers().get(AUTHORIZATION).is_none_or(|token| {
-            self.edge
-                .authorize_actions(token.to_str().ok(), &[], Actions::NONE)
-                .is_ok()
+        let is_policy = self.user().is_none();
+        let token = self.headers().get(AUTHORIZATION).filter(|_| is_policy);
+        token.is_none_or(|token| {
+            let token = SasToken::parse(token.to_str().unwrap_or_default());
+            token.is_ok_and(|token| token.path().is_empty())
         })
     }
 
@@ -346,6 +351,19 @@ impl Call {
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;
         body::read_json(&self.request, payload, self.shared.body).await
+    }
+
+    /// Like [`Call::json_body`], but also accepts a body that is declared as `text/plain`.
+    pub(crate) async fn json_or_text_body(&mut self) -> Result<Bytes, ApiError> {
+        if self
+            .request
+            .content_type()
+            .eq_ignore_ascii_case("text/plain")
+        {
+            body::refuse_empty(self.body().await?)
+        } else {
+            self.json_body().await
+        }
     }
 
     /// Takes the body stream, for a handler that reads it itself.

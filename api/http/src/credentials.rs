@@ -1,6 +1,5 @@
 //! Determines the credentials of updated identities, and generates keys for new hubs.
 
-use actix_web::http::header::USER_AGENT;
 use roost_actors::{BulkOperation, HubClient, PutMode};
 use roost_model::limits::GENERATED_KEY_BYTES;
 use roost_model::{
@@ -13,19 +12,7 @@ use crate::call::Call;
 use crate::dto::{AuthenticationRequest, RequestedCredentials};
 use crate::error::ApiError;
 
-/// Returns whether the request comes from the IoT extension of the Azure CLI.
-pub(crate) fn is_azure_cli(call: &Call) -> bool {
-    let agent = call
-        .headers()
-        .get(USER_AGENT)
-        .and_then(|value| value.to_str().ok());
-    agent.is_some_and(|agent| agent.contains("IoTPlatformCliExtension/"))
-}
-
 /// Returns the new credentials of an existing identity, or `None` to keep the current ones.
-///
-/// The Azure CLI asks for new keys with two empty strings. Node's SDK sends the same body when its caller omits
-/// `authentication`, so only the user agent distinguishes them.
 ///
 /// Errors: ArgumentNull if an SDK's defaults would switch an identity from certificates to keys, and so lock it out.
 pub(crate) async fn for_update(
@@ -36,7 +23,7 @@ pub(crate) async fn for_update(
     let Some(request) = request else {
         return Ok(None);
     };
-    let regenerates = request.has_empty_keys() && is_azure_cli(call);
+    let regenerates = request.has_empty_keys() && call.back_end().regenerates_empty_keys();
     let has_chosen_type = request.has_chosen_type();
     if let RequestedCredentials::Explicit(authentication) = request.parse()? {
         return Ok(Some(authentication));

@@ -1,24 +1,29 @@
 //! Routes a request, selects its hub, authorizes the caller and runs the handler.
 
+mod expiry;
+mod guard;
+
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
-use roost_actors::auth::AuthError;
-use roost_edge::{ClientKind, Credential, Edge, Principal, Protocol, Refusal};
-use roost_model::{Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, SasToken};
+use roost_edge::client_exceptions::http::HttpClient;
+use roost_edge::{ClientKind, Edge, Protocol};
+use roost_model::{DeviceId, ErrorCode, Identity};
 
 use crate::audit::{self, PendingRecord, Record};
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::feed::RequestTimer;
 use crate::observe::{RouteLabel, mask_tokens};
-use crate::params::Params;
 use crate::query::Query;
 use crate::respond::HandlerResult;
 use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
+use crate::throttle::{self, Admitted};
 use crate::transport::connection;
-use crate::{certificate, files, filter, headers, respond};
+use crate::{files, filter, headers, respond};
+use expiry::PresentedToken;
+use guard::{authorization, guard, identity, is_module_owner, revalidate_device};
 
 /// Handles every request: finds its route, authorizes the caller and runs the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> HandlerResult {
@@ -26,12 +31,12 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Han
     let route = found.route;
     RouteLabel::set(&request, route.template);
     if route.audited_action(false).is_some() {
-        audit::check_capacity().map_err(|error| to_client_format(route, error))?;
+        audit::check_capacity().map_err(|error| to_client_format(&request, route, error))?;
     }
     let change = begin_audit(&request, &found);
     let timer = RequestTimer::begin(&request, &found);
-    let outcome = serve(request, payload, found).await;
-    let outcome = outcome.map_err(|error| to_client_format(route, error));
+    let outcome = serve(request.clone(), payload, found).await;
+    let outcome = outcome.map_err(|error| to_client_format(&request, route, error));
     if let Some(timer) = timer {
         timer.complete(&outcome);
     }
@@ -53,11 +58,22 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
 }
 
 /// Converts an error to the format that the route's clients expect.
-fn to_client_format(route: &Route, error: ApiError) -> ApiError {
+fn to_client_format(request: &HttpRequest, route: &Route, error: ApiError) -> ApiError {
     match route.access {
         Access::File(_) => error.for_blob_client(None),
         Access::Registration => error.for_provisioning_client(),
         _ if route.has_provisioning_errors() => error.for_enrollment_client(),
+        access if is_module_owner(request, access) => {
+            let query = Query::parse(request.query_string()).unwrap_or_default();
+            let client = HttpClient::of_module_owner(query.get("api-version").ok().flatten());
+            let status = client.status_for(error.code().status().as_u16());
+            error.with_status(status)
+        }
+        _ if route.is_direct_method()
+            && headers::back_end(request.headers()).needs_nested_method_errors() =>
+        {
+            error.with_nested_message()
+        }
         _ => error,
     }
 }
@@ -67,9 +83,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
         .app_data::<web::Data<Shared>>()
         .cloned()
         .ok_or_else(|| ApiError::internal("the application was built without its state"))?;
-    let is_link =
-        found.route.access.is_for_files() && files::link_token(&request, &found.params).is_some();
-    let has_own_token = is_link || has_upload_token(&request, found.route.access);
+    let has_own_token = has_own_token(&request, &found);
     let is_device = has_own_token || found.route.access.is_for_devices();
     if is_device && connection::is_spare() {
         shared.state.edge.files().count_rejection("https");
@@ -80,20 +94,27 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     if let Some(kind) = client_kind(&request, found.route.access, has_own_token) {
         filter::check(&request, &edge, kind)?;
     }
-    let token = request.headers().get(header::AUTHORIZATION).cloned();
-    let token = token.filter(|_| {
-        !matches!(
-            found.route.access,
-            Access::Operator | Access::Tunnel | Access::Registration
-        )
-    });
-    let explain = |error| explain_expiry(error, token.as_ref(), &edge);
+    let token = PresentedToken::new(hub_token(&request, found.route.access), &edge);
+    let explain = |error| token.explain(token.excuse_delay(error, &edge), &edge);
     let mut principal = None;
     if !has_own_token {
         principal = guard(&request, &found, &edge).await.map_err(explain)?;
         Record::set_caller(&request, principal.as_ref(), found.params.get("id"));
     }
     let query = query(&request, found.route)?;
+    let mut class = found.route.class();
+    if principal.is_none()
+        && let Ok(device) = DeviceId::parse(found.params.get("id")).map(Identity::device)
+        && let Some(class) = class.take()
+    {
+        let admitted = throttle::admit_device(&edge, class, &device, &shared.shutdown);
+        if admitted.await? == Admitted::AfterWaiting {
+            Box::pin(revalidate_device(&request, &found, &edge, &token, &device)).await?;
+        }
+    }
+    // A long poll waits at its caller's request, and ends when the token expires.
+    let is_long_poll = found.route.query.contains(&"wait")
+        && matches!(query.get("wait"), Ok(Some(seconds)) if seconds != "0");
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
     let mut call = Call::new(
@@ -105,8 +126,8 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
         edge.clone(),
         shared,
     );
-    if let Some(class) = found.route.class() {
-        crate::throttle::admit(
+    if let Some(class) = class {
+        throttle::admit(
             &call,
             class,
             (found.route.method.as_str(), found.route.template),
@@ -114,7 +135,13 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     }
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
-    let outcome = handler(call).await.map_err(explain);
+    let outcome = handler(call).await.map_err(|error| {
+        if is_long_poll {
+            token.explain(error, &edge)
+        } else {
+            explain(error)
+        }
+    });
     if let (Some(Some(device)), Err(error)) = (device, &outcome)
         && let Some(code) = ErrorCode::from_number(error.code().number)
     {
@@ -130,30 +157,17 @@ fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Op
         Access::Operator | Access::Tunnel | Access::Registration => None,
         Access::Device | Access::Gateway => Some(ClientKind::Device),
         _ if has_own_token => Some(ClientKind::Device),
-        _ if access.is_for_module_owners()
-            && is_device_credential(request, authorization(request)) =>
-        {
-            Some(ClientKind::Device)
-        }
+        _ if is_module_owner(request, access) => Some(ClientKind::Device),
         _ => Some(ClientKind::Service),
     }
 }
 
-/// Adds the expiry time to the error for an expired token. The time is read from the token itself, so it reveals
-/// nothing.
-fn explain_expiry(error: ApiError, token: Option<&header::HeaderValue>, edge: &Edge) -> ApiError {
-    if error.code().number == ErrorCode::IotHubUnauthorized.number()
-        && let Some(token) = token.and_then(|token| SasToken::parse(token.to_str().ok()?).ok())
-        && token.is_expired(edge.now().saturating_sub(edge.token_clock_skew()))
-    {
-        let text = format!(
-            "the credentials were not accepted: the token expired at {}. \
-             The setting access.token_clock_skew_seconds allows for slow clocks",
-            token.expires_at()
-        );
-        return ApiError::new(error.code(), text).because(error);
+/// Returns the request's token, unless the route has a credential of another kind.
+fn hub_token(request: &HttpRequest, access: Access) -> Option<&str> {
+    match access {
+        Access::Operator | Access::Tunnel | Access::Registration => None,
+        _ => authorization(request),
     }
-    error
 }
 
 /// Returns the edge of the hub that the request addresses, and stores it in the request for logging.
@@ -185,23 +199,17 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
     Ok(edge)
 }
 
+/// Returns whether the request's credential is the token of a link or of an upload, which its handler checks.
+fn has_own_token(request: &HttpRequest, found: &Match) -> bool {
+    let access = found.route.access;
+    let is_link = access.is_for_files() && files::link_token(request, &found.params).is_some();
+    is_link || has_upload_token(request, access)
+}
+
 /// Returns whether the request's credential is the token of an upload.
 fn has_upload_token(request: &HttpRequest, access: Access) -> bool {
     let has_token = |query: Query| !matches!(query.get("sig"), Ok(None));
     access.is_for_files() && Query::parse(request.query_string()).is_ok_and(has_token)
-}
-
-fn authorization(request: &HttpRequest) -> Option<&str> {
-    request.headers().get(header::AUTHORIZATION)?.to_str().ok()
-}
-
-/// Returns the device or module in the path of a device's route.
-fn identity(params: &Params) -> Option<Identity> {
-    let device = DeviceId::parse(params.get("id")).ok()?;
-    Some(match params.get("mid") {
-        "" => Identity::device(device),
-        module => Identity::module(device, ModuleId::parse(module).ok()?),
-    })
 }
 
 /// Returns the effective method. Java's HTTP client lacks PATCH, so that SDK sends a POST with an override header.
@@ -239,124 +247,6 @@ fn query(request: &HttpRequest, route: &Route) -> Result<Query, ApiError> {
         query.check_safety_flags(route.query)?;
     }
     Ok(query)
-}
-
-/// Checks that the caller may perform the action that the route requires. A device that manages its own modules
-/// is authenticated by its device credential instead.
-async fn guard(
-    request: &HttpRequest,
-    found: &Match,
-    edge: &Edge,
-) -> Result<Option<Principal>, ApiError> {
-    if matches!(found.route.access, Access::Device | Access::Gateway) {
-        check_token_endpoint(request, found, edge)?;
-    }
-    if found.route.access == Access::Gateway {
-        return authorize_gateway(request, found, edge).await.map(|()| None);
-    }
-    let Some(needed) = found.route.access.actions() else {
-        return Ok(None);
-    };
-    let authorization = authorization(request);
-    if found.route.access.is_for_module_owners() && is_device_credential(request, authorization) {
-        check_token_endpoint(request, found, edge)?;
-        authorize_module_owner(request, found, edge).await?;
-        return Ok(None);
-    }
-    let resource = router::resource(found.route.template, &found.params);
-    let signed_in = request.extensions().get::<Principal>().cloned();
-    let principal = match (found.route.access, signed_in) {
-        (Access::Operator, _) => {
-            return Ok(Some(edge.authorize_operator(
-                authorization,
-                &resource,
-                Permissions::ALL,
-            )?));
-        }
-        (_, Some(principal)) => principal,
-        (_, None) => {
-            if let Some(loading) = authorization.and_then(|token| edge.load_signing_key(token)) {
-                loading.await?;
-            }
-            edge.authorize_actions(authorization, &resource, Actions::NONE)?
-        }
-    };
-    // Record the caller first, so that the audit log names it even if permission is denied.
-    Record::set_caller(request, Some(&principal), "");
-    Ok(Some(principal.require(needed)?))
-}
-
-/// Refuses a token that is limited to another endpoint of a device or module. All other checks are made by the leader
-/// of the identity's partition.
-fn check_token_endpoint(request: &HttpRequest, found: &Match, edge: &Edge) -> Result<(), ApiError> {
-    let resource = router::resource(found.route.template, &found.params);
-    let token = authorization(request).and_then(|token| SasToken::parse(token).ok());
-    if token.is_none_or(|token| token.allows_endpoint_of(&resource)) {
-        return Ok(());
-    }
-    let refusal = Refusal::from(AuthError::OtherResource);
-    if let Some(identity) = identity(&found.params) {
-        edge.note_claim(&identity, &refusal);
-        certificate::record_refusal(request, edge, &identity, &refusal);
-    }
-    Err(refusal.into())
-}
-
-/// Returns whether a credential is a device's own: a certificate, or a token that names no policy.
-fn is_device_credential(request: &HttpRequest, authorization: Option<&str>) -> bool {
-    match authorization.filter(|token| !token.trim().is_empty()) {
-        Some(token) => SasToken::parse(token).is_ok_and(|token| token.policy().is_none()),
-        None => certificate::client_chain(request).is_some(),
-    }
-}
-
-async fn authorize_module_owner(
-    request: &HttpRequest,
-    found: &Match,
-    edge: &Edge,
-) -> Result<(), ApiError> {
-    let device = DeviceId::parse(found.params.get("id"));
-    let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
-    let credential = certificate::credential(request)?;
-    let verified = edge.client().verify_module_owner(&device, credential);
-    verified.await.map_err(|error| match error.code() {
-        // Return the same error for both, so that a wrong credential cannot probe for device ids.
-        ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound => {
-            let text = "the credentials were not accepted";
-            ApiError::new(ErrorCode::IotHubUnauthorized, text).because(error)
-        }
-        _ => error.into(),
-    })
-}
-
-/// Checks the token of a gateway's `$edgeHub`. A policy's token is not accepted: DeviceConnect does not permit reading
-/// keys.
-async fn authorize_gateway(
-    request: &HttpRequest,
-    found: &Match,
-    edge: &Edge,
-) -> Result<(), ApiError> {
-    let refused = || {
-        ApiError::new(
-            ErrorCode::IotHubUnauthorized,
-            "the credentials were not accepted",
-        )
-    };
-    let token = authorization(request).filter(|token| is_device_credential(request, Some(token)));
-    let token = token.ok_or_else(|| refused().because("the request has no token of $edgeHub"))?;
-    let device = DeviceId::parse(found.params.get("id"));
-    let device = device.map_err(|error| ApiError::invalid(error.to_string()))?;
-    let module = ModuleId::parse("$edgeHub").map_err(ApiError::internal)?;
-    let host = edge.hub();
-    let credential = Credential::Sas(token.to_owned());
-    let gateway = Identity::module(device, module);
-    edge.admit(gateway.clone(), host.as_str(), credential)
-        .await
-        .inspect_err(|refusal| certificate::record_refusal(request, edge, &gateway, refusal))
-        .map_err(|refusal| match refusal.code().http_status() {
-            404 => refused().because(refusal),
-            _ => refusal.into(),
-        })
 }
 
 #[cfg(test)]

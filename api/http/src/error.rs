@@ -10,6 +10,7 @@ mod body;
 mod code;
 mod file;
 mod from_lower;
+mod nested;
 mod provisioning;
 mod tracking;
 
@@ -57,6 +58,8 @@ enum BodyFormat {
     Hub,
     Provisioning,
     Both,
+    /// The hub's fields, with a JSON document in `Message`.
+    Nested,
 }
 
 impl ApiError {
@@ -87,6 +90,12 @@ impl ApiError {
     pub(crate) fn retry_after(mut self, wait: Duration) -> Self {
         let seconds = wait.as_millis().div_ceil(1_000).max(1);
         self.retry_after = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
+        self
+    }
+
+    /// Replaces the HTTP status. The error's name and number stay.
+    pub(crate) fn with_status(mut self, status: u16) -> Self {
+        self.code.status = status;
         self
     }
 
@@ -213,6 +222,7 @@ impl ResponseError for ApiError {
         }
         match self.format {
             BodyFormat::Hub => response.body(self.body().to_json()),
+            BodyFormat::Nested => response.body(self.nested_body().to_json()),
             BodyFormat::Provisioning => response.json(ProvisioningErrorBody::of(self)),
             BodyFormat::Both => response.json(EnrollmentErrorBody::of(self)),
         }

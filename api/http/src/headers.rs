@@ -2,6 +2,7 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{self, HeaderMap, HeaderName};
+use roost_edge::client_exceptions::http::HttpClient;
 use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};
 
 use crate::error::ApiError;
@@ -74,6 +75,13 @@ pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
         .flat_map(|value| value.split(','))
         .filter_map(|range| range.split(';').next())
         .any(|range| range.trim().eq_ignore_ascii_case(media_type))
+}
+
+/// Recognizes a back end that an exception applies to.
+pub(crate) fn back_end(headers: &HeaderMap) -> HttpClient {
+    let agent = headers.get(header::USER_AGENT);
+    let agent = agent.and_then(|agent| agent.to_str().ok());
+    HttpClient::of_back_end(agent.unwrap_or_default())
 }
 
 /// Returns the host that the client requested, without normalizing it.

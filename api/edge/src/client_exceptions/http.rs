@@ -60,6 +60,14 @@ impl HttpClient {
         self == Self::AzureCli
     }
 
+    /// Returns whether an update of a device without `parentScopes` keeps the parent. The Azure CLI omits the field
+    /// from every update that is not about the parent.
+    ///
+    /// Evidence: `Azure/azure-iot-cli-extension`, `operations/hub.py`, `_assemble_device`.
+    pub fn omits_unchanged_parent(self) -> bool {
+        self == Self::AzureCli
+    }
+
     /// Returns whether replacing a twin without `tags` empties the tags. The C# SDK cannot send empty tags, because it
     /// omits them. For other clients an omitted section is unchanged.
     ///

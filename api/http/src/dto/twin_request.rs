@@ -39,6 +39,11 @@ fn deserialize_nullable<'de, D: Deserializer<'de>>(
 }
 
 impl TwinRequest {
+    /// Treats absent tags like `null`.
+    pub(crate) fn clear_absent_tags(&mut self) {
+        self.tags.get_or_insert(None);
+    }
+
     /// Errors: ArgumentInvalid for an invalid twin key or value.
     pub(crate) fn into_change(
         self,

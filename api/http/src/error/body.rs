@@ -14,7 +14,7 @@ pub(crate) struct ErrorBody {
     /// Ties the response to a line in the log.
     #[serde(rename = "ExceptionMessage")]
     pub(crate) exception_message: String,
-    /// Six digits; the first three are the HTTP status.
+    /// Six digits; the first three are usually the HTTP status.
     #[serde(rename = "errorCode")]
     #[cfg_attr(test, schema(example = 404001))]
     pub(crate) error_code: u32,

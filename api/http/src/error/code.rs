@@ -39,7 +39,7 @@ pub(super) const CSHARP_SDK_NAMES: [&str; 23] = [
 pub(crate) struct Code {
     pub(crate) number: u32,
     pub(crate) name: &'static str,
-    status: u16,
+    pub(super) status: u16,
     /// Whether the error response uses the Blob protocol's format.
     pub(super) is_blob: bool,
 }

@@ -112,7 +112,11 @@ impl Modify for Permissions {
                 _ => &mut item.delete,
             };
             if let Some(operation) = operation {
-                operation.security = Some(requirements(route.access));
+                let mut security = requirements(route.access);
+                security.extend(route.other_right().map(|right| {
+                    SecurityRequirement::new("SharedAccessSignature", [right.to_string()])
+                }));
+                operation.security = Some(security);
             }
         }
     }

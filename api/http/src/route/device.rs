@@ -103,8 +103,9 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let mut request: DeviceRequest = call.json().await?;
     let authentication = request.authentication.take();
     let identity = Identity::device(id);
-    // The Azure CLI omits `parentScopes` from every update that is not about the parent.
-    if precondition.is_some() && request.parent_scopes.is_none() && credentials::is_azure_cli(&call)
+    if precondition.is_some()
+        && request.parent_scopes.is_none()
+        && call.back_end().omits_unchanged_parent()
     {
         request.parent_scopes = Some(call.hub().identity(&identity).await?.record.parent_scopes);
     }

@@ -55,7 +55,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     let device = call.device()?;
     let expected = if_match(call.headers()).filter(|expected| *expected != Precondition::Any);
-    let body = call.json_body().await?;
+    let body = call.json_or_text_body().await?;
     let unknown_fields = call.unknown_fields;
     for _ in 0..MAX_ATTEMPTS {
         let view = call.hub().twin(&device).await?;

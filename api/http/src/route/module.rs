@@ -2,6 +2,7 @@
 
 use actix_web::http::StatusCode;
 use roost_actors::client::{IdentityDraft, IdentityView};
+use roost_edge::client_exceptions::http::HttpClient;
 use roost_model::{Action, Authentication, DeviceId, Identity, ModuleId, Precondition, Status};
 
 use crate::call::Call;
@@ -12,10 +13,6 @@ use crate::error::ApiError;
 use crate::headers::{if_match, if_none_match};
 use crate::respond::HandlerResult;
 use crate::{credentials, respond, throttle};
-
-/// The `api-version` of IoT Edge's identity service, which treats every status but 200 as a failure. Source:
-/// `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub`.
-const IDENTITY_SERVICE_VERSION: &str = "2017-11-08-preview";
 
 /// Lists the modules of a device. The device may do so with its own credential, and likewise read, change and
 /// delete them.
@@ -77,15 +74,16 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let (device, module) = call.module_id()?;
     let request: ModuleRequest = call.json().await?;
     let view = store(&call, device, module, request).await?;
-    let is_identity_service = call.principal.is_none()
-        && matches!(
-            call.query.get("api-version"),
-            Ok(Some(IDENTITY_SERVICE_VERSION))
-        );
-    match if_match(call.headers()) {
-        None if !is_identity_service => module_response(&call, StatusCode::CREATED, &view),
-        _ => module_response(&call, StatusCode::OK, &view),
-    }
+    let client = match call.principal {
+        None => HttpClient::of_module_owner(call.query.get("api-version").ok().flatten()),
+        Some(_) => HttpClient::Other,
+    };
+    let status = match if_match(call.headers()) {
+        None => client.status_for(StatusCode::CREATED.as_u16()),
+        Some(_) => StatusCode::OK.as_u16(),
+    };
+    let status = StatusCode::from_u16(status).map_err(ApiError::internal)?;
+    module_response(&call, status, &view)
 }
 
 /// Creates the module, or updates it when the request has `If-Match`.

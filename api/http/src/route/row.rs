@@ -11,7 +11,7 @@
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
 use roost_model::throttle::OperationClass;
-use roost_model::{Action, Actions};
+use roost_model::{Action, Actions, Permissions};
 
 use crate::bounds::Bounds;
 use crate::call::Call;
@@ -37,6 +37,8 @@ pub(crate) struct Options {
     audit_update: Option<&'static str>,
     bounds: Option<Bounds>,
     has_provisioning_errors: bool,
+    is_direct_method: bool,
+    other_right: Option<Permissions>,
 }
 
 impl Options {
@@ -46,6 +48,8 @@ impl Options {
         audit_update: None,
         bounds: None,
         has_provisioning_errors: false,
+        is_direct_method: false,
+        other_right: None,
     };
 
     /// Marks the route as a Roost extension, on which unknown query parameters and fields are refused.
@@ -77,6 +81,18 @@ impl Options {
         self.has_provisioning_errors = true;
         self
     }
+
+    /// Marks the route as a direct method, whose errors some clients need in another form.
+    pub(crate) const fn direct_method(mut self) -> Self {
+        self.is_direct_method = true;
+        self
+    }
+
+    /// Also admits a policy that has this right but not the route's action, as IoT Hub does. No role has a right.
+    pub(crate) const fn or_right(mut self, right: Permissions) -> Self {
+        self.other_right = Some(right);
+        self
+    }
 }
 
 impl Route {
@@ -101,6 +117,15 @@ impl Route {
 
     pub(crate) fn has_provisioning_errors(&self) -> bool {
         self.options.has_provisioning_errors
+    }
+
+    pub(crate) fn is_direct_method(&self) -> bool {
+        self.options.is_direct_method
+    }
+
+    /// Returns the right that admits a policy without the route's action, if there is one.
+    pub(crate) fn other_right(&self) -> Option<Permissions> {
+        self.options.other_right
     }
 
     /// Returns how the route treats unknown fields in the request body.
@@ -210,10 +235,13 @@ macro_rules! access {
     };
 }
 
-/// The argument of an option: a string, or the three parts of [`Bounds`].
+/// The argument of an option: a string, a right, or the three parts of [`Bounds`].
 macro_rules! argument {
     ($text:literal) => {
         $text
+    };
+    ($right:ident) => {
+        roost_model::Permissions::$right
     };
     ($size:ident, $rate:ident, $quota:ident) => {
         $crate::bounds::Bounds {

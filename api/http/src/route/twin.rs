@@ -135,10 +135,14 @@ async fn change(mut call: Call, identity: Identity, replace: bool) -> HandlerRes
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let limits = call.edge().limits();
     let unknown_fields = call.unknown_fields;
+    let omits_empty_tags = replace && call.back_end().omits_empty_tags();
     let body = call.json_body().await?;
     let change = offload::run(body.len(), move || {
         let text = json::twin_text(&body, limits.max_tags_bytes + limits.max_desired_bytes)?;
-        let request: TwinRequest = unknown_fields.read("the body", &text)?;
+        let mut request: TwinRequest = unknown_fields.read("the body", &text)?;
+        if omits_empty_tags {
+            request.clear_absent_tags();
+        }
         request.into_change(replace, precondition, &limits)
     })
     .await?;

@@ -4,6 +4,7 @@ use actix_web::HttpResponse;
 use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::QueryExplanation;
+use roost_model::Action;
 use roost_model::limits::DEFAULT_QUERY_PAGE;
 use roost_model::query::{Query, Select, Source};
 
@@ -51,6 +52,12 @@ pub(crate) async fn post(mut call: Call) -> HandlerResult {
     let continuation = text(call.headers(), &CONTINUATION)?;
     let QueryRequest { query } = call.json().await?;
     let query = query.ok_or_else(|| ApiError::missing("the body needs a query"))?;
+    // RegistryRead admits queries of twins only: the records of jobs hold the responses of direct methods.
+    if !call.allows(Action::ReadTwins)
+        && Query::parse(&query).is_ok_and(|query| query.source == Source::Jobs)
+    {
+        call.require(Action::ReadTwins)?;
+    }
     let page = call
         .hub()
         .query(&query, limit, continuation.as_deref())

@@ -223,6 +223,11 @@ async fn a_report_at_each_limit_is_accepted_and_one_past_it_is_refused() {
         assert!(topic.starts_with("$iothub/twin/res/204/"), "{topic}");
     }
     let past = report(&mut connection, r#"{"i":""}"#);
+    let text = String::from_utf8_lossy(&past.1).into_owned();
+    assert!(
+        text.contains("32769 bytes: limits.max_reported_bytes allows at most 32768"),
+        "{text}"
+    );
     assert_eq!(error(past, 413), 413_001);
     let (topic, _) = report(&mut connection, r#"{"h":null,"i":"x"}"#);
     assert!(topic.starts_with("$iothub/twin/res/204/"), "{topic}");

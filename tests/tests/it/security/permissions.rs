@@ -25,7 +25,7 @@ GET    /devices/{id}/connection                                        O R W
 GET    /devices/{id}/modules/{mid}/connection                          O R W
 POST   /devices/keys/regenerate                                        O W
 GET    /statistics/devices                                             O R W
-GET    /statistics/service                                             O R W
+GET    /statistics/service                                             O R W S
 GET    /admin/export                                                   O R W
 POST   /admin/import                                                   O W
 GET    /twins/{id}                                                     O S
@@ -40,7 +40,7 @@ POST   /twins/{id}/streams/{name}                                      O S
 POST   /twins/{id}/modules/{mid}/streams/{name}                        O S
 GET    /admin/streams                                                  O S
 DELETE /admin/streams/{stream}                                         O S
-POST   /devices/query                                                  O S
+POST   /devices/query                                                  O R W S
 POST   /devices/{id}/messages/devicebound                              O S
 DELETE /devices/{id}/commands                                          O S
 GET    /devices/{id}/messages/queue                                    O S

@@ -40,9 +40,9 @@ routes! {
     PUT    "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::put_module
         {bounds(Buffered, Twin, Identities)},
     POST   "/twins/{id}/methods"                       InvokeMethods  => method::invoke_device
-        {bounds(Buffered, Method, Nothing)},
+        {direct_method, bounds(Buffered, Method, Nothing)},
     POST   "/twins/{id}/modules/{mid}/methods"         InvokeMethods  => method::invoke_module
-        {bounds(Buffered, Method, Nothing)},
+        {direct_method, bounds(Buffered, Method, Nothing)},
     GET    "/digitaltwins/{id}"                        ReadTwins      => digital_twin::get
         {bounds(Empty, Twin, Nothing)},
     PATCH  "/digitaltwins/{id}"                        WriteTwins     => digital_twin::patch
@@ -65,9 +65,9 @@ routes! {
     GET    "/statistics/devices"                       ReadDevices    => statistics::devices
         {bounds(Empty, Exempt, Nothing)},
     GET    "/statistics/service"                       ReadDevices    => statistics::service
-        {bounds(Empty, Exempt, Nothing)},
+        {or_right(SERVICE_CONNECT), bounds(Empty, Exempt, Nothing)},
     POST   "/devices/query"                            ReadTwins      => twin_query::post
-        {bounds(Buffered, Query, Nothing)},
+        {or_right(REGISTRY_READ), bounds(Buffered, Query, Nothing)},
     POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device
         {bounds(Buffered, PerItem, Messages)},
     POST   "/devices/{id}/modules/{mid}/messages/events"
