@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_edge::{ClientKind, Edge, Refusal};
 use roost_model::network::peer_address;
-use roost_model::{ErrorCode, Identity, UnitId};
+use roost_model::{DeviceId, ErrorCode, Identity, UnitId};
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::{Candidate, ConnectRequest, Connection, select_hub};
@@ -57,32 +57,55 @@ impl Broker {
         request: ConnectRequest,
         will_expiry: Option<Duration>,
     ) -> Result<Box<Connection>, Refusal> {
+        let open = move |hub, device, request| Connection::open(hub, device, request, will_expiry);
+        self.try_hubs(request, open).await
+    }
+
+    /// Makes the checks of [`Self::connect`] that precede the attach, and opens no session.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    #[doc(hidden)]
+    pub async fn check_login(&self, request: ConnectRequest) -> Result<(), Refusal> {
+        self.try_hubs(request, Connection::check_login).await
+    }
+
+    /// Runs `attempt` at each hub that the request may be meant for, until one knows the client's secret.
+    async fn try_hubs<T, F>(
+        &self,
+        request: ConnectRequest,
+        attempt: impl Fn(Arc<Hub>, DeviceId, ConnectRequest) -> F + Copy,
+    ) -> Result<T, Refusal>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    {
         let (mut candidate, others) = Box::pin(select_hub(&self.edge, &request)).await?;
         for next in others {
-            match Box::pin(self.open(candidate, request.clone(), will_expiry)).await {
+            match Box::pin(self.try_hub(candidate, request.clone(), attempt)).await {
                 Err(refusal) if refusal.code() == ErrorCode::IotHubUnauthorized => candidate = next,
                 result => return result,
             }
         }
-        Box::pin(self.open(candidate, request, will_expiry)).await
+        Box::pin(self.try_hub(candidate, request, attempt)).await
     }
 
-    async fn open(
+    async fn try_hub<T, F>(
         &self,
         candidate: Candidate,
         request: ConnectRequest,
-        will_expiry: Option<Duration>,
-    ) -> Result<Box<Connection>, Refusal> {
+        attempt: impl FnOnce(Arc<Hub>, DeviceId, ConnectRequest) -> F,
+    ) -> Result<T, Refusal>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Refusal>> + Send + 'static,
+    {
         let Candidate { edge, device } = candidate;
         edge.check_address(ClientKind::Device, peer_address(&request.peer))
             .inspect_err(|refusal| edge.note_claim(&Identity::device(device.clone()), refusal))?;
         let hub = self.hub(edge);
         let client = hub.edge.client().clone();
-        task::run(
-            &client,
-            Box::pin(Connection::open(hub, device, request, will_expiry)),
-        )
-        .await
+        task::run(&client, Box::pin(attempt(hub, device, request))).await
     }
 
     fn hub(&self, edge: Edge) -> Arc<Hub> {

@@ -12,10 +12,10 @@ use crate::username::Username;
 /// bounds the packets of unauthenticated clients.
 pub(crate) const MAX_CONNECT: u32 = 10 + 5 * (2 + 65_535);
 
-const CONNECT: u8 = 0x10;
-const PROTOCOL_NAME: &[u8] = b"\0\x04MQTT";
+pub(crate) const CONNECT: u8 = 0x10;
+pub(crate) const PROTOCOL_NAME: &[u8] = b"\0\x04MQTT";
 /// Mosquitto sets this bit in the protocol level to identify itself as a bridge.
-const BRIDGE_BIT: u8 = 0x80;
+pub(crate) const BRIDGE_BIT: u8 = 0x80;
 const WILL_FLAG: u8 = 0x04;
 const PASSWORD_FLAG: u8 = 0x40;
 const USERNAME_FLAG: u8 = 0x80;
@@ -156,7 +156,7 @@ fn login(mut rest: &[u8], flags: u8, version: Version) -> Option<Login<'_>> {
 }
 
 /// Takes a variable byte integer (MQTT 5.0, 1.5.5).
-fn take_length(rest: &mut &[u8]) -> Option<usize> {
+pub(crate) fn take_length(rest: &mut &[u8]) -> Option<usize> {
     let last = rest.iter().take(4).position(|byte| byte & 0x80 == 0)?;
     let digits = rest.split_off(..=last)?;
     Some(

@@ -9,10 +9,11 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use ntex::time::{Millis, Seconds, timeout};
-use ntex_mqtt::v3::codec::{Connect, LastWill};
+use ntex_mqtt::v3::codec::{Connect, ConnectAckReason, LastWill};
 use ntex_mqtt::v3::{self, ConnectAck};
 use roost_edge::{ConnectOptions, ConnectRequest, Credential, Departure, Edge, Session};
 use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_KEEP_ALIVE_SECONDS};
+use roost_model::network::peer_address;
 use roost_model::{Event, Identity};
 
 use crate::connection::feature::telemetry;
@@ -47,22 +48,50 @@ pub(crate) async fn handshake(
         }
         Err(refusal) => {
             slot.refused.set(true);
-            worker.metrics.refused(refusal.label());
-            let code = refusal.connack();
-            let id = connect
-                .packet()
-                .client_id
-                .chars()
-                .take(260)
-                .collect::<String>();
-            let peer = &slot.peer;
-            let code_number = u8::from(code);
-            let edge = named_hub(&worker, connect.packet());
-            let hub = edge.as_ref().map(Edge::hub_label);
-            tracing::warn!(hub, %peer, ?id, code = code_number, "connection refused: {refusal}");
+            let code = record_refusal(&worker, &slot, connect.packet(), &refusal);
             Ok(connect.failed(code))
         }
     }
+}
+
+/// Checks the login of a CONNECT without opening a session. A refusal is logged, and returned as its CONNACK code.
+pub(crate) async fn check_login(
+    worker: &Worker,
+    slot: &Slot,
+    packet: &Connect,
+) -> Result<(), ConnectAckReason> {
+    let checked = prove(worker, slot, packet).await;
+    checked.map_err(|refusal| record_refusal(worker, slot, packet, &refusal))
+}
+
+async fn prove(worker: &Worker, slot: &Slot, packet: &Connect) -> Result<(), ConnectRefusal> {
+    if worker.is_stopping() {
+        return Err(ConnectRefusal::Stopping);
+    }
+    let (request, _) = request(slot, packet)?;
+    let edge = worker.edge.clone().for_peer(peer_address(&request.peer));
+    let proof = edge.prove(request.identity, &request.host, request.credential);
+    let proved = timeout(Millis::from(worker.handshake_timeout), proof).await;
+    proved.map_err(|()| ConnectRefusal::Timeout)??;
+    Ok(())
+}
+
+/// Logs and counts a refusal, and returns its CONNACK code.
+fn record_refusal(
+    worker: &Worker,
+    slot: &Slot,
+    packet: &Connect,
+    refusal: &ConnectRefusal,
+) -> ConnectAckReason {
+    worker.metrics.refused(refusal.label());
+    let code = refusal.connack();
+    let id = packet.client_id.chars().take(260).collect::<String>();
+    let peer = &slot.peer;
+    let code_number = u8::from(code);
+    let edge = named_hub(worker, packet);
+    let hub = edge.as_ref().map(Edge::hub_label);
+    tracing::warn!(hub, %peer, ?id, code = code_number, "connection refused: {refusal}");
+    code
 }
 
 /// Returns the hub in the user name of a refused client, for the log.

@@ -17,6 +17,7 @@
 //! |---|---|
 //! | `server` | listeners, threads, start and stop |
 //! | `dialect` | which of the three dialects a CONNECT belongs to |
+//! | `old_protocol` | refuses MQTT 3.1, after checking the login |
 //! | `plain` | MQTT 3.1.1 and 5 with the client's own topics, in front of [`roost_broker`] |
 //! | `provisioning` | registrations with the provisioning service |
 //! | `handshake` | CONNECT and CONNACK |
@@ -36,6 +37,7 @@ mod error;
 mod filter;
 mod handshake;
 pub mod metrics;
+mod old_protocol;
 mod plain;
 mod preface;
 mod provisioning;

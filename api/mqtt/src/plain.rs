@@ -12,12 +12,13 @@ use std::rc::Rc;
 
 use ntex::io::IoBoxed;
 use ntex::time::{Millis, timeout};
-use roost_broker::{ConnectRequest, Connection};
+use ntex_mqtt::v3::codec as v3;
+use roost_broker::ConnectRequest;
 use roost_edge::Refusal;
 use roost_model::ErrorCode;
 
-use self::decode::{Codec, Connect, Incoming};
-use self::encode::Accepted;
+use self::decode::{Codec, Connect, Incoming, connect_v3};
+use self::encode::{Accepted, connack_codes};
 use self::ending::Ending;
 use self::link::Link;
 use crate::connection::Worker;
@@ -66,22 +67,10 @@ async fn handshake(
             return None;
         }
     };
-    let assigned_id = connect
-        .request
-        .client_id
-        .is_empty()
-        .then(|| uuid::Uuid::new_v4().simple().to_string());
-    if let Some(id) = &assigned_id {
-        connect.request.client_id.clone_from(id);
-    }
-    let id: String = connect
-        .request
-        .username
-        .iter()
-        .flat_map(|name| name.chars())
-        .take(260)
-        .collect();
-    match attach(&worker, client, &mut connect).await {
+    let assigned_id = assign_client_id(&mut connect.request);
+    let will_expiry = connect.will_expiry;
+    let open = |request| worker.broker.connect_with_will_expiry(request, will_expiry);
+    match ask_broker(&worker, client, &mut connect, open).await {
         Ok(connection) => {
             let hub = connection.hub_label();
             tracing::debug!(hub, %peer, id = %connection.identity(), "session attached");
@@ -95,8 +84,6 @@ async fn handshake(
             Some(Link::new(worker, peer, io, codec, connection, &connect))
         }
         Err(refusal) => {
-            worker.metrics.refused(refusal.code().name());
-            tracing::warn!(%peer, ?id, "connection refused: {refusal}");
             codec.set_max_message_bytes(0, connect.max_packet_size);
             codec.refuse(&io, &refusal);
             let _ = io.shutdown().await;
@@ -105,11 +92,50 @@ async fn handshake(
     }
 }
 
-async fn attach(
+/// Checks the login of a CONNECT without opening a session. A refusal is logged, and returned as its CONNACK code.
+pub(crate) async fn check_login(
+    worker: &Worker,
+    client: Client,
+    packet: v3::Connect,
+) -> Result<(), v3::ConnectAckReason> {
+    let mut connect = connect_v3(packet);
+    assign_client_id(&mut connect.request);
+    let check = |request| worker.broker.check_login(request);
+    let checked = ask_broker(worker, client, &mut connect, check).await;
+    checked.map_err(|refusal| connack_codes(&refusal).0)
+}
+
+/// Gives a request without a client id a random one, and returns that.
+fn assign_client_id(request: &mut ConnectRequest) -> Option<String> {
+    request.client_id.is_empty().then(|| {
+        request.client_id = uuid::Uuid::new_v4().simple().to_string();
+        request.client_id.clone()
+    })
+}
+
+/// Passes the request of `connect` to `call`, and logs and counts a refusal.
+async fn ask_broker<T, F: Future<Output = Result<T, Refusal>>>(
     worker: &Worker,
     client: Client,
     connect: &mut Connect,
-) -> Result<Box<Connection>, Refusal> {
+    call: impl FnOnce(ConnectRequest) -> F,
+) -> Result<T, Refusal> {
+    let peer = Rc::clone(&client.peer);
+    let username = connect.request.username.as_deref().unwrap_or_default();
+    let id: String = username.chars().take(260).collect();
+    let result = try_ask_broker(worker, client, connect, call).await;
+    result.inspect_err(|refusal| {
+        worker.metrics.refused(refusal.code().name());
+        tracing::warn!(%peer, ?id, "connection refused: {refusal}");
+    })
+}
+
+async fn try_ask_broker<T, F: Future<Output = Result<T, Refusal>>>(
+    worker: &Worker,
+    client: Client,
+    connect: &mut Connect,
+    call: impl FnOnce(ConnectRequest) -> F,
+) -> Result<T, Refusal> {
     let unavailable = |reason| Refusal::new(ErrorCode::ServiceUnavailable, reason);
     if worker.is_stopping() {
         return Err(unavailable("the node is stopping"));
@@ -136,13 +162,7 @@ async fn attach(
         },
         ..request
     };
-    let connected = timeout(
-        Millis::from(worker.handshake_timeout),
-        worker
-            .broker
-            .connect_with_will_expiry(request, connect.will_expiry),
-    )
-    .await;
+    let connected = timeout(Millis::from(worker.handshake_timeout), call(request)).await;
     let connected = connected.map_err(|()| unavailable("the hub did not answer in time"))?;
     connected.map_err(|refusal| match refusal.code() {
         ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound if may_be_azure => Refusal::new(

@@ -1,7 +1,6 @@
 //! Inspects the start of a connection: the preface of a tunnelled connection, a load balancer's PROXY header, or a
 //! client's first bytes.
 
-use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
@@ -25,35 +24,6 @@ impl Decoder for PrefaceCodec {
         };
         drop(source.split_to(consumed));
         Ok(Some(preface))
-    }
-}
-
-/// Detects an MQTT 3.1 CONNECT, which ntex-mqtt would close without a CONNACK. Consumes no input.
-#[derive(Debug)]
-pub(crate) struct OldProtocolCodec;
-
-impl Decoder for OldProtocolCodec {
-    type Item = bool;
-    type Error = Infallible;
-
-    fn decode(&self, source: &mut BytesMut) -> Result<Option<bool>, Infallible> {
-        const NAME: &[u8] = b"\0\x06MQIsdp";
-        let [first, rest @ ..] = &source[..] else {
-            return Ok(None);
-        };
-        // The remaining length has up to four bytes.
-        let continued = rest
-            .iter()
-            .take(3)
-            .take_while(|byte| **byte >= 0x80)
-            .count();
-        let name = rest.get(continued + 1..).unwrap_or_default();
-        let may_be_old = *first == 0x10
-            && rest
-                .first()
-                .is_none_or(|length| usize::from(*length) >= NAME.len())
-            && name.iter().zip(NAME).all(|(given, old)| given == old);
-        Ok((!may_be_old || name.len() >= NAME.len()).then_some(may_be_old))
     }
 }
 

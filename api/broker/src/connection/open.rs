@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use roost_edge::{Departure, PlainOptions, Refusal, Secret, Session};
+use roost_edge::{Authenticated, Departure, PlainOptions, Refusal, Secret, Session};
 use roost_model::plain::{self, Publish, TopicNames};
 use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
@@ -33,23 +33,36 @@ fn denied(reason: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::IotHubUnauthorizedAccess, reason)
 }
 
-impl Connection {
-    /// Authenticates a client and attaches its session. Must run on the hub's runtime.
-    pub(crate) async fn open(
-        hub: Arc<Hub>,
+/// A client that has passed every check that precedes the attach.
+struct CheckedLogin {
+    device: DeviceId,
+    authenticated: Authenticated,
+    rights: Rights,
+    will: Option<Publish>,
+    /// The client id as a module id, if the profile allows many connections.
+    module: Option<ModuleId>,
+    profile: Arc<Profile>,
+    /// The longest time for which the hub keeps the client's session.
+    max_expiry: Duration,
+    revoked: CancellationToken,
+}
+
+impl CheckedLogin {
+    /// Takes the secret and the will out of `request`, and checks them and the client id.
+    async fn new(
+        hub: &Hub,
         device: DeviceId,
-        mut request: ConnectRequest,
-        will_expiry: Option<Duration>,
-    ) -> Result<Box<Self>, Refusal> {
+        request: &mut ConnectRequest,
+    ) -> Result<Self, Refusal> {
         let edge = &hub.edge;
         let device = resolve_wildcards(edge.client(), device).await?;
         let identity = Identity::device(device.clone());
         let record_refusal = |refusal: &Refusal| edge.note_claim(&identity, refusal);
         let is_plaintext = request.transport == Transport::Plaintext;
         if is_plaintext {
-            check_plaintext(&hub).inspect_err(record_refusal)?;
+            check_plaintext(hub).inspect_err(record_refusal)?;
         }
-        let secret = secret(&mut request).inspect_err(record_refusal)?;
+        let secret = secret(request).inspect_err(record_refusal)?;
         let authenticated = edge.authenticate(device.clone(), secret).await?;
 
         let settings = hub.refresh()?;
@@ -60,19 +73,62 @@ impl Connection {
         let active = active.inspect_err(record_refusal)?;
         let rights = Rights::of_client(&active.profile, &device, &request.client_id)
             .inspect_err(record_refusal)?;
-        let max_expiry = Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into());
-        let expiry = match active.profile.offline {
-            Offline::None => Duration::ZERO,
-            Offline::Queue | Offline::Stream => request.session_expiry.min(max_expiry),
-        };
-        let mut will_delay = request
-            .will
-            .as_ref()
-            .map_or(Duration::ZERO, |will| will.delay.min(expiry));
-        let will = request
-            .will
-            .map(|will| check_will(will, &rights, &settings));
-        let will = will.transpose().inspect_err(record_refusal)?.map(|will| {
+        let will = request.will.take();
+        let will = will.map(|will| check_will(will, &rights, &settings));
+        let will = will.transpose().inspect_err(record_refusal)?;
+        let module = active
+            .profile
+            .many_connections
+            .then(|| module_id(&request.client_id));
+        Ok(Self {
+            device,
+            authenticated,
+            rights,
+            will,
+            module: module.transpose().inspect_err(record_refusal)?,
+            profile: Arc::clone(&active.profile),
+            max_expiry: match active.profile.offline {
+                Offline::None => Duration::ZERO,
+                Offline::Queue | Offline::Stream => {
+                    Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into())
+                }
+            },
+            revoked: if is_plaintext {
+                active.plaintext_revoked.child_token()
+            } else {
+                active.revoked.child_token()
+            },
+        })
+    }
+}
+
+impl Connection {
+    /// Checks a client as [`Self::open`] does, without attaching it. Must run on the hub's runtime.
+    pub(crate) async fn check_login(
+        hub: Arc<Hub>,
+        device: DeviceId,
+        mut request: ConnectRequest,
+    ) -> Result<(), Refusal> {
+        CheckedLogin::new(&hub, device, &mut request)
+            .await
+            .map(drop)
+    }
+
+    /// Authenticates a client and attaches its session. Must run on the hub's runtime.
+    pub(crate) async fn open(
+        hub: Arc<Hub>,
+        device: DeviceId,
+        mut request: ConnectRequest,
+        will_expiry: Option<Duration>,
+    ) -> Result<Box<Self>, Refusal> {
+        let edge = &hub.edge;
+        let will_delay = request.will.as_ref().map(|will| will.delay);
+        let login = CheckedLogin::new(&hub, device, &mut request).await?;
+        let device = login.device;
+        let name = login.authenticated.profile().to_owned();
+        let expiry = request.session_expiry.min(login.max_expiry);
+        let mut will_delay = will_delay.unwrap_or_default().min(expiry);
+        let will = login.will.map(|will| {
             if is_cluster_at_level_7(edge.client()) {
                 let will = will.into_timed_will(std::mem::take(&mut will_delay), will_expiry);
                 with_topic_names(will, &device, &request.client_id)
@@ -81,33 +137,24 @@ impl Connection {
             }
         });
         let delayed_will = will.as_ref().and_then(copy_if_delayed);
-        let module = active
-            .profile
-            .many_connections
-            .then(|| module_id(&request.client_id));
         let options = PlainOptions {
-            client_id: module.transpose().inspect_err(record_refusal)?,
+            client_id: login.module,
             will,
             peer: request.peer,
             websocket: request.transport == Transport::WebSocket,
             clean_start: request.clean_start,
         };
-        if active.profile.has_children() {
+        if login.profile.has_children() {
             // Children may have been added to the profile after it was assigned to the device.
             make_gateway(edge.client(), &device).await?;
         }
-        let session = edge.connect_plain(authenticated, options).await?;
-        let revoked = if is_plaintext {
-            active.plaintext_revoked.child_token()
-        } else {
-            active.revoked.child_token()
-        };
-        let mut connection = Self::new(&hub, session, &active.profile, rights, revoked);
+        let session = edge.connect_plain(login.authenticated, options).await?;
+        let mut connection = Self::new(&hub, session, &login.profile, login.rights, login.revoked);
         connection.will_delay = will_delay;
         connection.delayed_will = delayed_will;
         let claimed = connection.claim_session(request.clean_start, expiry, &name);
         if let Err(refusal) = Box::pin(claimed).await {
-            record_refusal(&refusal);
+            edge.note_claim(&Identity::device(device), &refusal);
             connection.set_close_cause(&refusal);
             connection.session.detach(Departure::Clean).await;
             return Err(refusal);

@@ -347,7 +347,7 @@ fn subscribe_v5(packet: &v5::Subscribe) -> Result<Incoming, Ending> {
     Ok(Incoming::Subscribe(packet.packet_id, filters))
 }
 
-fn connect_v3(packet: v3::Connect) -> Box<Connect> {
+pub(super) fn connect_v3(packet: v3::Connect) -> Box<Connect> {
     let will = packet.last_will.map(|will| Will {
         publish: Publish {
             topic: text(&will.topic),

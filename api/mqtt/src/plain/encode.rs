@@ -59,39 +59,10 @@ impl Codec {
     }
 
     pub(super) fn refuse(&self, io: &IoRef, refusal: &Refusal) {
-        use v3::ConnectAckReason as V3Reason;
-        use v5::ConnectAckReason as V5Reason;
-        let (v3_code, v5_code) = match refusal.code() {
-            ErrorCode::IotHubUnauthorized
-            | ErrorCode::DeviceNotFound
-            | ErrorCode::IotHubNotFound => (
-                V3Reason::BadUserNameOrPassword,
-                V5Reason::BadUserNameOrPassword,
-            ),
-            ErrorCode::IotHubFormatError | ErrorCode::ModuleAlreadyExistsOnDevice => (
-                V3Reason::IdentifierRejected,
-                V5Reason::ClientIdentifierNotValid,
-            ),
-            ErrorCode::InvalidOperation => {
-                (V3Reason::NotAuthorized, V5Reason::BadAuthenticationMethod)
-            }
-            ErrorCode::ArgumentInvalid => (V3Reason::NotAuthorized, V5Reason::TopicNameInvalid),
-            ErrorCode::MessageTooLarge => (V3Reason::NotAuthorized, V5Reason::PacketTooLarge),
-            ErrorCode::ThrottlingException
-            | ErrorCode::ConnectionForcefullyClosedOnNewConnection => {
-                (V3Reason::ServiceUnavailable, V5Reason::ServerBusy)
-            }
-            _ if disconnect_code(refusal) == v5::DisconnectReasonCode::QuotaExceeded => {
-                (V3Reason::ServiceUnavailable, V5Reason::QuotaExceeded)
-            }
-            _ if refusal.is_transient() => {
-                (V3Reason::ServiceUnavailable, V5Reason::ServerUnavailable)
-            }
-            _ => (V3Reason::NotAuthorized, V5Reason::NotAuthorized),
-        };
+        let (v3_code, v5_code) = connack_codes(refusal);
         let reason = match v5_code {
             // The specific cause would reveal which ids exist.
-            V5Reason::BadUserNameOrPassword => {
+            v5::ConnectAckReason::BadUserNameOrPassword => {
                 ByteString::from_static("unknown user name, or wrong password or certificate")
             }
             _ => reason_string(refusal),
@@ -333,6 +304,33 @@ fn string(text: &str) -> ByteString {
 
 fn reason_string(cause: &impl ToString) -> ByteString {
     ByteString::from(cause.to_string())
+}
+
+/// Returns the CONNACK codes of a refusal in MQTT 3.1.1 and 5.
+pub(super) fn connack_codes(refusal: &Refusal) -> (v3::ConnectAckReason, v5::ConnectAckReason) {
+    use v3::ConnectAckReason as V3Reason;
+    use v5::ConnectAckReason as V5Reason;
+    match refusal.code() {
+        ErrorCode::IotHubUnauthorized | ErrorCode::DeviceNotFound | ErrorCode::IotHubNotFound => (
+            V3Reason::BadUserNameOrPassword,
+            V5Reason::BadUserNameOrPassword,
+        ),
+        ErrorCode::IotHubFormatError | ErrorCode::ModuleAlreadyExistsOnDevice => (
+            V3Reason::IdentifierRejected,
+            V5Reason::ClientIdentifierNotValid,
+        ),
+        ErrorCode::InvalidOperation => (V3Reason::NotAuthorized, V5Reason::BadAuthenticationMethod),
+        ErrorCode::ArgumentInvalid => (V3Reason::NotAuthorized, V5Reason::TopicNameInvalid),
+        ErrorCode::MessageTooLarge => (V3Reason::NotAuthorized, V5Reason::PacketTooLarge),
+        ErrorCode::ThrottlingException | ErrorCode::ConnectionForcefullyClosedOnNewConnection => {
+            (V3Reason::ServiceUnavailable, V5Reason::ServerBusy)
+        }
+        _ if disconnect_code(refusal) == v5::DisconnectReasonCode::QuotaExceeded => {
+            (V3Reason::ServiceUnavailable, V5Reason::QuotaExceeded)
+        }
+        _ if refusal.is_transient() => (V3Reason::ServiceUnavailable, V5Reason::ServerUnavailable),
+        _ => (V3Reason::NotAuthorized, V5Reason::NotAuthorized),
+    }
 }
 
 fn connack_v3(return_code: v3::ConnectAckReason, session_present: bool) -> v3::Packet {

@@ -27,16 +27,15 @@ use crate::connection::middleware::Intercept;
 use crate::connection::{Connection, Worker, control};
 use crate::dialect::{Dialect, DialectCodec};
 use crate::handshake::handshake;
+use crate::old_protocol::{self, OldProtocolCodec};
 use crate::plain::{self, Client};
-use crate::preface::{OldProtocolCodec, PrefaceCodec, arrival};
+use crate::preface::{PrefaceCodec, arrival};
 use crate::provisioning;
 use crate::slot::{Certificates, Slot};
 use crate::subscribe::on_control_packet;
 use crate::transport::Transport;
 
 const RECORD_HEADER_BYTES: usize = 5;
-/// A CONNACK with code 1 (unacceptable protocol version), which MQTT 3.1 clients understand too.
-const UNACCEPTABLE_VERSION: [u8; 4] = [0x20, 2, 0, 1];
 
 type Mqtt = Pipeline<(Rc<Slot>, IoBoxed), (), MqttError<Infallible>>;
 type Tls = Pipeline<Io, Io<Layer<TlsServerFilter>>, std::io::Error>;
@@ -240,12 +239,13 @@ impl MqttService {
 
     /// Serves a connection until it closes.
     async fn serve(&self, client: Client, io: Io<impl Filter>) {
-        let Some(dialect) = Box::pin(self.dialect(&client, &io)).await else {
+        let Some((dialect, is_old)) = Box::pin(self.dialect(&client, &io)).await else {
             return;
         };
         let worker = Rc::clone(&self.worker);
         let io = IoBoxed::from(io.add_filter(LengthGuard::new(&dialect)));
         match dialect {
+            _ if is_old => Box::pin(old_protocol::refuse(&worker, client, dialect, io)).await,
             Dialect::Azure => self.serve_azure(client.peer, client.certificates, io).await,
             Dialect::Plain(version) => Box::pin(plain::serve(worker, client, version, io)).await,
             Dialect::Provisioning => {
@@ -260,8 +260,9 @@ impl MqttService {
         }
     }
 
-    /// Waits for CONNECT, and leaves it unread. Returns `None` if the connection is gone or refused.
-    async fn dialect(&self, client: &Client, io: &Io<impl Filter>) -> Option<Dialect> {
+    /// Waits for CONNECT, and leaves it unread. Returns its dialect and whether its version is MQTT 3.1, or `None` if
+    /// the connection is gone or refused.
+    async fn dialect(&self, client: &Client, io: &Io<impl Filter>) -> Option<(Dialect, bool)> {
         let peer = &client.peer;
         let is_plaintext = self.worker.transport == Transport::Plaintext;
         let codec = DialectCodec {
@@ -269,23 +270,15 @@ impl MqttService {
             is_plaintext,
         };
         let peeked = async {
-            if io.recv(&OldProtocolCodec).await.ok().flatten()? {
-                return Some(None);
-            }
-            io.recv(&codec).await.ok().flatten().map(Some)
+            let is_old = io.recv(&OldProtocolCodec).await.ok().flatten()?;
+            Some((io.recv(&codec).await.ok().flatten()?, is_old))
         };
         match timeout(Millis::from(self.worker.handshake_timeout), peeked).await {
-            Ok(Some(Some(Dialect::Azure))) if is_plaintext => {
+            Ok(Some((Dialect::Azure, false))) if is_plaintext => {
                 self.worker.metrics.refused("Protocol");
                 tracing::warn!(%peer, "connection refused: this port serves MQTT 3.1.1 and 5 without TLS");
             }
-            Ok(Some(Some(dialect))) => return Some(dialect),
-            Ok(Some(None)) => {
-                self.worker.metrics.refused("Protocol");
-                tracing::warn!(%peer, "connection refused: the client speaks MQTT 3.1; set it to 3.1.1");
-                let _ = io.encode_slice(&UNACCEPTABLE_VERSION);
-                let _ = io.shutdown().await;
-            }
+            Ok(Some(peeked)) => return Some(peeked),
             Ok(None) => self.refuse(peer, Ok(())),
             Err(()) => self.refuse(peer, Err(MqttError::Connect(MqttConnectError::Timeout))),
         }

@@ -1,7 +1,9 @@
 //! Malformed packets before and after CONNECT.
 
+use std::time::Duration;
+
 use crate::fixture::{
-    ACCEPTED, Connect, Publish, RawMqtt, Snapshot, TestDevice, mqtt_connect, node,
+    ACCEPTED, Connect, Publish, RawMqtt, Snapshot, TestDevice, cluster, mqtt_connect, node,
 };
 
 #[tokio::test]
@@ -49,16 +51,53 @@ async fn other_versions_of_the_protocol_are_not_accepted() {
     }
 }
 
-#[test]
-fn a_client_of_mqtt_3_1_gets_an_unacceptable_version_connack() {
-    let connect = b"\x10\x0f\0\x06MQIsdp\x03\x02\0\x3c\0\x01d";
-    // Send the packet byte by byte up to the end of the protocol name, and then all at once.
-    for (bytes, size) in [(&connect[..10], 1), (&connect[..], connect.len())] {
-        let mut connection = RawMqtt::open(node(0)).unwrap();
-        bytes.chunks(size).for_each(|piece| connection.send(piece));
-        let response = connection.receive().unwrap().unwrap();
-        assert_eq!((response.first, response.body), (0x20, vec![0, 1]));
-        connection.expect_close().unwrap();
+/// Sends `connect` as MQTT 3.1 in pieces of `size` bytes, and returns the CONNACK code.
+fn connack_in_3_1(connect: &Connect, size: usize) -> u8 {
+    let mut connection = RawMqtt::open(node(0)).unwrap();
+    let bytes = connect.bytes_of_3_1();
+    bytes.chunks(size).for_each(|piece| connection.send(piece));
+    let response = connection.receive().unwrap().unwrap();
+    assert_eq!(response.first, 0x20);
+    connection.expect_close().unwrap();
+    response.body[1]
+}
+
+#[tokio::test]
+async fn a_right_login_in_mqtt_3_1_gets_connack_1_and_displaces_no_session() {
+    let device = TestDevice::create("malformed-3-1").await;
+    let mut connected = device.attach(node(1));
+    for size in [1, usize::MAX] {
+        assert_eq!(connack_in_3_1(&device.connect_packet(), size), 1);
+    }
+    connected.send(&Publish::new(&device.topic(), "still here").bytes());
+    connected.expect_ack(1).unwrap();
+    let log = cluster().node_log(node(0).id);
+    assert!(log.contains("the client speaks MQTT 3.1; set it to 3.1.1"));
+}
+
+#[tokio::test]
+async fn a_refused_login_gets_the_same_code_in_mqtt_3_1_as_in_3_1_1() {
+    let device = TestDevice::create("malformed-3-1-wrong").await;
+    let other = TestDevice::create("malformed-3-1-other").await;
+    let wrong_key = device.password(&other.credential.key, Duration::from_secs(3_600));
+    let registration = "0ne00000000/registrations/d/api-version=2019-03-31";
+    for (username, password, code) in [
+        (
+            Some(device.credential.username()),
+            Some(wrong_key.clone()),
+            5,
+        ),
+        (Some(registration.to_owned()), Some(wrong_key), 5),
+        (Some(device.id.to_string()), Some("wrong".to_owned()), 4),
+        (None, None, 5),
+    ] {
+        let connect = Connect {
+            username,
+            password,
+            ..device.connect_packet()
+        };
+        assert_eq!(mqtt_connect(node(0), &connect).1, Some(code), "{connect:?}");
+        assert_eq!(connack_in_3_1(&connect, usize::MAX), code, "{connect:?}");
     }
 }
 

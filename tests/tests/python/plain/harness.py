@@ -107,7 +107,7 @@ class Client:
         self.paho = paho.Client(
             client_id,
             clean_session=None if self.is_v5 else clean,
-            protocol=paho.MQTTv5 if self.is_v5 else paho.MQTTv311,
+            protocol={5: paho.MQTTv5, 3: paho.MQTTv311, 3.1: paho.MQTTv31}[version],
             transport="websockets" if port == 443 else "tcp",
             reconnect_on_failure=False,
         )

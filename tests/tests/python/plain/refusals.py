@@ -72,7 +72,7 @@ def a_connect_is_refused_with_its_code(hub):
     hub.device("refused-off", "device", "--disabled")
     hub.device("refused-bare", "device")
     hub.run("device", "set-profile", "refused-bare", "none")
-    for version, wrong, denied in [(5, 0x86, 0x87), (3, 4, 5)]:
+    for version, wrong, denied in [(5, 0x86, 0x87), (3, 4, 5), (3.1, 4, 5)]:
         hub.client("nobody", password="x", version=version, connack=wrong)
         hub.client(name, password="wrong", version=version, connack=wrong)
         hub.client("refused-off", password="wrong", version=version, connack=wrong)
@@ -83,6 +83,13 @@ def a_connect_is_refused_with_its_code(hub):
     nameless.sendall(b"\x10\x0f" + string("MQTT") + b"\4\x80\0\0" + string("") + string("x"))
     equal(nameless.recv(4), b"\x20\2\0\2")
     hub.trouble(name, "other/will", "the will is refused")
+
+
+def a_right_login_in_mqtt_3_1_is_refused_and_displaces_no_session(hub):
+    name = hub.device("old-version", "device")
+    connected = Raw(hub, name, 3)
+    hub.client(name, version=3.1, client_id="raw", connack=1)
+    assert connected.is_open()
 
 
 def a_publish_outside_the_rights_is_refused(hub):
@@ -191,6 +198,7 @@ def plaintext_needs_the_hubs_consent(hub):
 
 STORIES = [
     a_connect_is_refused_with_its_code,
+    a_right_login_in_mqtt_3_1_is_refused_and_displaces_no_session,
     a_publish_outside_the_rights_is_refused,
     qos_2_is_stored_once_on_a_connection,
     a_message_that_is_too_large_is_dropped_or_ends_the_connection,
