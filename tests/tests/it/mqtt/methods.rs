@@ -246,3 +246,29 @@ async fn pending_calls_per_device_are_limited() {
         assert_eq!(response.await.unwrap().unwrap()["status"], 200);
     }
 }
+
+#[tokio::test]
+async fn a_response_to_a_call_of_an_earlier_connection_answers_nothing() {
+    let device = TestDevice::create("method-stale").await;
+    let mut stale: Vec<String> = Vec::new();
+    // The device returns to the same node, and then moves to another.
+    for at in [0, 0, 1] {
+        let mut connection = device.attach(node(at));
+        assert_eq!(connection.subscribed(&[REQUESTS]), [0]);
+        let response = invoke(2, &device, json!({"methodName": "m"}));
+        let earlier = stale.clone();
+        let (mut connection, rid) = blocking(move || {
+            let (rid, _) = request(&mut connection, "m");
+            for rid in &earlier {
+                respond(&mut connection, 200, rid, "\"stale\"");
+            }
+            (connection, rid)
+        })
+        .await;
+        // nanoFramework parses the id as a signed 32-bit number, and writes it back in its own form.
+        let number = i32::from_str_radix(&rid, 16).unwrap();
+        respond(&mut connection, 200, &format!("{number:08X}"), "\"own\"");
+        assert_eq!(response.await.unwrap().unwrap()["payload"], "own");
+        stale.push(rid);
+    }
+}

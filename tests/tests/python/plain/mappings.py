@@ -70,6 +70,25 @@ def methods_are_answered_by_topic_or_by_correlation_data(hub):
     equal(invoke(hub, "m5", "other", lambda: None)["status"], 501)
 
 
+def a_response_to_a_call_of_an_earlier_connection_answers_nothing(hub):
+    methods = {"request": "c/{device}/{method}/{rid}", "response": "r/{device}/{rid}"}
+    hub.profile("calls-late", publish=["r/{device}/#"], subscribe=["c/{device}/#"], methods=methods)
+    name, stale = hub.device("late", "calls-late"), []
+    for node in (0, 0, 1):
+        device = hub.client(name, node, version=3)
+        device.subscribe("c/late/#")
+
+        def answer(device=device):
+            rid = device.next().topic.split("/")[-1]
+            for earlier in stale:
+                device.publish(f"r/late/{earlier}", "stale")
+            device.publish(f"r/late/{rid}", "own")
+            stale.append(rid)
+
+        equal(invoke(hub, name, "m", answer)["payload"], "own")
+        device.close()
+
+
 def is_connected(hub, device):
     return hub.rest("GET", f"/devices/{device}")["connectionState"] == "Connected"
 
@@ -136,6 +155,7 @@ def the_coap_adapter_acknowledges_what_the_hub_has_stored(hub):
 STORIES = [
     topics_reach_the_twin,
     methods_are_answered_by_topic_or_by_correlation_data,
+    a_response_to_a_call_of_an_earlier_connection_answers_nothing,
     a_gateway_acts_for_its_children_until_it_is_revoked,
     the_coap_adapter_acknowledges_what_the_hub_has_stored,
 ]
