@@ -10,8 +10,8 @@ use roost_model::Limits;
 
 use super::Canary;
 use crate::fixture::{
-    RawAmqp, Snapshot, TELEMETRY, TestDevice, assert_ended_with, detach_link, node, rejection,
-    send_telemetry, send_without_reading, telemetry_address,
+    RawAmqp, Snapshot, TELEMETRY, TestDevice, assert_ended_with, cluster, detach_link, node,
+    rejection, send_telemetry, send_without_reading, telemetry_address,
 };
 
 const TOO_LARGE: &str = "amqp:link:message-size-exceeded";
@@ -46,8 +46,11 @@ async fn the_message_size_limit_is_exact() {
     let before = Snapshot::of(&device).await;
     let state = peer.send(TELEMETRY, 0, &message(max + 1)).unwrap();
     assert_eq!(rejection(&state), TOO_LARGE);
-    // A message above the link's size limit is refused however it is split into frames.
-    let _ = peer.queue_message(TELEMETRY, 0, &message(max + 100_000));
+    // Above the size that the link has advertised, a message is still rejected alone.
+    let state = peer.send(TELEMETRY, 0, &message(1_000_000)).unwrap();
+    assert_eq!(rejection(&state), TOO_LARGE);
+    // Above 1 MiB it ends the link.
+    let _ = peer.queue_message(TELEMETRY, 0, &message(1 << 20));
     peer.wire.flush().unwrap();
     assert_ended_with(&mut peer, "beyond the link", "detach", TOO_LARGE);
     let detach = Detach {
@@ -60,6 +63,8 @@ async fn the_message_size_limit_is_exact() {
     let again = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&device));
     peer.attached(&again).unwrap();
     send_telemetry(&mut peer, b"fine");
+    let log = cluster().node_log(node(1).id);
+    assert!(log.contains("link detached by the hub: a message exceeds"));
     canary.assert_unaffected().await;
 }
 
