@@ -44,6 +44,16 @@ pub(crate) async fn leader<R: Request<Address = PartitionId>>(
     request: R,
     timeout: Duration,
 ) -> Result<R::Answer, HubError> {
+    Ok(try_leader(context, partition, request, timeout).await?)
+}
+
+/// Like [`leader`], but tells a request that was not started from one whose outcome is unknown.
+pub(crate) async fn try_leader<R: Request<Address = PartitionId>>(
+    context: &Arc<Context>,
+    partition: PartitionId,
+    request: R,
+    timeout: Duration,
+) -> Answer<R> {
     let deadline = Instant::now() + timeout;
     loop {
         let refused = match leader_once(context, partition, request.clone(), deadline).await {
@@ -52,7 +62,7 @@ pub(crate) async fn leader<R: Request<Address = PartitionId>>(
         };
         context.check_not_deleted()?;
         if !matches!(refused, Refused::NotLeader(_)) || Instant::now() >= deadline {
-            return Err(refused.into());
+            return Err(refused);
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }

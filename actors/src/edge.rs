@@ -72,6 +72,12 @@ impl DeviceClient {
         self.context.limits()
     }
 
+    /// Returns the longest time for which this node was paused or overloaded in the last second or two.
+    #[doc(hidden)]
+    pub fn recent_pause(&self) -> Duration {
+        self.context.cluster.lateness().recent()
+    }
+
     /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.context.cluster.clock().now()

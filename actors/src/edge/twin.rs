@@ -5,16 +5,15 @@ mod reports;
 
 use std::time::Duration;
 
+use roost_model::Twin;
 use roost_model::feed::{Category, Operation};
 use roost_model::throttle::OperationClass;
-use roost_model::{PartitionId, Twin};
 
 use super::{DeviceClient, close_if_superseded};
 use crate::ask;
 use crate::node::session::EdgeSession;
 use crate::node::throttle::Demand;
 use crate::wire::error::HubError;
-use crate::wire::request::Request;
 use crate::wire::twin::{FetchOwnTwin, decode_twin};
 
 const TWIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -31,9 +30,9 @@ impl DeviceClient {
             identity: session.identity.clone(),
             epoch: session.epoch,
         };
-        let twin = self
-            .send_session_request(session, request)
+        let twin = ask::leader(&self.context, session.partition, request, TWIN_TIMEOUT)
             .await
+            .inspect_err(|error| close_if_superseded(session, error))
             .and_then(decode_twin);
         self.record_twin_operation(session, "readTwin", twin.as_ref().err());
         twin
@@ -56,14 +55,5 @@ impl DeviceClient {
             Some(error) => operation.failed(error.code(), &error.to_string()),
             None => operation,
         });
-    }
-
-    async fn send_session_request<R: Request<Address = PartitionId>>(
-        &self,
-        session: &EdgeSession,
-        request: R,
-    ) -> Result<R::Answer, HubError> {
-        let response = ask::leader(&self.context, session.partition, request, TWIN_TIMEOUT).await;
-        response.inspect_err(|error| close_if_superseded(session, error))
     }
 }

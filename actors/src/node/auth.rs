@@ -132,7 +132,8 @@ impl Proof {
 }
 
 /// Returns the gateway if the token names its `$edgeHub` but is presented for another identity. Verifies nothing.
-pub(crate) fn gateway_of(credential: &Credential, identity: &Identity) -> Option<DeviceId> {
+#[doc(hidden)]
+pub fn gateway_of(credential: &Credential, identity: &Identity) -> Option<DeviceId> {
     let token = match credential {
         Credential::Sas(token) if token.contains(&EDGE_HUB[1..]) => SasToken::parse(token).ok()?,
         _ => return None,
@@ -217,6 +218,8 @@ fn verify_token(
         return Err(AuthError::OtherAuthentication);
     };
     covers_allowing_lowercase(settings, &token, &resource)?;
+    // With its device's key, such a token is meant for a module named `%24edgeHub` or `%2524edgeHub`.
+    let device_keys = device_keys.filter(|_| !token.is_triple_encoded_for(&resource));
     let own = signed_by_one_of(&token, keys.both()).map(|key| (own_scope(&record.identity), key));
     let (scope, key) = own.or_else(|auth_error| {
         let device = device_keys.ok_or(auth_error)?;

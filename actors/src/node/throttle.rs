@@ -369,10 +369,12 @@ impl From<Throttled> for HubError {
             ),
             _ => (ErrorCode::ThrottlingException, "hub", "try again later"),
         };
-        HubError::new(
+        let mut error = HubError::new(
             code,
             format!("the {subject} has reached throttle.{setting}, which is {limit}: {advice}"),
-        )
+        );
+        error.is_connection_limit = setting == CONNECTIONS;
+        error
     }
 }
 

@@ -11,6 +11,7 @@ use roost_partition::{PartitionError, Rejection};
 pub struct HubError {
     code: ErrorCode,
     reason: String,
+    pub(crate) is_connection_limit: bool,
 }
 
 /// Why a request between nodes failed.
@@ -36,6 +37,7 @@ impl HubError {
         HubError {
             code,
             reason: reason.into(),
+            is_connection_limit: false,
         }
     }
 
@@ -50,6 +52,12 @@ impl HubError {
     /// The service's error code.
     pub fn code(&self) -> ErrorCode {
         self.code
+    }
+
+    /// Returns whether the hub has `throttle.max_connections` devices. That error shares its code with the rate limits.
+    #[doc(hidden)]
+    pub fn is_connection_limit(&self) -> bool {
+        self.is_connection_limit
     }
 
     /// Returns whether the error is 503001, which a later retry may resolve.

@@ -33,6 +33,8 @@ pub use metrics::describe;
 pub use proxy::{Arrival, ArrivalError, InvalidNetwork, Network, ProxyConfig};
 pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
+#[doc(hidden)]
+pub use refusal::answer::{Answer, Cause, Place};
 pub use request::{
     Authenticated, ConnectOptions, ConnectRequest, Departure, PlainOptions, Protocol, Secret,
     SendRequest,

@@ -1,15 +1,21 @@
 //! The edge's error type.
 
+pub(crate) mod answer;
+
 use std::time::Duration;
 
-use roost_actors::{CloseReason, HubError, SendFailure, auth::AuthError};
-use roost_model::ErrorCode;
+use roost_actors::auth::{AuthError, gateway_of};
+use roost_actors::{CloseReason, Credential, HubError, SendFailure};
+use roost_model::{ErrorCode, Identity};
+
+use answer::{Answer, Cause, Place};
 
 /// A service error code with a human-readable reason. Each protocol maps the code to its own errors.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Refusal {
     code: ErrorCode,
+    cause: Cause,
     reason: String,
     is_misdirected: bool,
 }
@@ -21,6 +27,7 @@ impl Refusal {
     pub fn new(code: ErrorCode, reason: impl Into<String>) -> Refusal {
         Refusal {
             code,
+            cause: Cause::of(code),
             reason: reason.into(),
             is_misdirected: false,
         }
@@ -29,6 +36,29 @@ impl Refusal {
     /// The service's error code.
     pub fn code(&self) -> ErrorCode {
         self.code
+    }
+
+    /// Returns why the request was refused.
+    #[doc(hidden)]
+    pub fn cause(&self) -> Cause {
+        self.cause
+    }
+
+    /// Returns how to report this refusal to a client at `place`.
+    #[doc(hidden)]
+    pub fn answer(&self, place: Place) -> Answer {
+        self.cause.answer(self.code, place)
+    }
+
+    /// Refines the cause by the token that was presented for `identity`, which may be its gateway's.
+    #[doc(hidden)]
+    pub fn for_token(mut self, token: &str, identity: &Identity) -> Refusal {
+        if self.cause == Cause::Disabled
+            && gateway_of(&Credential::Sas(token.to_owned()), identity).is_some()
+        {
+            self.cause = Cause::DisabledChild;
+        }
+        self
     }
 
     /// Returns whether a later retry may succeed.
@@ -97,7 +127,11 @@ fn truncate_host(host: &str) -> String {
 
 impl From<HubError> for Refusal {
     fn from(error: HubError) -> Refusal {
-        Refusal::new(error.code(), error.to_string())
+        let mut refusal = Refusal::new(error.code(), error.to_string());
+        if error.is_connection_limit() {
+            refusal.cause = Cause::ConnectionLimit;
+        }
+        refusal
     }
 }
 

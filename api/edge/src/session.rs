@@ -5,9 +5,11 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use roost_actors::{
-    CloseReason, Credential, Delivery, DeviceClient, EdgeSession, SendFailure, TroubleKind,
+    CloseReason, Credential, Delivery, DeviceClient, EdgeSession, HubError, SendFailure,
+    TroubleKind,
 };
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::plain::Publish;
@@ -18,8 +20,12 @@ use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
 use crate::refusal::Refusal;
+use crate::refusal::answer::{Answer, Place};
 use crate::request::{Departure, Protocol};
 use crate::scope::HubScope;
+
+/// The delay before a request that found no leader is sent again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An attached session. Dropping it without [`Session::detach`] counts as a lost connection.
 pub struct Session {
@@ -254,6 +260,49 @@ impl Session {
             devices.subscribe(&slot, change).await
         });
         Ok(changed.await.map_err(|_| Refusal::stopping())??)
+    }
+
+    /// Like [`Session::subscribe`], but waits for a leader for as long as the session lasts.
+    ///
+    /// # Errors
+    /// 400027 when the session is over.
+    #[doc(hidden)]
+    pub async fn subscribe_with_retry(
+        &self,
+        change: impl FnOnce(Channels) -> Channels + Copy + Send + 'static,
+    ) -> Result<Channels, Refusal> {
+        let _guard = self.subscribing.lock().await;
+        self.retry_at_leader(
+            move |devices, slot| async move { devices.subscribe(&slot, change).await },
+        )
+        .await
+    }
+
+    /// Runs an idempotent request on the hub's runtime, and repeats it while there is no leader and the session lasts.
+    pub(crate) async fn retry_at_leader<T, F>(
+        &self,
+        request: impl FnOnce(DeviceClient, Arc<EdgeSession>) -> F + Copy,
+    ) -> Result<T, Refusal>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, HubError>> + Send + 'static,
+    {
+        loop {
+            let (devices, slot) = self.task_handles();
+            let response = self.runtime().spawn(request(devices, slot)).await;
+            let refusal = match response.map_err(|_| Refusal::stopping())? {
+                Ok(response) => return Ok(response),
+                Err(error) => Refusal::from(error),
+            };
+            if refusal.answer(Place::TwinRequest) != Answer::Wait
+                || self.slot.close_reason().is_some()
+            {
+                return Err(refusal);
+            }
+            // The caller's thread need not have a tokio timer.
+            let delay = async { tokio::time::sleep(RETRY_INTERVAL).await };
+            let _ = self.runtime().spawn(delay).await;
+        }
     }
 
     /// Waits for all [`Session::subscribe`] calls in progress to finish.

@@ -19,14 +19,12 @@ impl Session {
     /// tags. Waits for pending subscriptions first, so a device that pipelines a subscribe and a read misses no change.
     ///
     /// # Errors
-    /// 400027 when the session is over, 503001 without a leader.
+    /// 400027 when the session is over. Without a leader it waits, and fails with 503001 only if the session ends.
     pub async fn twin(&self) -> Result<Vec<u8>, Refusal> {
         self.wait_for_subscriptions().await;
-        let (devices, slot) = self.task_handles();
-        let fetched = self
-            .runtime()
-            .spawn(async move { devices.twin(&slot).await });
-        let twin = fetched.await.map_err(|_| Refusal::stopping())??;
+        let twin = self
+            .retry_at_leader(|devices, slot| async move { devices.twin(&slot).await })
+            .await?;
         let size = twin.bytes().map_or(0, Bytes::len);
         let write = move || serde_json::to_vec(&DeviceTwin(twin.view()));
         self.offload(size, write)
@@ -39,7 +37,7 @@ impl Session {
     ///
     /// # Errors
     /// 400004 for an invalid twin document, 412001 for a `$version` mismatch, 413001 above the size limit, 400027 if
-    /// the session has ended, 503001 without a leader.
+    /// the session has ended. Without a leader it waits; 503001 means that the outcome is unknown.
     pub fn report(
         &self,
         json: &[u8],

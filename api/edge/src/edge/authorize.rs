@@ -20,6 +20,13 @@ impl Edge {
         self.access().token_clock_skew()
     }
 
+    /// Returns the longest time for which this node was paused or overloaded in the last second or two. A token that it
+    /// reads now may have arrived that much earlier.
+    #[doc(hidden)]
+    pub fn recent_pause(&self) -> Duration {
+        self.scope.devices.recent_pause()
+    }
+
     /// Returns the policy, if any, and the key that signed a token which [`Edge::prove`] has accepted for `identity`.
     ///
     /// # Errors

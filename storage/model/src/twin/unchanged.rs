@@ -1,8 +1,26 @@
-//! Detects the sections that importing an exported twin would not change.
+//! Detects updates that would leave a section as it is.
 
 use super::document::TwinRef;
-use super::update::{SectionChange, TwinUpdate};
+use super::patch::Patch;
+use super::update::{SectionChange, TwinLimits, TwinUpdate};
 use super::view::ObjectRef;
+use crate::Timestamp;
+
+impl TwinRef<'_> {
+    /// Returns whether merging `patch` into the reported properties would change none of their values.
+    #[doc(hidden)]
+    pub fn has_reported(&self, patch: &Patch, limits: TwinLimits) -> bool {
+        let update = TwinUpdate {
+            reported: Some(SectionChange::Merge(patch.clone())),
+            ..TwinUpdate::default()
+        };
+        update
+            .apply(self, Timestamp::NEVER, limits)
+            .is_ok_and(|updated| {
+                TwinRef::parse(&updated.bytes).is_ok_and(|merged| merged.reported == self.reported)
+            })
+    }
+}
 
 impl TwinUpdate {
     /// Returns whether the update restores an exported section.
