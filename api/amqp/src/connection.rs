@@ -15,13 +15,16 @@ mod admission;
 mod attach;
 mod cbs;
 mod commands;
+mod connect;
 mod deliver;
 mod devices;
+mod disabled;
 mod done;
 mod feature;
 mod finish;
 mod hub;
 mod management;
+mod outage;
 mod proof;
 mod provisioning;
 mod reading;
@@ -42,15 +45,17 @@ use std::time::{Duration, Instant};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
+use roost_edge::client_exceptions::readers::ReaderClient;
 use roost_edge::{Edge, Protocol, Session, TimeSlice};
 use roost_model::{CertificateChain, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::Semaphore;
+use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 use tokio_util::sync::CancellationToken;
 
 use crate::backlog::Backlog;
 use crate::budget::Share;
+use crate::codec::Value;
 use crate::context::Context;
 use crate::engine::{Engine, Event, LinkId, Progress};
 use crate::grants::{Grants, Renewals};
@@ -59,7 +64,6 @@ use crate::link::device::Device;
 use crate::link::replies::ReplyLinks;
 use crate::link::{Link, Service};
 use crate::metrics;
-use crate::reader_client::ReaderClient;
 use crate::request::ReplyTo;
 pub(crate) use done::{Done, Work};
 
@@ -73,7 +77,7 @@ const MAX_INPUT: usize = 256 * 1024;
 const MAX_IN_FLIGHT_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum number of results handled between two writes.
 const MAX_RESULTS_PER_WRITE: usize = 128;
-/// How long a client may take to read the last bytes when the node stops. Its devices are detached afterwards.
+/// How long a client may take to read the last bytes of a dropped connection. Its devices are detached afterwards.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between revalidations of service links.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,6 +115,9 @@ pub(crate) struct Connection {
     replies: ReplyLinks,
     /// The device of each link that waits for its session.
     pending_links: HashMap<LinkId, Identity>,
+    /// The readers that wait for their lease. Dropping a sender cancels the wait.
+    pending_readers: HashMap<LinkId, oneshot::Sender<()>>,
+    disabled_links: Option<Box<disabled::DisabledLinks>>,
     devices: HashMap<Identity, Device>,
     connect_queue: admission::ConnectQueue,
     /// The device, if the connection is for provisioning.
@@ -128,8 +135,9 @@ pub(crate) struct Connection {
     last_revalidation: Instant,
     /// The revision of the hub's settings against which the service links were last checked.
     revalidated_revision: Option<u64>,
-    /// Limits the number of tokens that wait for a partition leader.
-    leader_waits: Arc<Semaphore>,
+    token_waits: outage::TokenWaits,
+    /// Whether the connection is to end without a closing handshake.
+    is_dropped: bool,
     /// Whether the client closed the connection without an error.
     is_clean: bool,
 }
@@ -171,6 +179,8 @@ impl Connection {
             links: HashMap::new(),
             replies: ReplyLinks::default(),
             pending_links: HashMap::new(),
+            pending_readers: HashMap::new(),
+            disabled_links: None,
             devices: HashMap::new(),
             connect_queue: admission::ConnectQueue::default(),
             registrant: None,
@@ -182,7 +192,8 @@ impl Connection {
             open: None,
             last_revalidation: now,
             revalidated_revision: None,
-            leader_waits: Arc::new(Semaphore::new(cbs::MAX_WAITING_TOKENS)),
+            token_waits: outage::TokenWaits::default(),
+            is_dropped: false,
             is_clean: false,
         }
     }
@@ -216,7 +227,10 @@ impl Connection {
             }
             self.unwritten = output.len();
             if self.engine.is_finished() {
-                return flush_and_close(writer, &output, limits::CLOSE_TIMEOUT).await;
+                return close(reader, writer, &output, self.protocol).await;
+            }
+            if self.is_dropped {
+                return flush(writer, &output).await;
             }
             let budget_deadline = self.share.update(Instant::now());
             let deadline = budget_deadline
@@ -251,11 +265,7 @@ impl Connection {
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
-                // Send no close frame, as in a crash: some SDKs treat any error in it as final and do not reconnect.
-                () = &mut stopping => {
-                    self.set_close_cause("the node is stopping");
-                    return flush_and_close(writer, &output, FINAL_WRITE_TIMEOUT).await;
-                }
+                () = &mut stopping => self.drop_connection("the node is stopping"),
             }
         }
     }
@@ -279,6 +289,7 @@ impl Connection {
         let mut burst = None;
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let started = Instant::now();
+            self.limit_sessions();
             self.pump_readers();
             match self.engine.poll_frame(started, input) {
                 Progress::Event(event) => self.on_event(event),
@@ -312,7 +323,11 @@ impl Connection {
                 let container = opened.container_id.chars().take(128).collect::<String>();
                 tracing::debug!(%peer, container, "connection open");
                 self.open = Some(metrics::opened(self.protocol.name()));
-                self.reader_client = ReaderClient::of(opened.properties.as_ref());
+                let product = opened
+                    .properties
+                    .as_ref()
+                    .and_then(|all| all.get("product"));
+                self.reader_client = ReaderClient::of(product.and_then(Value::as_text));
                 self.set_host_from_open(opened.hostname.unwrap_or_default());
             }
             Event::SessionBegun(_) => self.on_session_begun(),
@@ -336,7 +351,13 @@ impl Connection {
                 if let Some(error) = error {
                     self.note_link_error(link, &error);
                     let peer = &self.peer;
-                    tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "link detached by the client");
+                    let condition = &error.condition;
+                    if self.engine.is_detaching(link) {
+                        let reason = error.description.as_deref().unwrap_or_default();
+                        tracing::info!(hub = self.hub_label(), %peer, %condition, "link detached by the hub: {reason}");
+                    } else {
+                        tracing::info!(hub = self.hub_label(), %peer, %condition, "link detached by the client");
+                    }
                 }
                 self.on_detached(link);
             }
@@ -358,12 +379,32 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), output: &[u8]) -> io::Res
 
 /// Writes the remaining output and shuts down TLS, which the client may wait for. Ignores errors and the timeout,
 /// because the client may be gone.
-async fn flush_and_close(mut writer: impl AsyncWrite + Unpin, output: &[u8], timeout: Duration) {
+async fn close(
+    mut reader: impl AsyncRead + Unpin,
+    mut writer: impl AsyncWrite + Unpin,
+    output: &[u8],
+    protocol: Protocol,
+) {
     let closing = async {
         writer.write_all(output).await?;
-        writer.shutdown().await
+        writer.shutdown().await?;
+        if protocol == Protocol::AmqpWebSocket {
+            // The HTTPS listener makes the closing handshake only while this socket is half open.
+            tokio::io::copy(&mut reader, &mut tokio::io::sink()).await?;
+        }
+        io::Result::Ok(())
     };
-    let _ = tokio::time::timeout(timeout, closing).await;
+    let _ = tokio::time::timeout(limits::CLOSE_TIMEOUT, closing).await;
+}
+
+/// Writes the remaining output of a dropped connection. TLS is not shut down, because Proton-J, on which all Java
+/// clients are built, does not notice a `close_notify` without a `close` frame.
+async fn flush(mut writer: impl AsyncWrite + Unpin, output: &[u8]) {
+    let flushing = async {
+        writer.write_all(output).await?;
+        writer.flush().await
+    };
+    let _ = tokio::time::timeout(FINAL_WRITE_TIMEOUT, flushing).await;
 }
 
 async fn read(reader: &mut (impl AsyncRead + Unpin), input: &mut BytesMut) -> io::Result<usize> {

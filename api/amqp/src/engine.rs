@@ -41,7 +41,7 @@ use bytes::BytesMut;
 
 use self::output::Output;
 use self::phase::Phase;
-use self::session::{Events, Session};
+use self::session::{Events, PeerBegin, Session};
 use self::timers::{Due, Timers};
 
 /// The protocol state machine for one connection.
@@ -53,6 +53,10 @@ pub struct Engine {
     output: Output,
     events: Events,
     sessions: BTreeMap<u16, Box<Session>>,
+    /// The number of sessions from which a `begin` is not answered at once.
+    session_limit: usize,
+    /// The unanswered `begin` frames, by channel.
+    deferred_sessions: BTreeMap<u16, PeerBegin>,
     /// Highest channel that the client accepts.
     peer_channel_max: u16,
     /// The number of links in all sessions.
@@ -76,6 +80,8 @@ impl Engine {
             output: Output::new(),
             events: VecDeque::new(),
             sessions: BTreeMap::new(),
+            session_limit: usize::MAX,
+            deferred_sessions: BTreeMap::new(),
             peer_channel_max: 0,
             links: 0,
             partial_bytes: 0,

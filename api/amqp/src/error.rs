@@ -1,51 +1,45 @@
-//! Maps refusals to AMQP errors.
-//!
-//! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_common_errors.ts` (the conditions that it recognizes).
+//! Encodes refusals as AMQP errors. The edge's table of answers chooses their conditions.
 
-use roost_edge::Refusal;
+use roost_edge::client_exceptions::readers::ReaderClient;
+use roost_edge::{Answer, Cause, Place, Refusal};
 use roost_model::ErrorCode;
 
-use crate::codec::performative::{AmqpError, condition};
+use crate::codec::performative::AmqpError;
 use crate::codec::{Map, Symbol};
 
-/// The request is invalid, and a retry cannot help.
-pub(crate) const ARGUMENT: Symbol = Symbol::constant("com.microsoft:argument-error");
-
-/// Vendor conditions that SDKs map to errors of their own.
-mod vendor {
-    use crate::codec::Symbol;
-
-    pub(super) const THROTTLED: Symbol =
-        Symbol::constant("com.microsoft:device-container-throttled");
-    pub(super) const TIMEOUT: Symbol = Symbol::constant("com.microsoft:timeout");
-    pub(super) const PRECONDITION: Symbol = Symbol::constant("com.microsoft:precondition-failed");
-    pub(super) const LOCK_LOST: Symbol = Symbol::constant("com.microsoft:message-lock-lost");
-    pub(super) const HUB_NOT_FOUND: Symbol =
-        Symbol::constant("com.microsoft:iot-hub-not-found-error");
-    pub(super) const ALREADY_EXISTS: Symbol =
-        Symbol::constant("com.microsoft:device-already-exists");
+/// Returns the error for a delivery's outcome, a back end's link or a whole connection.
+pub(crate) fn error(refusal: &Refusal) -> AmqpError {
+    with_condition(refusal, refusal.cause().condition())
 }
 
-/// Converts a refusal to an AMQP error.
-pub(crate) fn error(refusal: &Refusal) -> AmqpError {
+/// Returns the error that ends a device's open link.
+pub(crate) fn device_detach(refusal: &Refusal) -> AmqpError {
+    match refusal.answer(Place::DeviceDetach) {
+        Answer::Condition(condition) => with_condition(refusal, condition),
+        _ => error(refusal),
+    }
+}
+
+/// Returns the error with which a reader is refused or ended. If `client` needs another condition, the description
+/// names the usual one.
+pub(crate) fn reader(client: ReaderClient, refusal: &Refusal) -> AmqpError {
+    let usual = refusal.cause().condition();
+    let condition = client.condition(refusal);
+    let mut error = with_condition(refusal, condition);
+    if condition != usual {
+        error.description = error.description.map(|text| format!("{text} ({usual})"));
+    }
+    error
+}
+
+pub(crate) fn with_condition(refusal: &Refusal, condition: &'static str) -> AmqpError {
     let code = refusal.code();
     // The code precedes the text, as it does in the body of an HTTP error.
     let description = format!("ErrorCode:{};{refusal}", code.name());
     let info = Map::new()
         .symbol("iothub-errorcode", code.name().to_owned())
         .symbol("errorCode", i64::from(code.number()));
-    AmqpError::new(condition_of(code), description).with_info(info)
-}
-
-/// Returns the error for a refused device link. The C# SDK never retries `com.microsoft:timeout` there, so it is
-/// replaced by `amqp:link:detach-forced`, which all SDKs retry. Source: azure-iot-sdk-csharp, `AmqpIotErrorAdapter.cs`
-/// (`ToIotHubClientContract(AmqpException)`).
-pub(crate) fn device_link(refusal: &Refusal) -> AmqpError {
-    let mut error = error(refusal);
-    if error.condition == vendor::TIMEOUT {
-        error.condition = condition::DETACH_FORCED;
-    }
-    error
+    AmqpError::new(Symbol::constant(condition), description).with_info(info)
 }
 
 /// Returns whether the hub is busy, throttles or has no leader. Such refusals can be very frequent, so they are counted
@@ -55,102 +49,12 @@ pub(crate) fn is_overload(refusal: &Refusal) -> bool {
 }
 
 pub(crate) fn condition_of(code: ErrorCode) -> Symbol {
-    match code {
-        ErrorCode::DeviceNotFound | ErrorCode::ModuleNotFound | ErrorCode::PartitionNotFound => {
-            condition::NOT_FOUND
-        }
-        ErrorCode::IotHubNotFound => vendor::HUB_NOT_FOUND,
-        ErrorCode::IotHubUnauthorized
-        | ErrorCode::IotHubUnauthorizedAccess
-        | ErrorCode::DeviceDisabled => condition::UNAUTHORIZED_ACCESS,
-        ErrorCode::DeviceMaximumQueueDepthExceeded
-        | ErrorCode::IotHubQuotaExceeded
-        | ErrorCode::IotHubMaxCbsTokenExceeded
-        | ErrorCode::DeviceMaximumInFlightMethodsExceeded => condition::RESOURCE_LIMIT_EXCEEDED,
-        ErrorCode::MessageTooLarge => condition::MESSAGE_SIZE_EXCEEDED,
-        ErrorCode::ConnectionForcefullyClosedOnNewConnection | ErrorCode::LinkCreationConflict => {
-            condition::STOLEN
-        }
-        ErrorCode::PreconditionFailed => vendor::PRECONDITION,
-        ErrorCode::DeviceMessageLockLost => vendor::LOCK_LOST,
-        ErrorCode::DeviceAlreadyExists | ErrorCode::ModuleAlreadyExistsOnDevice => {
-            vendor::ALREADY_EXISTS
-        }
-        ErrorCode::OperationNotAvailableInCurrentTier => condition::NOT_ALLOWED,
-        code => match code.http_status() {
-            400 => ARGUMENT,
-            403 => condition::NOT_ALLOWED,
-            404 => condition::NOT_FOUND,
-            429 => vendor::THROTTLED,
-            // Not com.microsoft:server-busy, which Node.js' device SDK neither recognizes nor retries
-            // (azure-iot-sdk-node, `amqp_common_errors.ts`). Event Hubs clients retry both.
-            503 | 504 => vendor::TIMEOUT,
-            _ => condition::INTERNAL_ERROR,
-        },
-    }
+    Symbol::constant(Cause::of(code).condition())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn condition_for(code: ErrorCode) -> String {
-        error(&Refusal::new(code, "why")).condition.to_string()
-    }
-
-    #[test]
-    fn error_codes_map_to_the_conditions_that_sdks_expect() {
-        for (code, expected) in [
-            (ErrorCode::DeviceNotFound, "amqp:not-found"),
-            (ErrorCode::IotHubUnauthorized, "amqp:unauthorized-access"),
-            (ErrorCode::DeviceDisabled, "amqp:unauthorized-access"),
-            (
-                ErrorCode::DeviceMaximumQueueDepthExceeded,
-                "amqp:resource-limit-exceeded",
-            ),
-            (
-                ErrorCode::MessageTooLarge,
-                "amqp:link:message-size-exceeded",
-            ),
-            (ErrorCode::ArgumentInvalid, "com.microsoft:argument-error"),
-            (
-                ErrorCode::ThrottlingException,
-                "com.microsoft:device-container-throttled",
-            ),
-            (
-                ErrorCode::ConnectionForcefullyClosedOnNewConnection,
-                "amqp:link:stolen",
-            ),
-        ] {
-            assert_eq!(condition_for(code), expected);
-        }
-    }
-
-    /// The conditions after which azure-iot-sdk-node tries again: `amqp_common_errors.ts` together with
-    /// `retry_error_filter.ts`.
-    #[test]
-    fn the_node_sdk_retries_every_transient_error() {
-        let retried = [
-            "amqp:internal-error",
-            "amqp:link:detach-forced",
-            "com.microsoft:device-container-throttled",
-            "com.microsoft:timeout",
-        ];
-        for code in [
-            ErrorCode::ServiceUnavailable,
-            ErrorCode::GatewayTimeout,
-            ErrorCode::ServerError,
-            ErrorCode::ThrottlingException,
-        ] {
-            assert!(code.is_transient(), "{code}");
-            let actual = condition_for(code);
-            assert!(retried.contains(&actual.as_str()), "{code}: {actual}");
-        }
-        let refused = device_link(&Refusal::new(ErrorCode::ServiceUnavailable, "why"));
-        assert_eq!(refused.condition, condition::DETACH_FORCED);
-        let refused = device_link(&Refusal::new(ErrorCode::DeviceNotFound, "why"));
-        assert_eq!(refused.condition, condition::NOT_FOUND);
-    }
 
     #[test]
     fn the_code_appears_in_the_description_and_the_info() {
@@ -158,6 +62,7 @@ mod tests {
             ErrorCode::DeviceNotFound,
             "d is not registered",
         ));
+        assert_eq!(error.condition.to_string(), "amqp:not-found");
         let text = error.description.unwrap();
         assert_eq!(text, "ErrorCode:DeviceNotFound;d is not registered");
         let info = error.info.unwrap();
@@ -166,5 +71,20 @@ mod tests {
             Some("DeviceNotFound")
         );
         assert_eq!(info.get("errorCode").unwrap().as_integer(), Some(404_001));
+    }
+
+    #[test]
+    fn a_replaced_condition_is_named_in_the_description() {
+        let describe = |client, code| {
+            let error = reader(client, &Refusal::new(code, "why"));
+            error.description.unwrap()
+        };
+        assert_eq!(
+            describe(ReaderClient::Python, ErrorCode::ArgumentInvalid),
+            "ErrorCode:ArgumentInvalid;why (com.microsoft:argument-error)"
+        );
+        let stolen = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
+        assert!(describe(ReaderClient::Python, stolen).ends_with(";why"));
+        assert!(describe(ReaderClient::Ordinary, ErrorCode::ArgumentInvalid).ends_with(";why"));
     }
 }

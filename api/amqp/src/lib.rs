@@ -49,7 +49,7 @@
 //! | `connection` | one task for each connection: events of the engine become calls of the hub |
 //! | `connection::feature` | the handlers of a device's links, one feature to a file |
 //! | `link`, `address` | link state and addresses |
-//! | `entity`, `error`, `reader_client` | errors in the form that each client expects |
+//! | `entity`, `error` | errors in the form that clients expect |
 //! | `message` | conversion between hub and AMQP messages |
 //! | `grants` | a connection's verified credentials |
 //! | `backlog` | a client's in-flight deliveries |
@@ -76,7 +76,6 @@ pub mod limits;
 mod link;
 mod message;
 mod metrics;
-mod reader_client;
 mod request;
 mod sasl;
 mod selector;

@@ -5,6 +5,7 @@ use metrics::{Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 const CONNECTIONS: &str = "roost_amqp_connections";
 const CONNECTS: &str = "roost_amqp_connects_total";
 const REFUSALS: &str = "roost_amqp_refusals_total";
+const DROPS: &str = "roost_amqp_dropped_connections_total";
 const LINKS: &str = "roost_amqp_links";
 const LINK_REFUSALS: &str = "roost_amqp_link_refusals_total";
 const TOKENS: &str = "roost_amqp_tokens_total";
@@ -24,6 +25,11 @@ pub fn describe() {
         REFUSALS,
         Unit::Count,
         "connections refused before they were open, by reason"
+    );
+    describe_counter!(
+        DROPS,
+        Unit::Count,
+        "connections dropped because a token or an attach could not wait any longer for the hub"
     );
     describe_gauge!(LINKS, Unit::Count, "attached links, by kind");
     describe_counter!(
@@ -69,6 +75,10 @@ pub(crate) fn opened(transport: &'static str) -> GaugeGuard {
 
 pub(crate) fn refused(reason: &'static str) {
     counter!(REFUSALS, "reason" => reason).increment(1);
+}
+
+pub(crate) fn dropped() {
+    counter!(DROPS).increment(1);
 }
 
 pub(crate) fn attached(kind: &'static str) -> GaugeGuard {

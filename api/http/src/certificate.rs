@@ -23,6 +23,7 @@ pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions)
     };
     data.insert(connection.spelling());
     data.insert(connection.takeover());
+    data.insert(connection.abort());
     if let Some(chain) = connection.client_chain() {
         data.insert(ClientChain(chain));
     }

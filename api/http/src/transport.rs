@@ -5,4 +5,4 @@ mod spelling;
 mod stream;
 
 pub(crate) use spelling::HeaderCase;
-pub(crate) use stream::{Takeover, TlsConnection};
+pub(crate) use stream::{Abort, Takeover, TlsConnection};

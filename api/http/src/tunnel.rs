@@ -8,6 +8,9 @@
 //! <peer address> <length>\n` and `length` bytes of encoded certificates; after it come the bytes of the binary
 //! messages, whose boundaries are not significant. Nothing is buffered beyond one frame towards the hub and 32 messages
 //! towards the device: a side that does not read exerts back-pressure on the other.
+//!
+//! The AMQP listener chooses how a connection ends. If it shuts down only its sending side, the WebSocket and TLS are
+//! closed properly. If it closes the local stream, the device gets neither a close frame nor `close_notify`.
 
 mod bridge;
 mod registry;
@@ -29,6 +32,7 @@ use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
 use crate::respond::{self, HandlerResult};
+use crate::transport::Abort;
 
 /// The maximum frame size in bytes. It is raised if larger messages are allowed. SDKs put one MQTT packet into one
 /// frame.
@@ -80,8 +84,10 @@ pub(crate) async fn open(
     local.write_all(&preface).await.map_err(unavailable)?;
     let messages = messages.max_frame_size(MAX_FRAME.max(max_message_bytes + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();
+    let is_amqp = protocol.to_ascii_lowercase().starts_with("amqp");
+    let abort = is_amqp.then(|| Abort::of(request));
     actix_web::rt::spawn(async move {
-        bridge::relay(session, messages, local, shutdown).await;
+        bridge::relay(session, messages, local, abort, shutdown).await;
         drop((open, file));
     });
     Ok(response)

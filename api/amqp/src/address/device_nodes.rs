@@ -79,7 +79,7 @@ device_nodes! {
         only_modules_receive: false,
         channel: Some(Channel::Streams),
     }
-    /// The twin. Attaching the link does not subscribe to desired properties; a separate request does.
+    /// The twin. A separate request subscribes to desired properties, except in old API versions.
     Twin {
         path: &["twin"],
         label: "twin",

@@ -1,7 +1,7 @@
 //! Attaching and detaching links.
 
 use roost_actors::client::HubClient;
-use roost_edge::Refusal;
+use roost_edge::{Answer, Place, Refusal};
 use roost_model::{Action, ErrorCode};
 use roost_provisioning::DeviceAddress;
 
@@ -171,6 +171,11 @@ impl Connection {
             // The client has already detached the link.
             return false;
         }
+        // Requests arrive before authentication, so their size limit is strict.
+        if !matches!(kind, Kind::Requests(_)) {
+            self.engine
+                .tolerate_message_size(id, limits::MAX_MESSAGE_SIZE);
+        }
         let open = metrics::attached(kind.label());
         let credit = kind.window();
         let link = Link {
@@ -195,8 +200,8 @@ impl Connection {
 
     pub(super) fn refuse(&mut self, attaching: &Attaching, refusal: &Refusal) {
         let peer = &self.peer;
-        let address = address_of(attaching).unwrap_or_default();
-        let address: String = address.chars().take(260).collect();
+        let full_address = address_of(attaching).unwrap_or_default();
+        let address: String = full_address.chars().take(260).collect();
         let code = refusal.code();
         if error::is_overload(refusal) {
             tracing::debug!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
@@ -204,9 +209,16 @@ impl Connection {
             tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
         }
         metrics::link_refused(code.name());
-        let amqp_error = match Address::parse_with(&address, IdEncoding::Plain) {
-            Some(Address::Device(..)) => error::device_link(refusal),
-            Some(Address::Events(_)) => self.reader_client.error(refusal),
+        let amqp_error = match self.resolve_address(full_address, attaching) {
+            Some(Address::Device(..)) => match refusal.answer(Place::DeviceAttach) {
+                Answer::Condition(condition) => error::with_condition(refusal, condition),
+                Answer::DetachLater(condition) => {
+                    let error = error::with_condition(refusal, condition);
+                    return self.detach_later(attaching.clone(), error);
+                }
+                _ => return self.give_up_waiting(refusal),
+            },
+            Some(Address::Events(_)) => error::reader(self.reader_client, refusal),
             _ => error::error(refusal),
         };
         let _ = self.engine.refuse(attaching.link, amqp_error);
@@ -237,6 +249,8 @@ impl Connection {
     /// Cleans up after a link that either side has detached.
     pub(super) fn on_detached(&mut self, id: LinkId) {
         let Some(link) = self.links.remove(&id) else {
+            self.pending_readers.remove(&id);
+            self.forget_disabled_link(id);
             self.on_pending_link_detached(id);
             return;
         };
@@ -256,7 +270,7 @@ impl Connection {
     pub(super) fn end_link(&mut self, id: LinkId, refusal: &Refusal) {
         let is_reader = |link: &Link| matches!(link.kind, Kind::Events(_));
         let amqp_error = if self.links.get(&id).is_some_and(is_reader) {
-            self.reader_client.error(refusal)
+            error::reader(self.reader_client, refusal)
         } else {
             error::error(refusal)
         };

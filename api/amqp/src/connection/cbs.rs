@@ -2,12 +2,14 @@
 //!
 //! Source: azure-iot-sdk-node, `common/transport/amqp/src/amqp_cbs.ts`.
 
-use std::sync::Arc;
+pub(super) mod verify;
+
 use std::time::{Duration, Instant};
 
-use roost_edge::{Credential, Edge, Refusal, Session};
-use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
+use roost_edge::{Answer, Place, Refusal};
+use roost_model::{ErrorCode, Identity, SasToken};
 
+use super::outage::{LEADER_TIMEOUT, MIN_DELAY, expired_while_waiting, no_leader};
 use super::{Connection, Done};
 use crate::backlog::DeliveryGuard;
 use crate::codec::Value;
@@ -18,24 +20,28 @@ use crate::grants::{
 };
 use crate::link::Service;
 use crate::link::device::Device;
+use crate::metrics;
 use crate::request::{ReplyTo, property};
-use crate::{error, metrics};
+use verify::{Candidate, check_signer, verify_candidates};
 
-/// How long a token waits for a partition leader. SDKs treat any refusal as an invalid token and do not retry. The
-/// longest SDK timeout is 120 s.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(100);
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum number of tokens per connection that wait for a leader. It is below the credit of `$cbs`, so that a
-/// gateway's other devices are not blocked.
-pub(super) const MAX_WAITING_TOKENS: usize = 16;
+/// The lifetime that a first token needs to have left after a wait, so that the device can attach with it.
+const MIN_REMAINING_LIFETIME: Duration = Duration::from_secs(2);
 
-/// An identity that a token may be for.
-pub(super) struct Candidate {
+/// A device's token and the result of its verification.
+#[derive(Debug)]
+pub(crate) struct CheckedToken {
+    to: ReplyTo,
+    /// The status to return on success.
+    success_status: i32,
+    /// The likelier of the identities that the token may be for.
+    claimed: Identity,
     identity: Identity,
-    /// The session that the token would renew.
-    session: Option<Arc<Session>>,
-    /// The signer that the token must have.
-    signer: Option<Signer>,
+    token: String,
+    /// How long the verification took.
+    waited: Duration,
+    /// Whether the token may have waited in the socket of a paused node.
+    was_paused: bool,
+    result: Result<Verified, Refusal>,
 }
 
 impl Connection {
@@ -108,7 +114,7 @@ impl Connection {
 
     /// Starts verifying a device token. Renews the device's session on this connection, if any.
     fn check_token(
-        &self,
+        &mut self,
         to: ReplyTo,
         success_status: i32,
         token_identity: TokenIdentity,
@@ -116,20 +122,26 @@ impl Connection {
     ) {
         let edge = self.edge.clone();
         let candidates = self.candidates(token_identity, &token);
-        let leader_waits = Arc::clone(&self.leader_waits);
+        let claimed = candidates.0.identity.clone();
+        self.token_waits.begin(claimed.clone());
+        let was_paused = self.was_paused();
+        let arrived_at = Instant::now();
         self.start_work(async move {
-            // Without a permit, a token is refused at once if its partition has no leader.
-            let permit = leader_waits.try_acquire_owned().ok();
-            let deadline =
-                Instant::now() + permit.as_ref().map_or(Duration::ZERO, |_| LEADER_TIMEOUT);
-            let (identity, result) = verify_candidates(&edge, candidates, &token, deadline).await;
-            Done::Token {
+            let deadline = arrived_at + LEADER_TIMEOUT;
+            let verifying = verify_candidates(&edge, candidates, &token, deadline);
+            let (identity, result) = tokio::time::timeout_at(deadline.into(), verifying)
+                .await
+                .unwrap_or_else(|_| (claimed.clone(), Err(no_leader())));
+            Done::Token(Box::new(CheckedToken {
                 to,
                 success_status,
+                claimed,
                 identity,
                 token,
+                waited: arrived_at.elapsed(),
+                was_paused,
                 result,
-            }
+            }))
         });
     }
 
@@ -181,15 +193,25 @@ impl Connection {
         self.devices.contains_key(identity) || self.grants.has_device(identity)
     }
 
-    pub(super) fn on_token_checked(
-        &mut self,
-        to: ReplyTo,
-        success_status: i32,
-        identity: Identity,
-        token: String,
-        result: Result<Verified, Refusal>,
-    ) {
+    pub(super) fn on_token_checked(&mut self, checked: CheckedToken) {
+        self.token_waits.end(&checked.claimed);
+        let device = self.devices.get(&checked.identity);
+        let is_renewal = device.is_some_and(|device| device.session.is_some());
+        if self.expired_during_wait(&checked, is_renewal) {
+            return self.give_up_waiting(&expired_while_waiting());
+        }
+        let CheckedToken {
+            to,
+            success_status,
+            identity,
+            token,
+            waited,
+            result,
+            ..
+        } = checked;
         self.record_failure(&identity, &result);
+        let is_enabled = result.is_ok();
+        let result = result.or_else(|refusal| self.accept_if_disabled(&identity, &token, refusal));
         let stored = result.and_then(|verified| {
             // Other tokens may have been added during verification.
             self.check_token_limit(&Subject::Device(identity.clone().into()))?;
@@ -199,11 +221,48 @@ impl Connection {
             if !is_for_endpoint(&token) {
                 self.unregister_from_renewal(&identity);
             }
+            if !is_renewal {
+                self.token_waits.record(&identity, waited);
+                self.note_opening();
+            }
             self.grants.insert_device_token(identity, token, verified);
-            self.unauthenticated_since = None;
             Ok(())
         });
+        if stored.is_ok() && is_enabled {
+            self.unauthenticated_since = None;
+        }
         self.send_token_response(to, success_status, stored);
+    }
+
+    /// Returns whether the hub has delayed a token until it is of no more use.
+    fn expired_during_wait(&self, checked: &CheckedToken, is_renewal: bool) -> bool {
+        if checked.waited < MIN_DELAY && !checked.was_paused {
+            return false;
+        }
+        let now = self.edge.now();
+        let is_usable = checked.result.is_ok() && is_renewal;
+        self.expiry_of(&checked.token).is_some_and(|expiry| {
+            let was_valid = checked.was_paused || expiry > now.saturating_sub(checked.waited);
+            was_valid && !is_usable && expiry <= now.saturating_add(MIN_REMAINING_LIFETIME)
+        })
+    }
+
+    /// Accepts the authentic token of a disabled device, which is refused at its attach instead. The token opens
+    /// nothing, because the leader checks it again then.
+    fn accept_if_disabled(
+        &self,
+        identity: &Identity,
+        token: &str,
+        refusal: Refusal,
+    ) -> Result<Verified, Refusal> {
+        let refusal = refusal.for_token(token, identity);
+        match (refusal.answer(Place::PutToken), self.expiry_of(token)) {
+            (Answer::Status(200), Some(expires_at)) => Ok(Verified {
+                expires_at,
+                signer: None,
+            }),
+            _ => Err(refusal),
+        }
     }
 
     /// Records a failed authentication in the operations feed if `result` is an error.
@@ -223,17 +282,13 @@ impl Connection {
         let (status, description) = match &result {
             Ok(()) => (success_status, "OK".to_owned()),
             Err(refusal) => {
+                let Answer::Status(status) = refusal.answer(Place::PutToken) else {
+                    return self.give_up_waiting(refusal);
+                };
                 let peer = &self.peer;
                 let code = refusal.code();
-                if error::is_overload(refusal) {
-                    tracing::debug!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
-                } else {
-                    tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
-                }
-                (
-                    i32::from(code.http_status()),
-                    format!("{}: {refusal}", code.name()),
-                )
+                tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
+                (i32::from(status), format!("{}: {refusal}", code.name()))
             }
         };
         metrics::token(if result.is_ok() {
@@ -257,111 +312,6 @@ fn success_status_for(name: &str) -> i32 {
         202
     } else {
         200
-    }
-}
-
-/// Verifies a token against the first candidate, then the second. If both fail, returns the first refusal, unless the
-/// token's signature matched only the second.
-pub(super) async fn verify_candidates(
-    edge: &Edge,
-    (first, second): (Candidate, Option<Candidate>),
-    token: &str,
-    deadline: Instant,
-) -> (Identity, Result<Verified, Refusal>) {
-    let identity = first.identity.clone();
-    let refusal = match verify(edge, first, token, deadline).await {
-        Err(refusal) if !refusal.is_transient() => refusal,
-        result => return (identity, result),
-    };
-    let Some(second) = second else {
-        return (identity, Err(refusal));
-    };
-    let other = second.identity.clone();
-    match verify(edge, second, token, deadline).await {
-        Ok(verified) => (other, Ok(verified)),
-        // The signature matches only the second identity.
-        Err(next) if is_unauthorized(&refusal) && !is_unauthorized(&next) => (other, Err(next)),
-        Err(_) => (identity, Err(refusal)),
-    }
-}
-
-/// Returns `true` for the generic authentication failure. Specific reasons are disclosed only for authentic tokens.
-fn is_unauthorized(refusal: &Refusal) -> bool {
-    refusal.code() == ErrorCode::IotHubUnauthorized
-}
-
-/// Verifies a token for one identity, and renews its session. Fails if the session requires a different signing key.
-async fn verify(
-    edge: &Edge,
-    candidate: Candidate,
-    token: &str,
-    deadline: Instant,
-) -> Result<Verified, Refusal> {
-    let Candidate {
-        identity,
-        session,
-        signer: required,
-    } = candidate;
-    if required.is_none() && !is_for_endpoint(token) {
-        let expires_at = verify_with_retry(edge, &identity, session, token, deadline).await?;
-        return Ok(Verified {
-            expires_at,
-            signer: None,
-        });
-    }
-    let expires_at = verify_with_retry(edge, &identity, None, token, deadline).await?;
-    let signer = Box::pin(edge.token_signer(&identity, token)).await?;
-    check_signer(&signer, required.as_ref())?;
-    if session.is_some() {
-        verify_with_retry(edge, &identity, session, token, deadline).await?;
-    }
-    Ok(Verified {
-        expires_at,
-        signer: Some(signer),
-    })
-}
-
-fn check_signer(signer: &Signer, required: Option<&Signer>) -> Result<(), Refusal> {
-    if required.is_none_or(|required| required == signer) {
-        return Ok(());
-    }
-    Err(Refusal::new(
-        ErrorCode::IotHubUnauthorized,
-        "tokens for the endpoints of a device must be signed with one key: detach its links to change the key",
-    ))
-}
-
-/// Verifies a token at the partition leader. Retries until `deadline` while there is no leader.
-async fn verify_with_retry(
-    edge: &Edge,
-    identity: &Identity,
-    mut session: Option<Arc<Session>>,
-    token: &str,
-    deadline: Instant,
-) -> Result<Timestamp, Refusal> {
-    let mut has_waited = false;
-    loop {
-        let credential = Credential::Sas(token.to_owned());
-        let result = match &session {
-            Some(session) => session.renew(credential).await,
-            None => {
-                let host = edge.hub().to_string();
-                edge.prove(identity.clone(), &host, credential).await
-            }
-        };
-        match result.as_ref().map_err(Refusal::code) {
-            Err(ErrorCode::ServiceUnavailable) if Instant::now() < deadline => {
-                has_waited = true;
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            }
-            // The session ended during the wait, but the token may still be valid.
-            Err(ErrorCode::ConnectionForcefullyClosedOnNewConnection)
-                if has_waited && session.is_some() =>
-            {
-                session = None;
-            }
-            _ => return result,
-        }
     }
 }
 

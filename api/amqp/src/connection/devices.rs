@@ -1,14 +1,15 @@
 //! Device sessions, which start with a device's first link and end with its last.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use roost_edge::{
-    CloseReason, ConnectOptions, ConnectRequest, Credential, Departure, Refusal, Session,
-};
-use roost_model::{Channels, ConnectionEpoch, ErrorCode, Identity, PartitionId, partition_of};
+use roost_edge::{CloseReason, Departure, Refusal, Session};
+use roost_model::{Channel, Channels, ConnectionEpoch, ErrorCode, Identity};
 use tokio::sync::oneshot;
 
 use super::attach::address_of;
+use super::connect::string_property;
+use super::outage::{expired_while_waiting, within_leader_timeout};
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
 use crate::codec::{Role, Value};
@@ -16,6 +17,10 @@ use crate::engine::{Attaching, LinkId};
 use crate::error;
 use crate::link::Kind;
 use crate::link::device::Device;
+
+/// The first API version in which a device subscribes to desired properties with a request. Before it, attaching the
+/// twin's receiver subscribes. Source: azure-iot-sdk-csharp, commit `6337046ac`.
+const EXPLICIT_SUBSCRIPTION_VERSION: &str = "2019-10-01";
 
 /// Maximum number of links per device that are waiting for a session or a subscription. An SDK attaches at most one
 /// link of each of the seven kinds.
@@ -49,134 +54,7 @@ impl Connection {
             }
             return Ok(());
         }
-        // Refuse before the registry is read, so that clients without credentials cannot probe for ids.
-        // A policy's token takes time to verify, so that is deferred until the device leaves the connect queue.
-        if !self.grants.has_policies()
-            && !self.has_endpoint_token(&identity, node)
-            && matches!(
-                self.grants.credential(&self.edge, &identity).0,
-                Credential::None
-            )
-        {
-            return Err(no_credential());
-        }
-        self.bind_by_address(address_of(&attaching).unwrap_or_default());
-        self.pending_links.insert(attaching.link, identity.clone());
-        let partition = partition_of(&identity.device, self.edge.client().partition_count());
-        let device = Device {
-            queue_position: Some((
-                partition,
-                self.connect_queue.push(partition, identity.clone()),
-            )),
-            waiting: vec![attaching],
-            ..Device::default()
-        };
-        self.devices.insert(identity, device);
-        self.connect_next(partition);
-        Ok(())
-    }
-
-    /// Connects the partition's next queued device if a slot is free, using that device's newest credential.
-    fn connect_next(&mut self, partition: PartitionId) {
-        let Some(identity) = self.connect_queue.start_next(partition) else {
-            return;
-        };
-        let mut options = ConnectOptions::default().multiplexed(self.devices.len() > 1);
-        let Some(device) = self.devices.get_mut(&identity) else {
-            return self.connect_queue.finish(partition);
-        };
-        let edge = self.edge.clone();
-        let (mut credential, policy_token) = self.grants.credential(&edge, &identity);
-        let endpoints = &self.grants.endpoints;
-        let has_token = |attaching: &Attaching| {
-            let node = address_of(attaching).and_then(device_node);
-            node.is_some_and(|node| endpoints.get(&identity, node, edge.now()).is_some())
-        };
-        if !matches!(credential, Credential::Sas(_))
-            && let Some(longest_lived) = endpoints.longest_lived(&identity)
-            && device.waiting.iter().any(has_token)
-        {
-            credential = longest_lived.credential();
-            device.link_signer = Some(longest_lived.signer.clone());
-        }
-        device.queue_position = None;
-        device.policy_token = policy_token;
-        let link_property = |name| {
-            device
-                .waiting
-                .iter()
-                .find_map(|attaching| string_property(attaching, name))
-        };
-        if let Some(chain) = link_property("com.microsoft:auth-chain") {
-            options = options.auth_chain(chain);
-        }
-        let request = ConnectRequest {
-            credential,
-            identity: identity.clone(),
-            // Device stream URLs use the host name that the client connected to.
-            host: if edge.is_hub(&self.host) {
-                self.host.clone()
-            } else {
-                edge.hub().to_string()
-            },
-            protocol: self.protocol,
-            peer: self.peer.to_string(),
-            model_id: link_property("com.microsoft:model-id"),
-            clean_session: true,
-            will: None,
-        };
-        self.start_work(async move {
-            let result = match request.credential {
-                Credential::None => Err(no_credential()),
-                _ => edge.connect_with(request, options).await,
-            };
-            Done::Connected {
-                identity,
-                partition,
-                result,
-            }
-        });
-    }
-
-    pub(super) fn on_connected(
-        &mut self,
-        identity: Identity,
-        partition: PartitionId,
-        result: Result<Session, Refusal>,
-    ) {
-        self.connect_queue.finish(partition);
-        self.connect_next(partition);
-        let Some(device) = self.devices.get_mut(&identity) else {
-            return;
-        };
-        let waiting = std::mem::take(&mut device.waiting);
-        for attaching in &waiting {
-            self.pending_links.remove(&attaching.link);
-        }
-        match result {
-            Ok(session) => {
-                let session = Arc::new(session);
-                device.session = Some(Arc::clone(&session));
-                if let Some(token) = device.policy_token.clone() {
-                    self.register_for_renewal(Arc::clone(&session), &token);
-                }
-                self.unauthenticated_since = None;
-                let peer = &self.peer;
-                let id = &identity;
-                tracing::debug!(%peer, %id, "session attached");
-                self.watch_session(identity.clone(), session, None);
-                for attaching in waiting {
-                    self.subscribe(&identity, attaching);
-                }
-                self.detach_if_idle(&identity);
-            }
-            Err(refusal) => {
-                self.devices.remove(&identity);
-                for attaching in waiting {
-                    self.refuse(&attaching, &refusal);
-                }
-            }
-        }
+        self.queue_device(identity, node, attaching)
     }
 
     /// Waits in the background for `room` and then the session's next delivery, or for the session to end.
@@ -209,7 +87,7 @@ impl Connection {
     }
 
     /// Subscribes to the link's channel, if it has one, then accepts the link.
-    fn subscribe(&mut self, identity: &Identity, attaching: Attaching) {
+    pub(super) fn subscribe(&mut self, identity: &Identity, attaching: Attaching) {
         if self
             .devices
             .get(identity)
@@ -222,7 +100,7 @@ impl Connection {
         let Some((node, device)) = self.node_of(identity, &attaching) else {
             return;
         };
-        let Some(channel) = node.channel(attaching.role) else {
+        let Some(channel) = channel_of(node, &attaching) else {
             self.accept_device(identity, node, attaching);
             return;
         };
@@ -232,11 +110,11 @@ impl Connection {
         // Count the link now, because the device's other links may detach meanwhile. It counts until the hub responds,
         // even if the client detaches it, which bounds the subscriptions in flight.
         device.waiting.push(attaching.clone());
+        let waited = device.leader_wait;
         let identity = identity.clone();
         self.start_work(async move {
-            let result = session
-                .subscribe(move |channels| channels.with(channel))
-                .await;
+            let subscribing = session.subscribe_with_retry(move |channels| channels.with(channel));
+            let result = within_leader_timeout(waited, subscribing).await;
             Done::Subscribed {
                 identity,
                 attaching: Box::new(attaching),
@@ -282,18 +160,22 @@ impl Connection {
             let _ = self.engine.detach(previous, Some(error::error(&stolen)));
             self.links.remove(&previous);
         }
+        self.note_opening();
         let kind = Kind::Device(identity.clone(), node, role);
         if self.accept(attaching, kind, None)
             && let Some(device) = self.devices.get_mut(identity)
         {
             device.links.insert((node, role), id);
+            if device.waiting.is_empty() {
+                device.leader_wait = Duration::ZERO;
+            }
             for delivery in std::mem::take(&mut device.early_deliveries) {
                 self.deliver_to_device(identity, delivery);
             }
         }
     }
 
-    fn has_endpoint_token(&self, identity: &Identity, node: DeviceNode) -> bool {
+    pub(super) fn has_endpoint_token(&self, identity: &Identity, node: DeviceNode) -> bool {
         self.grants
             .endpoints
             .get(identity, node, self.edge.now())
@@ -310,12 +192,17 @@ impl Connection {
         {
             for ((node, _), link) in &device.links {
                 if !self.has_endpoint_token(identity, *node) {
-                    ended.push(*link);
+                    ended.push((*link, self.is_renewal_delayed(identity, device)));
                 }
             }
         }
-        for link in ended {
-            self.end_link(link, &no_link_token());
+        for (link, is_delayed) in ended {
+            let refusal = if is_delayed {
+                expired_while_waiting()
+            } else {
+                no_link_token()
+            };
+            self.detach(link, error::device_detach(&refusal));
         }
     }
 
@@ -378,7 +265,7 @@ impl Connection {
     }
 
     /// Ends the device's session if it has no links left.
-    fn detach_if_idle(&mut self, identity: &Identity) {
+    pub(super) fn detach_if_idle(&mut self, identity: &Identity) {
         let idle = |device: &Device| device.session.is_some() && device.is_idle();
         if self.devices.get(identity).is_some_and(idle)
             && let Some(device) = self.remove_device(identity)
@@ -402,26 +289,32 @@ impl Connection {
         epoch: ConnectionEpoch,
         reason: CloseReason,
     ) {
-        let current = |device: &Device| {
+        let is_current = |device: &&Device| {
             let session = device.session.as_ref();
             session.is_some_and(|session| session.epoch() == epoch)
         };
-        if !self.devices.get(identity).is_some_and(current) {
+        let Some(device) = self.devices.get(identity).filter(is_current) else {
             return;
-        }
+        };
+        let refusal = match reason {
+            CloseReason::TokenExpired if self.is_renewal_delayed(identity, device) => {
+                expired_while_waiting()
+            }
+            _ => Refusal::from(reason),
+        };
         let Some(device) = self.remove_device(identity) else {
             return;
         };
         let peer = &self.peer;
         let id = identity;
-        tracing::info!(hub = self.hub_label(), %peer, %id, "session ended: {reason}");
-        let amqp_error = error::error(&Refusal::new(reason.code(), reason.to_string()));
+        tracing::info!(hub = self.hub_label(), %peer, %id, "session ended: {refusal}");
+        let amqp_error = error::device_detach(&refusal);
         for link in device.links.values() {
             let _ = self.engine.detach(*link, Some(amqp_error.clone()));
             self.links.remove(link);
         }
         for attaching in &device.waiting {
-            let _ = self.engine.refuse(attaching.link, amqp_error.clone());
+            self.refuse(attaching, &refusal);
         }
         if let Some(session) = device.session {
             self.start_work(async move {
@@ -432,11 +325,16 @@ impl Connection {
     }
 }
 
-fn no_credential() -> Refusal {
-    Refusal::new(
-        ErrorCode::IotHubUnauthorized,
-        "no token for this identity was put on $cbs, and no certificate was presented",
-    )
+/// Returns the channel to which attaching a link subscribes its device.
+fn channel_of(node: DeviceNode, attaching: &Attaching) -> Option<Channel> {
+    let subscribes_on_attach = || {
+        let version = string_property(attaching, "com.microsoft:api-version");
+        version.is_some_and(|version| ("2015"..EXPLICIT_SUBSCRIPTION_VERSION).contains(&version))
+    };
+    if node == DeviceNode::Twin && attaching.role == Role::Receiver && subscribes_on_attach() {
+        return Some(Channel::DesiredProperties);
+    }
+    node.channel(attaching.role)
 }
 
 fn no_link_token() -> Refusal {
@@ -444,12 +342,6 @@ fn no_link_token() -> Refusal {
         ErrorCode::IotHubUnauthorized,
         "no valid token on this connection covers the link's address",
     )
-}
-
-/// Returns a link property as a string. An empty one counts as absent.
-fn string_property(attaching: &Attaching, name: &str) -> Option<String> {
-    let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
-    (!text.is_empty()).then(|| text.to_owned())
 }
 
 /// Returns a link property as an integer.

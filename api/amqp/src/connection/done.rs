@@ -11,8 +11,9 @@ use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId};
 use roost_provisioning::{Applicant, Reply};
 
 use super::Connection;
+use super::cbs::CheckedToken;
+use super::connect::ConnectAttempt;
 use crate::backlog::DeliveryGuard;
-use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Attaching, DeliveryId, LinkId};
 use crate::error;
 use crate::grants::{LinkGrant, Scope, Verified};
@@ -27,11 +28,11 @@ pub(crate) type Work = Pin<Box<dyn Future<Output = Done> + Send>>;
 #[derive(Debug)]
 pub(crate) enum Done {
     /// A device's connect attempt finished.
-    Connected {
-        identity: Identity,
-        partition: PartitionId,
-        result: Result<Session, Refusal>,
-    },
+    Connected(Box<ConnectAttempt>),
+    /// A device that waits for a leader or for the rate limit may try again.
+    RetryConnect(Identity, PartitionId),
+    /// The links of disabled devices may be due for their detach.
+    CheckDisabledLinks,
     /// The subscription that a link needs was made, or refused.
     Subscribed {
         identity: Identity,
@@ -50,7 +51,7 @@ pub(crate) enum Done {
         epoch: ConnectionEpoch,
         reason: CloseReason,
     },
-    /// A client's message was stored or refused.
+    /// A client's message was stored or refused, or its outcome for a delivery was applied.
     Outcome {
         link: LinkId,
         delivery: DeliveryId,
@@ -61,13 +62,8 @@ pub(crate) enum Done {
         identity: Identity,
         response: Bytes,
         request: DeliveryGuard,
-    },
-    /// The hub applied, or failed to apply, the client's outcome for a delivery.
-    Settled {
-        link: LinkId,
-        delivery: DeliveryId,
-        state: DeliveryState,
-        result: Result<(), Refusal>,
+        /// The request's delivery, if it is not settled yet.
+        unsettled: Option<(LinkId, DeliveryId)>,
     },
     /// A device's password was checked.
     PasswordVerified {
@@ -76,14 +72,7 @@ pub(crate) enum Done {
         result: Result<Verified, Refusal>,
     },
     /// A token was checked.
-    Token {
-        to: ReplyTo,
-        /// The status to return on success.
-        success_status: i32,
-        identity: Identity,
-        token: String,
-        result: Result<Verified, Refusal>,
-    },
+    Token(Box<CheckedToken>),
     /// A round of token renewals finished for a scope.
     Renewed {
         scope: Scope,
@@ -151,11 +140,9 @@ impl Connection {
 
     pub(super) fn on_done(&mut self, done: Done) {
         match done {
-            Done::Connected {
-                identity,
-                partition,
-                result,
-            } => self.on_connected(identity, partition, result),
+            Done::Connected(attempt) => self.on_connected(*attempt),
+            Done::RetryConnect(identity, partition) => self.connect(identity, partition),
+            Done::CheckDisabledLinks => self.check_disabled_links(),
             Done::Subscribed {
                 identity,
                 attaching,
@@ -180,25 +167,19 @@ impl Connection {
                 identity,
                 response,
                 request,
-            } => self.send_twin_message(&identity, response, Some(request)),
-            Done::Settled {
-                link,
-                delivery,
-                state,
-                result,
-            } => self.on_settled(link, delivery, state, result),
+                unsettled,
+            } => {
+                if let Some((link, delivery)) = unsettled {
+                    self.send_outcome(link, delivery, Ok(()));
+                }
+                self.send_twin_message(&identity, response, Some(request));
+            }
             Done::PasswordVerified {
                 identity,
                 token,
                 result,
             } => self.on_password_verified(identity, token, result),
-            Done::Token {
-                to,
-                success_status,
-                identity,
-                token,
-                result,
-            } => self.on_token_checked(to, success_status, identity, token, result),
+            Done::Token(checked) => self.on_token_checked(*checked),
             Done::Renewed { scope, refused } => self.on_renewed(&scope, &refused),
             Done::Response {
                 service,

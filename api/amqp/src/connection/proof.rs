@@ -8,7 +8,7 @@ use roost_edge::{Credential, Refusal};
 use roost_model::{ErrorCode, Identity, SymmetricKey, encode_resource, sign};
 use roost_provisioning::{DeviceAddress, SILENCE_TIMEOUT};
 
-use super::cbs::verify_candidates;
+use super::cbs::verify::verify_candidates;
 use super::{Connection, Done, REVALIDATION_INTERVAL};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::sasl::SaslCode;
@@ -173,10 +173,19 @@ impl Connection {
         }
     }
 
-    /// Limits the sessions of an unauthenticated client.
+    /// Defers the sessions of an unauthenticated client beyond its limit, and begins them once it has authenticated.
+    /// Multiplexing clients begin a session for each device before they put the first token.
+    pub(super) fn limit_sessions(&mut self) {
+        let limit = self
+            .unauthenticated_since
+            .map_or(usize::MAX, |_| limits::MAX_UNPROVEN_SESSIONS);
+        self.engine.limit_sessions(limit);
+    }
+
+    /// Closes the connection of an unauthenticated client that uses too many of its deferred sessions.
     pub(super) fn on_session_begun(&mut self) {
         let is_unauthenticated = self.unauthenticated_since.is_some();
-        if is_unauthenticated && self.engine.sessions() > limits::MAX_UNPROVEN_SESSIONS {
+        if is_unauthenticated && self.engine.sessions() > 2 * limits::MAX_UNPROVEN_SESSIONS {
             let description = "there are too many sessions for an unauthenticated client";
             self.close(AmqpError::new(
                 condition::RESOURCE_LIMIT_EXCEEDED,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use roost_actors::client::{EventFollower, EventPage, HubError};
 use roost_edge::Refusal;
 use roost_model::{Action, ErrorCode};
+use tokio::sync::oneshot;
 
 use super::attach::{events_path, find_group};
 use super::devices::integer_property;
@@ -58,8 +59,10 @@ impl Connection {
         let hub = self.edge.client().clone();
         let partition = node.partition;
         let name = name_of(&attaching).to_owned();
+        let (pending, withdrawn) = oneshot::channel();
+        self.pending_readers.insert(attaching.link, pending);
         self.start_work(async move {
-            let result = async {
+            let acquiring = async {
                 // Resolve the start first, so that an invalid position evicts no other reader and `@latest` is fixed
                 // before the link is accepted.
                 let from = hub.resolve_start(partition, from).await?;
@@ -72,10 +75,15 @@ impl Connection {
                     partition, group, follower, wants_info, lease, progress,
                 ))
             };
-            Done::LeaseAcquired {
-                result: result.await.map(Box::new),
-                attaching: Box::new(attaching),
-                grant: Box::new(grant),
+            tokio::select! {
+                biased;
+                // A withdrawn attach must not take the lease from the one that replaces it.
+                _ = withdrawn => Done::Nothing,
+                result = acquiring => Done::LeaseAcquired {
+                    result: result.map(Box::new),
+                    attaching: Box::new(attaching),
+                    grant: Box::new(grant),
+                },
             }
         });
         Ok(())
@@ -88,6 +96,7 @@ impl Connection {
         grant: LinkGrant,
         result: Result<Box<Reader>, HubError>,
     ) {
+        self.pending_readers.remove(&attaching.link);
         let reader = match result {
             Ok(reader) => reader,
             Err(error) => return self.refuse(&attaching, &error.into()),
@@ -146,6 +155,9 @@ impl Connection {
             });
             let outgoing = Outgoing {
                 head: head.unwrap_or_default(),
+                // Applies unless the client has asked for unsettled deliveries. The Go client never settles an event,
+                // and renews credit only for settled ones (go-amqp, `receiver.go`).
+                settled: true,
                 ..Outgoing::new(payload)
             };
             match self.engine.send(id, outgoing) {

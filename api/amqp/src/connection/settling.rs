@@ -9,7 +9,6 @@ use super::{Connection, Done};
 use crate::address::DeviceNode;
 use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{DeliveryId, LinkId};
-use crate::error;
 use crate::link::Kind;
 use crate::link::device::settlement;
 use crate::link::service_queue::ServiceQueue;
@@ -46,10 +45,9 @@ impl Connection {
                 Some(settling) => settling.await,
                 None => Ok(()),
             };
-            Done::Settled {
+            Done::Outcome {
                 link,
                 delivery,
-                state: DeliveryState::Accepted,
                 result,
             }
         });
@@ -91,20 +89,5 @@ impl Connection {
             }
             _ => None,
         }
-    }
-
-    pub(super) fn on_settled(
-        &mut self,
-        link: LinkId,
-        delivery: DeliveryId,
-        state: DeliveryState,
-        result: Result<(), Refusal>,
-    ) {
-        let state = match result {
-            Ok(()) => state,
-            Err(refusal) => DeliveryState::rejected(error::error(&refusal)),
-        };
-        // Fails only if the link is gone.
-        let _ = self.engine.settle(link, delivery, state);
     }
 }

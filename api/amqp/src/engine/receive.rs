@@ -68,6 +68,9 @@ impl Engine {
         performative: Performative,
         payload: bytes::Bytes,
     ) -> Handled {
+        if let Some(begin) = self.deferred_sessions.remove(&channel) {
+            self.begin_session(channel, begin);
+        }
         match self.sessions.get_mut(&channel) {
             // Some clients detach their links after they have ended the session. Such frames are harmless.
             None => return Ok(()),

@@ -15,6 +15,7 @@ use super::event::Event;
 use super::id::{LinkId, SessionId};
 use super::link::{Link, LinkEnd};
 use super::output::Output;
+use crate::codec::SequenceNo;
 use crate::codec::performative::{Begin, Flow};
 use crate::limits;
 
@@ -37,8 +38,16 @@ pub(super) struct Session {
     waiting: WriteQueue,
 }
 
+/// The fields of the client's `begin` that a session needs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PeerBegin {
+    pub(super) next_outgoing_id: SequenceNo,
+    pub(super) incoming_window: u32,
+    pub(super) handle_max: u32,
+}
+
 impl Session {
-    pub(super) fn new(id: SessionId, begin: &Begin, window: u32) -> Session {
+    pub(super) fn new(id: SessionId, begin: PeerBegin, window: u32) -> Session {
         Session {
             id,
             ending: false,

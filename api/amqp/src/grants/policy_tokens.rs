@@ -18,7 +18,7 @@ const MAX_CANDIDATES: usize = 16;
 pub(crate) struct PolicyToken {
     pub(crate) text: String,
     pub(crate) scope: Scope,
-    pub(super) expires_at: Timestamp,
+    pub(crate) expires_at: Timestamp,
 }
 
 /// The newest token of each scope.

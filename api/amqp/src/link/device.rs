@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use roost_edge::{Delivery, MethodReply, Session, StreamReply};
 use roost_model::{LockToken, PartitionId, Settlement};
@@ -24,6 +25,10 @@ pub(crate) struct Device {
     pub(crate) session: Option<Arc<Session>>,
     /// The device's partition and its number in the connect queue, while it is waiting to connect.
     pub(crate) queue_position: Option<(PartitionId, u64)>,
+    /// Set until the device has its session.
+    pub(crate) connecting: Option<Box<Connecting>>,
+    /// How long the device's token and waiting links have waited for a leader.
+    pub(crate) leader_wait: Duration,
     /// The policy token that the device connected with, unless it has since presented its own token.
     pub(crate) policy_token: Option<Arc<PolicyToken>>,
     /// The token's signer, if the device connected with an endpoint-scoped token. Each link must then be covered by a
@@ -50,6 +55,15 @@ pub(crate) struct Device {
     pub(crate) resume_delivery: Option<oneshot::Sender<()>>,
 }
 
+/// The state of a device that waits for its session.
+#[derive(Debug)]
+pub(crate) struct Connecting {
+    /// When its first link arrived.
+    pub(crate) since: Instant,
+    /// Its latest token, which may have expired since.
+    pub(crate) token: Option<String>,
+}
+
 impl Device {
     /// Returns the link on which the client receives from a node.
     pub(crate) fn receiver(&self, node: DeviceNode) -> Option<LinkId> {
@@ -74,7 +88,7 @@ impl Device {
             Delivery::Method(_) => DeviceNode::Methods,
             Delivery::Message(_) => DeviceNode::DeviceBound,
             Delivery::Stream(_) => DeviceNode::Streams,
-            Delivery::Desired { .. } => return false,
+            Delivery::Desired { .. } => DeviceNode::Twin,
         };
         self.receiver(node).is_none() && !self.waiting.is_empty()
     }

@@ -99,7 +99,8 @@ impl Server {
                     protocol: Protocol::AmqpWebSocket,
                     certificates: chain,
                 };
-                let (reader, writer) = socket.into_split();
+                // Owned halves would shut the socket down before closing it, which asks for a closing handshake.
+                let (reader, writer) = socket.split();
                 let socket = tokio::io::join(
                     tokio::io::AsyncReadExt::chain(std::io::Cursor::new(rest), reader),
                     writer,

@@ -1,6 +1,6 @@
 //! The TLS stream that is handed to the web framework.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
@@ -26,6 +26,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// input. Truncation is still detected, because requests declare their length.
 pub(crate) struct TlsConnection {
     stream: Rc<SharedStream>,
+    abort: Abort,
     head: Head,
     write_timeout: WriteTimeout,
 }
@@ -36,6 +37,10 @@ type SharedStream = RefCell<Option<TlsStream<TcpStream>>>;
 /// Lets a handler take a connection from the framework, whose own WebSockets copy and queue every message. The
 /// framework then sees the end of the stream, and its writes are discarded.
 pub(crate) struct Takeover(Weak<SharedStream>);
+
+/// Lets a handler end its connection without TLS's `close_notify`, once the framework has written the response.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Abort(Rc<Cell<bool>>);
 
 /// Enforces [`WRITE_TIMEOUT`], because the framework would wait forever.
 #[derive(Default)]
@@ -52,12 +57,27 @@ impl Takeover {
     }
 }
 
+// === impl Abort ===
+
+impl Abort {
+    /// Returns the handle of the request's connection. Without TLS, it has no effect.
+    pub(crate) fn of(request: &HttpRequest) -> Abort {
+        request.conn_data::<Abort>().cloned().unwrap_or_default()
+    }
+
+    /// Makes the framework see the end of the input when it is next woken, so that it closes the connection.
+    pub(crate) fn request(&self) {
+        self.0.set(true);
+    }
+}
+
 // === impl TlsConnection ===
 
 impl TlsConnection {
     pub(crate) fn new(stream: TlsStream<TcpStream>) -> Self {
         Self {
             stream: Rc::new(RefCell::new(Some(stream))),
+            abort: Abort::default(),
             head: Head::default(),
             write_timeout: WriteTimeout::default(),
         }
@@ -66,6 +86,10 @@ impl TlsConnection {
     /// Returns the handle through which handlers set the spelling of response headers.
     pub(crate) fn spelling(&self) -> HeaderCase {
         self.head.spelling()
+    }
+
+    pub(crate) fn abort(&self) -> Abort {
+        self.abort.clone()
     }
 
     pub(crate) fn takeover(&self) -> Takeover {
@@ -97,6 +121,9 @@ impl AsyncRead for TlsConnection {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.abort.0.get() {
+            return Poll::Ready(Ok(()));
+        }
         let read = ready!(self.poll_stream(|stream| stream.poll_read(cx, buffer)));
         Poll::Ready(match read {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
@@ -131,6 +158,9 @@ impl AsyncWrite for TlsConnection {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.abort.0.get() {
+            return self.poll_flush(cx);
+        }
         let shut = self.poll_stream(|stream| stream.poll_shutdown(cx));
         self.write_timeout.apply(cx, shut)
     }

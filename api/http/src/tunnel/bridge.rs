@@ -1,5 +1,6 @@
 //! Copies bytes between a WebSocket and a local socket.
 
+use std::io::Write as _;
 use std::time::Duration;
 
 use actix_web::web::{Bytes, BytesMut};
@@ -7,8 +8,10 @@ use actix_ws::{CloseCode, CloseReason, Item, Message, MessageStream, Session};
 use futures::future::{self, Either};
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::unix::{ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
+
+use crate::transport::Abort;
 
 /// The buffer size towards the device. It is allocated only when data is ready, so idle connections cost nothing.
 const CHUNK: usize = 8 * 1024;
@@ -24,28 +27,40 @@ enum Inbound {
 }
 
 /// Copies bytes both ways until one side closes. At shutdown, the protocol listener on the local side closes its
-/// connections one by one.
+/// connections one by one. With `abort`, a local side that has closed its socket ends the connection abruptly.
 pub(super) async fn relay(
     session: Session,
     messages: MessageStream,
-    local: UnixStream,
+    mut local: UnixStream,
+    abort: Option<Abort>,
     shutdown: CancellationToken,
 ) {
-    let (reader, writer) = local.into_split();
+    let (reader, writer) = local.split();
     let ended = match copy_bidirectional(session.clone(), messages, reader, writer).await {
         CloseCode::Normal if shutdown.is_cancelled() => CloseCode::Away,
         code => code,
     };
+    let is_closed = is_closed_by_peer(local);
+    if let Some(abort) = abort.filter(|_| is_closed) {
+        // Dropping the session wakes the framework.
+        return abort.request();
+    }
     let close = session.close(Some(CloseReason::from(ended)));
     // Delivery of the close frame is best effort.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
 }
 
+/// Closes the socket, and returns whether the peer had closed it rather than only shut down its sending side.
+fn is_closed_by_peer(socket: UnixStream) -> bool {
+    let written = socket.into_std().and_then(|mut socket| socket.write(&[]));
+    written.is_err_and(|error| error.kind() != std::io::ErrorKind::WouldBlock)
+}
+
 async fn copy_bidirectional(
     session: Session,
     messages: MessageStream,
-    reader: OwnedReadHalf,
-    writer: OwnedWriteHalf,
+    reader: ReadHalf<'_>,
+    writer: WriteHalf<'_>,
 ) -> CloseCode {
     let inbound = Box::pin(inbound(session.clone(), messages, writer));
     let outbound = Box::pin(outbound(session, reader));
@@ -68,7 +83,7 @@ async fn copy_bidirectional(
 async fn inbound(
     mut session: Session,
     mut messages: MessageStream,
-    mut writer: OwnedWriteHalf,
+    mut writer: WriteHalf<'_>,
 ) -> Inbound {
     while let Some(message) = messages.recv().await {
         let bytes = match message {
@@ -98,7 +113,7 @@ async fn inbound(
 }
 
 /// Copies from the hub to the device. Returns `None` if the device has disconnected.
-async fn outbound(mut session: Session, reader: OwnedReadHalf) -> Option<CloseCode> {
+async fn outbound(mut session: Session, reader: ReadHalf<'_>) -> Option<CloseCode> {
     loop {
         if reader.readable().await.is_err() {
             return Some(CloseCode::Normal);

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::address::DeviceNode;
 use crate::backlog::DeliveryGuard;
 use crate::codec::message::{Body, Message, MessageId, Properties};
-use crate::codec::{Encode as _, Map, Value, delivery_state::DeliveryState};
+use crate::codec::{Encode as _, Map, Value};
 use crate::connection::{Connection, Done};
 use crate::engine::{Delivery, Outgoing};
 
@@ -44,26 +44,25 @@ impl Connection {
         delivery: &Delivery,
         guard: DeliveryGuard,
     ) {
-        let _ = self
-            .engine
-            .settle(delivery.link, delivery.delivery, DeliveryState::Accepted);
+        let message = Message::decode(&delivery.payload).inspect_err(|error| {
+            let peer = &self.peer;
+            let id = identity;
+            tracing::debug!(%peer, %id, %error, "a twin request cannot be read");
+        });
         let device = self.devices.get(identity);
-        let Some(session) = device.and_then(|device| device.session.clone()) else {
-            return;
+        let session = device.and_then(|device| device.session.clone());
+        let (Some(session), Ok(message)) = (session, message) else {
+            return self.send_outcome(delivery.link, delivery.delivery, Ok(()));
         };
-        let (correlation, request) = match Message::decode(&delivery.payload) {
-            Ok(message) => {
-                let properties = message.properties.as_ref();
-                let id = properties.and_then(|properties| properties.correlation_id.clone());
-                (id, parse_request(&message))
-            }
-            Err(error) => {
-                let peer = &self.peer;
-                let id = identity;
-                tracing::debug!(%peer, %id, %error, "a twin request cannot be read");
-                return;
-            }
-        };
+        let properties = message.properties.as_ref();
+        let correlation = properties.and_then(|properties| properties.correlation_id.clone());
+        let request = parse_request(&message);
+        // The C# and Java SDKs take the outcome of a subscription for its completion, and ignore the response.
+        let unsettled =
+            matches!(request, Ok(Request::Notify(_))).then_some((delivery.link, delivery.delivery));
+        if unsettled.is_none() {
+            self.send_outcome(delivery.link, delivery.delivery, Ok(()));
+        }
         let identity = identity.clone();
         self.start_work(async move {
             let result = match request {
@@ -76,6 +75,7 @@ impl Connection {
                 identity,
                 response,
                 request: guard,
+                unsettled,
             }
         });
     }
@@ -162,7 +162,7 @@ async fn serve_request(session: &Session, request: Request) -> Result<TwinRespon
         Request::Notify(enable) => {
             let channel = Channel::DesiredProperties;
             session
-                .subscribe(move |channels| {
+                .subscribe_with_retry(move |channels| {
                     if enable {
                         channels.with(channel)
                     } else {

@@ -1,0 +1,145 @@
+//! Carries devices through states that pass: a missing leader, a rate limit, a node that stops.
+//!
+//! A token or an attach that meets such a state gets no answer until it is over. If that takes too long, the connection
+//! is dropped: TCP ends with neither an AMQP `close` nor TLS's `close_notify`, as if the node had crashed. That is the
+//! only ending after which every SDK reconnects with its subscriptions.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::time::Duration;
+
+use roost_edge::Refusal;
+use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
+
+use super::Connection;
+use crate::link::device::Device;
+use crate::metrics;
+
+/// How long a device's token and attach may together wait for a leader. The Java SDK forgets its subscriptions if an
+/// attempt to reconnect takes 60 s.
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(40);
+/// The least time that an attach is given, however long its token has waited. It exceeds one wait for the rate limit.
+const MIN_ATTACH_TIMEOUT: Duration = Duration::from_secs(6);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The hub is responsible for a token that expires during a wait or pause of at least this length.
+pub(super) const MIN_DELAY: Duration = Duration::from_secs(1);
+/// With this many tokens in verification, a client may have no credit left to send a renewal.
+const MIN_BLOCKING_TOKENS: usize = 16;
+
+/// The device tokens of a connection that are being verified, or have had to wait.
+#[derive(Debug, Default)]
+pub(super) struct TokenWaits {
+    /// The number of tokens in verification, by the identity that they claim.
+    pending: HashMap<Identity, usize>,
+    /// How long the stored token of a device without a session has waited.
+    waited: HashMap<Identity, Duration>,
+}
+
+// === impl TokenWaits ===
+
+impl TokenWaits {
+    pub(super) fn begin(&mut self, identity: Identity) {
+        *self.pending.entry(identity).or_default() += 1;
+    }
+
+    pub(super) fn end(&mut self, identity: &Identity) {
+        if let Some(count) = self.pending.get_mut(identity) {
+            *count -= 1;
+            if *count == 0 {
+                self.pending.remove(identity);
+            }
+        }
+    }
+
+    /// Returns the identities whose tokens are being verified.
+    pub(super) fn pending(&self) -> impl Iterator<Item = &Identity> {
+        self.pending.keys()
+    }
+
+    /// Records a wait that counts against the device's attach.
+    pub(super) fn record(&mut self, identity: &Identity, waited: Duration) {
+        if waited >= MIN_DELAY {
+            self.waited.insert(identity.clone(), waited);
+        } else {
+            self.waited.remove(identity);
+        }
+    }
+
+    /// Removes and returns the recorded wait of a device's token.
+    pub(super) fn take(&mut self, identity: &Identity) -> Duration {
+        self.waited.remove(identity).unwrap_or_default()
+    }
+}
+
+// === impl Connection ===
+
+impl Connection {
+    /// Ends the connection as a crash would, once the pending output is written.
+    pub(super) fn drop_connection(&mut self, cause: impl Display) {
+        if !std::mem::replace(&mut self.is_dropped, true) {
+            self.set_close_cause(cause);
+        }
+    }
+
+    /// Drops the connection because a token or an attach cannot wait any longer for `refusal` to pass.
+    pub(super) fn give_up_waiting(&mut self, refusal: &Refusal) {
+        if !self.is_dropped {
+            let peer = &self.peer;
+            tracing::info!(hub = self.hub_label(), %peer, "connection dropped, so that the client tries again: {refusal}");
+            metrics::dropped();
+        }
+        self.drop_connection(refusal);
+    }
+
+    /// Returns whether the hub may have kept a device from renewing its token.
+    pub(super) fn is_renewal_delayed(&self, identity: &Identity, device: &Device) -> bool {
+        let pending = &self.token_waits.pending;
+        let newest_policy_token = device
+            .policy_token
+            .as_ref()
+            .and_then(|token| self.grants.policy_token(&token.scope));
+        pending.contains_key(identity)
+            || pending.len() >= MIN_BLOCKING_TOKENS
+            || newest_policy_token.is_some_and(|token| token.expires_at > self.edge.now())
+            || self.was_paused()
+    }
+
+    /// Returns whether the node has just been paused, so that it reads its sockets late.
+    pub(super) fn was_paused(&self) -> bool {
+        self.edge.recent_pause() >= MIN_DELAY
+    }
+
+    /// Returns the time from which the hub refuses a token.
+    pub(super) fn expiry_of(&self, token: &str) -> Option<Timestamp> {
+        let expires_at = SasToken::parse(token).ok()?.expires_at();
+        Some(expires_at.saturating_add(self.edge.token_clock_skew()))
+    }
+}
+
+/// Runs a step of an attach whose device has already waited `waited` for a leader.
+///
+/// # Errors
+/// 503001 if the device's time runs out first.
+pub(super) async fn within_leader_timeout<T>(
+    waited: Duration,
+    step: impl Future<Output = Result<T, Refusal>>,
+) -> Result<T, Refusal> {
+    let timeout = LEADER_TIMEOUT
+        .saturating_sub(waited)
+        .max(MIN_ATTACH_TIMEOUT);
+    let result = tokio::time::timeout(timeout, step).await;
+    result.unwrap_or_else(|_| Err(no_leader()))
+}
+
+pub(super) fn no_leader() -> Refusal {
+    let seconds = LEADER_TIMEOUT.as_secs();
+    let reason = format!("the device's partition has had no leader for {seconds} s");
+    Refusal::new(ErrorCode::ServiceUnavailable, reason)
+}
+
+pub(super) fn expired_while_waiting() -> Refusal {
+    Refusal::new(
+        ErrorCode::ServiceUnavailable,
+        "the token expired while the hub was unavailable",
+    )
+}
