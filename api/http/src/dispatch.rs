@@ -63,7 +63,9 @@ fn to_client_format(request: &HttpRequest, route: &Route, error: ApiError) -> Ap
         Access::File(_) => error.for_blob_client(None),
         Access::Registration => error.for_provisioning_client(),
         _ if route.has_provisioning_errors() => error.for_enrollment_client(),
+        Access::Device | Access::Gateway => error.for_device(),
         access if is_module_owner(request, access) => {
+            let error = error.for_device();
             let query = Query::parse(request.query_string()).unwrap_or_default();
             let client = HttpClient::of_module_owner(query.get("api-version").ok().flatten());
             let status = client.status_for(error.code().status().as_u16());

@@ -3,11 +3,24 @@
 use actix_web::http::StatusCode;
 use roost_actors::client::HubError;
 use roost_cluster::{HubAdminError, MetaRejection, SlotError, SlotRefusal};
-use roost_edge::Refusal;
+use roost_edge::{Answer, Place, Refusal};
 use roost_model::ErrorCode;
 
 use super::{ApiError, Code};
 use crate::AdminError;
+
+impl ApiError {
+    /// Returns the same refusal with the status that the edge's table gives to a device's own request.
+    pub(crate) fn for_device(self) -> ApiError {
+        let answer = ErrorCode::from_number(self.code.number)
+            .filter(|code| Code::from(*code) == self.code)
+            .map(|code| Refusal::new(code, self.text()).answer(Place::DeviceRequest));
+        match answer {
+            Some(Answer::Status(status)) => self.with_status(status),
+            _ => self,
+        }
+    }
+}
 
 impl From<HubError> for ApiError {
     fn from(error: HubError) -> Self {

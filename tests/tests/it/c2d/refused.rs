@@ -4,7 +4,7 @@ use reqwest::Method;
 use roost_chaos::harness::ServiceClient;
 
 use crate::c2d::back_end::{assert_refused, enqueue, receive, send, settle};
-use crate::fixture::{TestDevice, file, node, owner};
+use crate::fixture::{TestDevice, assert_error, file, node, owner};
 
 #[tokio::test]
 async fn nothing_can_be_sent_to_an_unknown_device() {
@@ -90,5 +90,5 @@ async fn a_disabled_device_receives_nothing() {
         .json(&body);
     assert_eq!(disabled.send().await.unwrap().status(), 200);
     let refused = crate::c2d::back_end::poll(1, &device, "").await;
-    assert_refused(refused, 403_012, "DeviceDisabled").await;
+    assert_error("disabled", refused, 401, "DeviceDisabled", 403_012).await;
 }

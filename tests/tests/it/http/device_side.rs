@@ -8,7 +8,7 @@ use roost_model::{Limits, SymmetricKey};
 use serde_json::{Value, json};
 
 use super::connections::exchange_tls;
-use crate::fixture::{Snapshot, TestDevice, node, owner};
+use crate::fixture::{Snapshot, TestDevice, assert_error, node, owner};
 
 const BATCH: &str = "application/vnd.microsoft.iothub.json";
 
@@ -198,7 +198,7 @@ async fn unauthenticated_clients_cannot_probe_for_device_ids() {
         );
     }
     let genuine = disabled.post(&owner(2)).body("x").send().await.unwrap();
-    assert_eq!(genuine.status(), 403);
+    assert_error("genuine", genuine, 401, "DeviceDisabled", 403_012).await;
 }
 
 /// The C SDK matches header names case-sensitively.

@@ -6,7 +6,7 @@ use roost_model::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::c2d::back_end::{enqueue, list, receive, settle};
-use crate::fixture::{RawMqtt, TestDevice, file, node, owner, refused};
+use crate::fixture::{RawMqtt, TestDevice, assert_error, file, node, owner, refused};
 use crate::mqtt::methods::{REQUESTS, request, respond};
 
 const CSHARP: &str = "Microsoft.Azure.Devices/1.41.0";
@@ -256,4 +256,29 @@ async fn the_error_for_too_large_tags_gives_their_size_and_the_limit() {
         let (_, result) = fetch_json(with_body(Method::POST, "/devices", bulk.to_string())).await;
         assert!(result.to_string().contains(cause), "{mode}: {result}");
     }
+}
+
+#[tokio::test]
+async fn a_disabled_device_gets_401_on_its_own_routes_and_a_back_end_403() {
+    let device = TestDevice::create("sdk-disabled").await;
+    let disable = with_body(
+        Method::PUT,
+        "/devices/sdk-disabled",
+        r#"{"status":"disabled"}"#,
+    );
+    assert_eq!(fetch_json(disable.header("If-Match", "*")).await.0, 200);
+    for (method, end) in [
+        (Method::POST, "messages/events"),
+        (Method::GET, "messages/devicebound"),
+        (Method::POST, "files"),
+        (Method::GET, "modules"),
+    ] {
+        let request = owner(2).request(method, &format!("/devices/sdk-disabled/{end}"));
+        let request = request.header("Authorization", device.credential.token());
+        let response = request.send().await.unwrap();
+        assert_error(end, response, 401, "DeviceDisabled", 403_012).await;
+    }
+    let body = r#"{"methodName":"m"}"#;
+    let method = with_body(Method::POST, "/twins/sdk-disabled/methods", body);
+    refused("a method", method, ErrorCode::DeviceDisabled).await;
 }

@@ -56,5 +56,6 @@ async fn an_enabled_device_manages_its_modules_and_nothing_else() {
     let update =
         json_request(0, Method::PUT, "/devices/modules-own", &disabled).header("If-Match", "*");
     assert_eq!(fetch_json(update).await.0, 200);
-    assert_eq!(fetch_json(put(1).json(&json!({}))).await.0, 403);
+    let (status, error) = fetch_json(put(1).json(&json!({}))).await;
+    assert_eq!((status, &error["errorCode"]), (401, &json!(403_012)));
 }
