@@ -4,7 +4,7 @@ use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::PayloadError;
 use ntex_mqtt::v3::codec::ConnectAckReason;
 use ntex_mqtt::v5::codec::DisconnectReasonCode;
-use roost_edge::{CloseReason, Refusal};
+use roost_edge::{Answer, CloseReason, Place, Refusal};
 use roost_model::x509::InvalidChain;
 use roost_model::{ErrorCode, Identity, InvalidId};
 use thiserror::Error;
@@ -36,21 +36,15 @@ pub(crate) enum ConnectRefusal {
 }
 
 impl ConnectRefusal {
-    /// Returns CONNACK code 5 for permanent failures and 3 for transient ones. Codes 2 and 4 are avoided, because the C
-    /// SDK never retries after them.
+    /// Returns the CONNACK code from the table of refusals.
     pub(crate) fn connack(&self) -> ConnectAckReason {
-        let transient = match self {
-            Self::Timeout | Self::Stopping => true,
-            Self::Hub(refusal) => {
-                refusal.is_transient() || refusal.code() == ErrorCode::IotHubQuotaExceeded
-            }
-            _ => false,
+        let answer_for = |code| Refusal::new(code, self.to_string()).answer(Place::MqttConnect);
+        let answer = match self {
+            Self::Hub(refusal) => refusal.answer(Place::MqttConnect),
+            Self::Timeout | Self::Stopping => answer_for(ErrorCode::ServiceUnavailable),
+            _ => answer_for(ErrorCode::IotHubUnauthorized),
         };
-        if transient {
-            ConnectAckReason::ServiceUnavailable
-        } else {
-            ConnectAckReason::NotAuthorized
-        }
+        connack_of(answer)
     }
 
     /// Returns the metric label.
@@ -68,6 +62,15 @@ impl ConnectRefusal {
     }
 }
 
+/// Converts an answer for [`Place::MqttConnect`], which is always a CONNACK code.
+fn connack_of(answer: Answer) -> ConnectAckReason {
+    let code = match answer {
+        Answer::Connack(code) => ConnectAckReason::try_from(code).ok(),
+        _ => None,
+    };
+    code.unwrap_or(ConnectAckReason::ServiceUnavailable)
+}
+
 /// A packet error that closes the connection, since MQTT 3.1.1 has no other way to reject a packet.
 #[derive(Debug, Error)]
 pub(crate) enum PacketError {
@@ -79,6 +82,8 @@ pub(crate) enum PacketError {
     ManyFilters(usize),
     #[error("the hub refused the message: {0}")]
     Hub(#[from] Refusal),
+    #[error("a twin request has no result: {0}")]
+    TwinUnanswered(Refusal),
 }
 
 /// A topic to which a client may not publish, with the prefix of its telemetry topic as a hint.
@@ -107,7 +112,7 @@ impl PacketError {
             Self::ForeignTopic(_) => "ForeignTopic",
             Self::Payload(_) => "Payload",
             Self::ManyFilters(_) => "ManyFilters",
-            Self::Hub(refusal) => refusal.code().name(),
+            Self::Hub(refusal) | Self::TwinUnanswered(refusal) => refusal.code().name(),
         }
     }
 }

@@ -103,7 +103,8 @@ async fn unsubscribe(
     Ok(packet.ack())
 }
 
-/// Updates the hub's subscriptions to the `affected` channels to match the client's filters.
+/// Updates the hub's subscriptions to the `affected` channels to match the client's filters. Without a leader it waits,
+/// because SDKs subscribe to twin responses as part of their first twin request.
 async fn update_hub_subscriptions(
     connection: &Connection,
     affected: &[Channel],
@@ -113,7 +114,7 @@ async fn update_hub_subscriptions(
     subscriptions.mark_requested(&change);
     let changed = connection
         .session
-        .subscribe(move |channels| change.apply(channels));
+        .subscribe_with_retry(move |channels| change.apply(channels));
     subscriptions.set_confirmed(changed.await?);
     Ok(())
 }

@@ -26,9 +26,12 @@ struct Filter {
     channels: Channels,
 }
 
+/// The number of channels that [`Channels`] can hold.
+const MAX_CHANNELS: usize = size_of::<Channels>() * 8;
+
 /// The effect of a SUBSCRIBE or UNSUBSCRIBE on the channels that its filters stand for.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Change(Vec<(Channel, bool)>);
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Change([Option<(Channel, bool)>; MAX_CHANNELS]);
 
 // === impl Subscriptions ===
 
@@ -79,15 +82,15 @@ impl Subscriptions {
                 .iter()
                 .any(|filter| filter.channels.contains(channel))
         };
-        let mut change = Vec::with_capacity(channels.len() + 1);
+        let mut change = Change::default();
         for channel in channels {
-            change.push((*channel, has(*channel)));
+            change.set(*channel, has(*channel));
             if *channel == Channel::DeviceBound {
                 let other = Channel::DeviceBoundUnacknowledged;
-                change.push((other, has(other) && !has(*channel)));
+                change.set(other, has(other) && !has(*channel));
             }
         }
-        Change(change)
+        change
     }
 
     /// Records a change that the client has requested.
@@ -118,9 +121,14 @@ fn hash(filter: &str) -> u64 {
 // === impl Change ===
 
 impl Change {
+    fn set(&mut self, channel: Channel, is_wanted: bool) {
+        self.0[channel as usize] = Some((channel, is_wanted));
+    }
+
     pub(crate) fn apply(&self, channels: Channels) -> Channels {
         self.0
             .iter()
+            .flatten()
             .fold(channels, |channels, (channel, is_wanted)| {
                 if *is_wanted {
                     channels.with(*channel)

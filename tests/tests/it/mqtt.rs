@@ -8,6 +8,7 @@ mod flood;
 mod malformed;
 pub(crate) mod methods;
 mod mosquitto;
+mod outage;
 mod refused;
 mod session;
 mod short_records;

@@ -1,6 +1,7 @@
 //! Topics that are mapped to twins and direct methods.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -12,6 +13,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::children::ATTACH_CONCURRENCY;
 use super::{Connection, note_refusal};
@@ -21,6 +23,8 @@ use crate::template::{CHILD, DEVICE, METHOD, RID, Template};
 
 /// The status of a method for which the client has no subscription.
 const NOT_IMPLEMENTED: i32 = 501;
+/// How long a SUBSCRIBE waits for the twin. The connection handles no other packet meanwhile, and cannot be stopped.
+const TWIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The method calls that wait for a response, the oldest first.
 #[derive(Debug, Default)]
@@ -335,7 +339,13 @@ async fn change_channels(
         if !fetch_desired {
             return Ok(None);
         }
-        let desired = desired_of(&session.twin().await?);
+        let twin = timeout(TWIN_TIMEOUT, session.twin()).await.map_err(|_| {
+            Refusal::new(
+                ErrorCode::ServiceUnavailable,
+                "the twin was not read in time",
+            )
+        })?;
+        let desired = desired_of(&twin?);
         desired
             .map(Some)
             .map_err(|error| Refusal::new(ErrorCode::ServerError, error.to_string()))

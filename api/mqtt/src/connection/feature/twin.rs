@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use ntex::util::{ByteString, Bytes};
 use ntex_mqtt::v3;
-use roost_edge::Refusal;
+use roost_edge::{Answer, Place, Refusal};
 use roost_model::{Channel, ErrorCode, Patch, Timestamp};
 use serde_json::json;
 use tokio::task::unconstrained;
@@ -66,15 +66,21 @@ pub(super) fn parse_topic(topic: &str) -> Option<TwinRequest> {
 }
 
 /// Serves a request and sends its response. Reported-property patches reach the hub in the order of their arrival.
+/// Without a leader the request waits, and occupies a place in the receive window.
 pub(super) async fn on_request(
     connection: &Connection,
     packet: v3::Publish,
     request: TwinRequest,
 ) -> Result<(), PacketError> {
-    match &request {
+    let (rid, result) = match &request {
         TwinRequest::Get { rid } => {
             packet.read_all().await?;
-            get(connection, rid).await;
+            connection.subscribes.wait().await;
+            let twin = connection.session.twin().await;
+            (
+                rid,
+                twin.map(|twin| TwinResponse::new(200, rid, None, twin)),
+            )
         }
         TwinRequest::Report { rid, version } => {
             let reporting = {
@@ -88,20 +94,21 @@ pub(super) async fn on_request(
                 Err(refusal) => Err(refusal),
             };
             connection.subscribes.wait().await;
-            respond_to_report(connection, rid, reported).await;
+            let stored = |version| TwinResponse::new(204, rid, Some(version), Vec::new());
+            (rid, reported.map(stored))
         }
-    }
-    Ok(())
-}
-
-/// Answers a request for the twin.
-async fn get(connection: &Connection, rid: &str) {
-    connection.subscribes.wait().await;
-    let response = match connection.session.twin().await {
-        Ok(twin) => TwinResponse::new(200, rid, None, twin),
+    };
+    let response = match result {
+        Ok(response) => response,
+        // The request cannot wait any longer: its outcome is unknown, or its session has ended. SDKs give up on a
+        // status, but repeat a request whose connection ends.
+        Err(refusal) if refusal.answer(Place::TwinRequest) == Answer::Wait => {
+            return Err(PacketError::TwinUnanswered(refusal));
+        }
         Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
     };
     response.send(connection).await;
+    Ok(())
 }
 
 /// Parses a reported-property patch, and the `$version` that the device expects.
@@ -114,15 +121,6 @@ async fn parse_report(
     let expected = expected
         .map_err(|_| Refusal::new(ErrorCode::ArgumentInvalid, "$version must be a number"))?;
     Ok((connection.session.parse_report(payload).await?, expected))
-}
-
-/// Sends the response to a reported-property patch.
-async fn respond_to_report(connection: &Connection, rid: &str, reported: Result<u64, Refusal>) {
-    let response = match reported {
-        Ok(version) => TwinResponse::new(204, rid, Some(version), Vec::new()),
-        Err(refusal) => TwinResponse::refused(connection, rid, &refusal),
-    };
-    response.send(connection).await;
 }
 
 /// Sends a desired properties patch.
