@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use thiserror::Error;
 
+use crate::edge_scope::EDGE_HUB;
 use crate::id::HubName;
 use crate::key::SymmetricKey;
 use crate::time::Timestamp;
@@ -135,8 +136,8 @@ impl SasToken {
         now >= self.expires_at
     }
 
-    /// Returns whether `key` signed this token, in constant time. Event Hubs clients (`sb://` or `amqps://` resources)
-    /// use the base64 string as the HMAC key.
+    /// Returns whether `key` signed this token, in constant time. Event Hubs clients, whose resources have a scheme
+    /// such as `sb://`, use the base64 string as the HMAC key.
     pub fn verify(&self, key: &SymmetricKey) -> bool {
         let signed = self.signed.as_bytes();
         let as_text = self.resource.event_hubs && key.verify_as_text(signed, &self.signature);
@@ -150,6 +151,26 @@ impl SasToken {
     /// path is case-insensitive unless it contains ids.
     pub fn covers(&self, hub: &HubName, resource: &[&str]) -> bool {
         self.resource.covers(hub, resource)
+            || (hub.matches(self.host()) && self.is_triple_encoded_for(resource))
+    }
+
+    /// Returns whether `resource` belongs to a gateway's `$edgeHub`, and this is that module's own token with both ids
+    /// percent-encoded three times.
+    ///
+    /// IoT Edge signs its HTTPS requests in this way. No other token is decoded a third time, because the result could
+    /// be another identity than the one that its signer named. Source: `Azure/iotedge`, `CommonModule.cs`
+    /// (`EdgeHubServiceAuthTokenProvider`) and `SasTokenHelper.cs` (`BuildAudience`).
+    #[doc(hidden)]
+    pub fn is_triple_encoded_for(&self, resource: &[&str]) -> bool {
+        let ["devices", gateway, "modules", EDGE_HUB, ..] = resource else {
+            return false;
+        };
+        let [devices, device, modules, module] = self.path() else {
+            return false;
+        };
+        self.policy.is_none()
+            && [devices, modules, module] == ["devices", "modules", "%2524edgeHub"]
+            && decode_again(&decode_again(device)) == *gateway
     }
 }
 
@@ -231,13 +252,17 @@ fn parse_expiry(text: &str) -> Result<Timestamp, SasError> {
 
 /// The resource schemes of Event Hubs clients: Python and JavaScript, Java, and .NET respectively.
 const EVENT_HUBS_SCHEMES: [&str; 3] = ["sb", "amqp", "amqps"];
+/// The schemes that mark an Event Hubs resource unless it names an identity, as IoT Hub's clients use them too.
+/// Microsoft.Azure.EventHubs, the client of Azure Functions up to 4.x, changes every scheme to `http`. Source:
+/// `Azure/azure-event-hubs-dotnet`, `SharedAccessSignatureTokenProvider.cs` (`NormalizeAppliesTo`).
+const HTTP_SCHEMES: [&str; 2] = ["http", "https"];
 
 /// The parsed resource of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Resource {
     host: String,
     segments: Vec<String>,
-    /// Whether the resource has one of the schemes in [`EVENT_HUBS_SCHEMES`].
+    /// Whether an Event Hubs client wrote the resource. See [`EVENT_HUBS_SCHEMES`] and [`HTTP_SCHEMES`].
     event_hubs: bool,
 }
 
@@ -255,17 +280,18 @@ impl Resource {
         if !last_is_id && segments.last().is_some_and(|last| is_api_version(last)) {
             segments.pop();
         }
+        let is_scheme = |known: &&str| scheme.eq_ignore_ascii_case(known);
+        let event_hubs = EVENT_HUBS_SCHEMES.iter().any(is_scheme)
+            || (HTTP_SCHEMES.iter().any(is_scheme) && !has_ids(&segments));
         Self {
             host,
             segments,
-            event_hubs: EVENT_HUBS_SCHEMES
-                .iter()
-                .any(|known| scheme.eq_ignore_ascii_case(known)),
+            event_hubs,
         }
     }
 
     fn covers(&self, hub: &HubName, resource: &[&str]) -> bool {
-        let has_ids = matches!(resource.first(), Some(&"devices" | &"twins"));
+        let has_ids = has_ids(resource);
         let ignore_case = self.event_hubs && !has_ids;
         let same = |(granted, requested): (&String, &&str)| {
             if ignore_case {
@@ -278,6 +304,11 @@ impl Resource {
             && self.segments.len() <= resource.len()
             && self.segments.iter().zip(resource).all(same)
     }
+}
+
+/// Returns whether a path is below one of the collections of identities.
+fn has_ids(path: &[impl AsRef<str>]) -> bool {
+    matches!(path.first().map(AsRef::as_ref), Some("devices" | "twins"))
 }
 
 /// Decodes an id a second time, because the .NET device SDK encodes ids before encoding the whole resource.

@@ -82,7 +82,7 @@ const stories = {
       if (!identity.includes('$')) await overMqtt(hub, top, `${identity};edge-one`);
       await overAmqp(hub, upstream, `${identity};edge-one`);
     }
-    assert.strictEqual(await upstream.put('edge-one-off'), 403);
+    assert.strictEqual(await upstream.put('edge-one-off'), 401);
 
     // The runtime requires both thumbprints.
     const thumbprint = 'AB'.repeat(32);
@@ -168,9 +168,26 @@ const stories = {
     // A gateway reaches neither its parent nor its sibling's children, also not through its parent.
     assertRefused(await left.ask('POST', 'getModulesOnTargetDevice', { authChain: 'edge-own;edge-left' }));
     assertRefused(await own.ask('POST', 'getDeviceAndModuleOnBehalfOf', { targetDeviceId: 'edge-mine', authChain: 'edge-left;edge-own' }));
-    for (const token of [other.token, hub.token]) {
+    for (const token of [other.token, other.httpsToken, hub.token]) {
       const path = '/devices/edge-own/modules/$edgeHub/getModulesOnTargetDevice';
       assertRefused(await hub.request('POST', path, token, { authChain: 'edge-own' }));
+    }
+  },
+
+  async encodings(hub) {
+    // Each id is the percent-encoded form of the one before, and all gateways have the same key.
+    const key = newKey();
+    const gateways = [];
+    for (const id of ['edge-id:1', 'edge-id%3A1', 'edge-id%253A1']) {
+      const gateway = await hub.gateway(id);
+      await gateway.setKeys('$edgeHub', key);
+      gateways.push(gateway);
+    }
+    for (const gateway of gateways) {
+      const path = `${pathOf(gateway.id)}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope`;
+      const ask = (token) => hub.request('POST', path, token, { authChain: gateway.id });
+      for (const token of [gateway.httpsToken, gateway.token]) assert.deepStrictEqual(scopeOf(await ask(token)), runtimeOf(gateway.id));
+      for (const other of gateways.filter((one) => one !== gateway)) assertRefused(await ask(other.httpsToken), `${other.id} for ${gateway.id}`);
     }
   },
 
@@ -180,9 +197,9 @@ const stories = {
       disabled: (top) => hub.change(top.id, { status: 'disabled' }),
       deleted: (top) => hub.call('DELETE', pathOf(top.id), undefined, { 'If-Match': '*' }),
       rekeyed: async (top) => {
-        const { token } = top;
+        const { token, httpsToken } = top;
         await top.setKeys('$edgeHub');
-        top.token = token;
+        Object.assign(top, { token, httpsToken });
       },
       middle: (_, child) => hub.change(child.id, { status: 'disabled' }),
       moved: (_, child) => hub.change(child.id, { parentScopes: [elsewhere.device.deviceScope] }),

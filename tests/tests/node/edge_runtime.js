@@ -83,21 +83,24 @@ class Gateway {
     return this.hub.request(method, path, token, fields && { moduleId: module, deviceId: this.id, ...fields }, headers);
   }
 
-  async setKeys(module) {
-    const symmetricKey = { primaryKey: newKey(), secondaryKey: newKey() };
+  async setKeys(module, primaryKey = newKey()) {
+    const symmetricKey = { primaryKey, secondaryKey: newKey() };
     const answer = await this.identityService('PUT', module, { authentication: { symmetricKey, type: 'sas' } }, { 'If-Match': '*' });
     assert.strictEqual(answer.status, 200, JSON.stringify(answer));
-    // The ids in the audience are encoded twice.
-    if (module === '$edgeHub') this.token = sign(encode(`${this.hub.name}${pathOf(`${this.id}/${module}`)}`), symmetricKey.primaryKey);
+    if (module !== '$edgeHub') return;
+    // `SasTokenHelper.cs` encodes the ids twice. For HTTPS, `CommonModule.cs` has already encoded them once.
+    const signFor = (ids) => sign(encode(`${this.hub.name}${pathOf(ids.join('/'))}`), symmetricKey.primaryKey);
+    this.token = signFor([this.id, module]);
+    this.httpsToken = signFor([this.id, module].map(encode));
   }
 
   ask(method, call, body, headers) {
-    const path = `/devices/${this.id}/modules/$edgeHub/${call}?api-version=2020-06-30-preview`;
-    return this.hub.request(method, path, this.token, body, headers);
+    const path = `${pathOf(this.id)}/modules/$edgeHub/${call}?api-version=2020-06-30-preview`;
+    return this.hub.request(method, path, this.httpsToken, body, headers);
   }
 
   get(link) {
-    return this.hub.request('GET', link, this.token);
+    return this.hub.request('GET', link, this.httpsToken);
   }
 
   /** All pages of the scope of the first device in the chain. */

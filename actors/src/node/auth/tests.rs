@@ -416,3 +416,25 @@ fn clock_skew_extends_a_token_and_its_session() {
             .contains("access.token_clock_skew_seconds")
     );
 }
+
+#[test]
+fn a_triple_encoded_token_is_valid_only_with_the_key_of_the_edge_hub() {
+    let edge_hub = record("gw/$edgeHub", Authentication::Sas(keys(1)));
+    let is_valid = |module: &str, signer: u8| {
+        let resource = ["devices", "gw", "modules", module];
+        let credential = Credential::Sas(token("hub.local", &resource, &key(signer), None));
+        let proof = verify_device(
+            &settings(),
+            &TrustStore::default(),
+            &edge_hub,
+            Some(&keys(5)),
+            &credential,
+            TokenRules::default(),
+            NOW,
+        );
+        proof.is_ok()
+    };
+    assert!(is_valid("%2524edgeHub", 1));
+    assert!(!is_valid("%2524edgeHub", 5));
+    assert!(is_valid("%24edgeHub", 5));
+}

@@ -253,10 +253,16 @@ fn event_hubs_clients_sign_with_the_text_of_the_key() {
         "sb%3A%2F%2Fhub.example%2Froost",
         "amqp%3A%2F%2Fhub.example%2Froost",
         "amqps%3a%2f%2fhub.example%2froost",
+        "http%3A%2F%2Fhub.example%2Froost%2FConsumerGroups%2F%24Default%2FPartitions%2F0%2F",
+        "http%3A%2F%2Fhub.example%2F",
+        "https%3A%2F%2Fhub.example%2Froost",
     ] {
         assert!(signed(resource).verify(&key), "{resource}");
     }
-    assert!(!signed("hub.example").verify(&key));
+    for resource in ["hub.example", "http%3A%2F%2Fhub.example%2Fdevices%2Fa"] {
+        assert!(!signed(resource).verify(&key), "{resource}");
+    }
+    assert!(token("http%3A%2F%2Fhub.example%2F").verify(&self::key()));
 }
 
 #[test]
@@ -324,6 +330,46 @@ fn an_id_may_be_encoded_twice() {
         assert!(token(resource).covers(&hub(), &id), "{resource}");
     }
     assert!(!token(twice).covers(&hub(), &["devices", "00:1b"]));
+}
+
+/// Returns the `sr` with which IoT Edge signs its HTTPS requests.
+fn triple_encoded(device: &str, module: &str) -> String {
+    let encode = |text: &str| utf8_percent_encode(text, URI_COMPONENT).to_string();
+    let [device, module] = [device, module].map(|id| encode(&encode(id)));
+    encode(&format!("hub.example/devices/{device}/modules/{module}"))
+}
+
+#[test]
+fn the_triple_encoded_token_of_an_edge_hub_covers_no_other_gateway() {
+    assert_eq!(
+        triple_encoded("gw", EDGE_HUB),
+        "hub.example%2Fdevices%2Fgw%2Fmodules%2F%252524edgeHub"
+    );
+    let gateways = [
+        "gw", "GW", "a:b", "a%3Ab", "a%253Ab", "50%", "50%25", "%41", "A",
+    ];
+    for signer in gateways {
+        let token = token(&triple_encoded(signer, EDGE_HUB));
+        for gateway in gateways {
+            let covers = token.covers(&hub(), &["devices", gateway, "modules", EDGE_HUB]);
+            assert_eq!(covers, gateway == signer, "{signer} for {gateway}");
+        }
+        assert!(!token.covers(&hub(), &["devices", signer]));
+        assert!(!token.covers(&hub(), &["devices", signer, "modules", "$edgeAgent"]));
+        let other_hub = HubName::parse("other.example").unwrap();
+        assert!(!token.covers(&other_hub, &["devices", signer, "modules", EDGE_HUB]));
+    }
+}
+
+#[test]
+fn no_other_token_is_decoded_three_times() {
+    let module = token(&triple_encoded("a:b", "m:1"));
+    assert!(!module.covers(&hub(), &["devices", "a:b", "modules", "m:1"]));
+    assert!(!token("hub.example%2Fdevices%2Fa%25253Ab").covers(&hub(), &["devices", "a:b"]));
+    let resource = triple_encoded("gw", EDGE_HUB);
+    let by_policy = sign(&resource, &key(), Timestamp::from_secs(9), Some("device"));
+    let by_policy = SasToken::parse(&by_policy).unwrap();
+    assert!(!by_policy.covers(&hub(), &["devices", "gw", "modules", EDGE_HUB]));
 }
 
 #[test]

@@ -32,12 +32,18 @@ fn connection_field(name: &str) -> &'static str {
 
 /// Builds a token as Event Hubs clients do: the resource has a scheme, and the signing key is not base64-decoded.
 fn token() -> String {
+    token_for(&format!("amqps%3a%2f%2f{}%2f{}", host(), event_stream()))
+}
+
+fn host() -> &'static str {
+    connection_field("Endpoint=sb://").trim_end_matches('/')
+}
+
+fn token_for(resource: &str) -> String {
     let key = connection_field("SharedAccessKey=").as_bytes().to_vec();
     let key = SymmetricKey::from_bytes(key).unwrap();
-    let host = connection_field("Endpoint=sb://").trim_end_matches('/');
-    let resource = format!("amqps%3a%2f%2f{host}%2f{}", event_stream());
     let policy = connection_field("SharedAccessKeyName=");
-    sign(&resource, &key, from_now(HOUR), Some(policy))
+    sign(resource, &key, from_now(HOUR), Some(policy))
 }
 
 /// Attaches the management links as .NET does: `RequestResponseAmqpLink.cs` of azure-amqp.
@@ -116,6 +122,30 @@ fn assert_types(body: &Value, required: &[(&str, &str)]) {
         };
         assert_eq!(kind, *expected, "{key}");
     }
+}
+
+/// Microsoft.Azure.EventHubs, which Azure Functions up to 4.x use: `SharedAccessSignatureTokenProvider.cs`.
+#[tokio::test]
+async fn a_token_for_an_http_resource_opens_the_partition_that_it_names() {
+    let token = |path: &str| {
+        let resource = format!("http://{}/{path}", host());
+        let encoded = resource.replace(':', "%3A").replace('/', "%2F");
+        token_for(&encoded.replace('$', "%24"))
+    };
+    let partition = |id| format!("{}/ConsumerGroups/$Default/Partitions/{id}", event_stream());
+    let mut peer = RawAmqp::open(node(0));
+    let for_partition = token(&format!("{}/", partition(0)));
+    assert_eq!(peer.put_token(&for_partition).unwrap(), 200);
+    let reader = |handle, id| frames::attach(handle, Role::Receiver, &partition(id));
+    peer.attached(&reader(10, 0)).unwrap();
+    assert!(peer.attach(&reader(11, 1)).unwrap().is_err());
+
+    let mut peer = RawAmqp::open(node(0));
+    attach_management(&mut peer);
+    let request = read("com.microsoft:eventhub", &event_stream());
+    let (status, description, _) =
+        management_request(&mut peer, request.string("security_token", token("")));
+    assert_eq!(status, Value::Int(200), "{description}");
 }
 
 /// .NET puts no token on `$cbs` before a management request: `AmqpConnectionScope.CreateManagementLinkAsync`.

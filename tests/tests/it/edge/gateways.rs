@@ -46,6 +46,11 @@ async fn a_gateway_never_acts_for_a_device_that_is_not_below_it() {
 }
 
 #[tokio::test]
+async fn a_triple_encoded_token_is_valid_for_its_own_gateway_only() {
+    run("encodings").await;
+}
+
+#[tokio::test]
 async fn revoking_a_gateway_disconnects_its_descendants_before_the_response() {
     run("revocation").await;
 }
