@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::identity::EDGE_HUB;
 use roost_model::oidc::bearer_token;
 use roost_model::{
     Action, Actions, CertificateChain, ErrorCode, Identity, Permissions, SasToken, Timestamp,
@@ -138,7 +139,10 @@ impl Subject {
             }
         };
         let other = (decoded != written).then(|| decoded.parse().ok()).flatten();
+        // An own token of `$edgeHub` never authenticates a module that is named `%24edgeHub`.
+        let is_gateway = parsed.policy().is_none() && parsed.id_at(3) == EDGE_HUB;
         let token_identity = match (written.parse(), other) {
+            (Ok(_), Some(decoded)) if is_gateway && path[3] != EDGE_HUB => decoded.into(),
             (Ok(written), decoded) => TokenIdentity { written, decoded },
             (Err(_), Some(written)) => TokenIdentity {
                 written,
@@ -457,6 +461,20 @@ mod tests {
         assert_eq!(of("nobody"), ["00%3a1a", "00:1a"]);
         assert_eq!(of("00%3a1a"), ["00%3a1a", "00:1a"]);
         assert_eq!(of("00:1a"), ["00:1a", "00%3a1a"]);
+    }
+
+    #[test]
+    fn the_own_token_of_an_edge_hub_has_one_reading() {
+        let resource = "hub%2Fdevices%2Fa%253Ab%2Fmodules%2F%2524edgeHub";
+        let edge_hub: Identity = "a:b/$edgeHub".parse().unwrap();
+        assert_eq!(
+            subject(resource, ""),
+            Some(Subject::Device(edge_hub.into()))
+        );
+        let Some(Subject::Device(by_policy)) = subject(resource, "&skn=device") else {
+            panic!("no device");
+        };
+        assert_eq!(by_policy.written.to_string(), "a%3Ab/%24edgeHub");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod deployments;
 mod digital_twins;
 mod gateways;
+mod logins;
 
 use reqwest::Method;
 use roost_chaos::harness::{Patience, until};

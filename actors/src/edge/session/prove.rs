@@ -6,7 +6,7 @@ use roost_model::{ConnectionEpoch, Identity, Timestamp};
 
 use crate::ask;
 use crate::edge::{DeviceClient, close_if_superseded};
-use crate::node::auth::stranger::conceal_identity;
+use crate::node::auth::stranger::conceal_candidate;
 use crate::node::session::EdgeSession;
 use crate::wire::credential::Credential;
 use crate::wire::error::HubError;
@@ -67,7 +67,7 @@ impl DeviceClient {
         let response = ask::leader(&self.context, partition, request, VERIFY_TIMEOUT).await;
         let refused = |error| {
             self.refused(identity, TroubleKind::ConnectionRefused, &error);
-            conceal_identity(&self.context, identity, &credential, error)
+            conceal_candidate(&self.context, identity, &credential, error)
         };
         response.map_err(refused)
     }

@@ -6,7 +6,7 @@
 //! the hub's settings alone.
 
 use roost_cluster::HubSettings;
-use roost_model::{Identity, Permissions, Timestamp};
+use roost_model::{ErrorCode, Identity, Permissions, SasToken, Timestamp};
 
 use super::{
     AuthError, TokenRules, check_permission, covers, covers_allowing_lowercase, gateway_of, parse,
@@ -38,7 +38,7 @@ pub(super) fn uniform_refusal(
     rules: TokenRules,
     now: Timestamp,
 ) -> Option<HubError> {
-    use roost_model::ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
+    use ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
     // `DeviceDisabled` is safe to pass on: the leader returns it only for a valid credential.
     if !matches!(
         error.code(),
@@ -92,6 +92,47 @@ fn check_without_record(
     checked.unwrap_or_else(CredentialCheck::Invalid)
 }
 
+/// Returns whether `error` only says that the token's ids do not exist as written, and they also name an identity when
+/// they are decoded again. The AMQP server tries both readings.
+fn is_unknown_until_decoded(
+    identity: &Identity,
+    credential: &Credential,
+    error: &HubError,
+) -> bool {
+    let (Credential::Sas(token), ErrorCode::DeviceNotFound | ErrorCode::ModuleNotFound) =
+        (credential, error.code())
+    else {
+        return false;
+    };
+    let Ok(token) = SasToken::parse(token) else {
+        return false;
+    };
+    let written = identity.resource();
+    let decoded = match identity.module {
+        Some(_) => format!("{}/{}", token.id_at(1), token.id_at(3)),
+        None => token.id_at(1).into_owned(),
+    };
+    token.path().iter().take(written.len()).eq(&written)
+        && decoded
+            .parse::<Identity>()
+            .is_ok_and(|decoded| decoded != *identity)
+}
+
+/// Like [`conceal_identity`], for an identity that may be the wrong reading of a token. That alone is not logged,
+/// because the client may yet be admitted.
+pub(crate) fn conceal_candidate(
+    context: &Context,
+    identity: &Identity,
+    credential: &Credential,
+    error: HubError,
+) -> HubError {
+    if is_unknown_until_decoded(identity, credential, &error) {
+        replacement(context, identity, credential, &error).unwrap_or(error)
+    } else {
+        conceal_identity(context, identity, credential, error)
+    }
+}
+
 /// Replaces an error that would reveal something about the identity, and logs the original.
 pub(crate) fn conceal_identity(
     context: &Context,
@@ -99,17 +140,52 @@ pub(crate) fn conceal_identity(
     credential: &Credential,
     error: HubError,
 ) -> HubError {
-    let now = context.cluster.clock().now();
-    let settings = context.settings();
-    let rules = TokenRules::for_endpoint(context);
-    let concealed = settings
-        .and_then(|settings| uniform_refusal(&settings, identity, credential, &error, rules, now));
-    match concealed {
+    match replacement(context, identity, credential, &error) {
         Some(response) => {
             let code = error.code().number();
             tracing::info!(%identity, code, "credential refused: {error}");
             response
         }
         None => error,
+    }
+}
+
+/// Returns the [`uniform_refusal`] for the hub's current settings and time.
+fn replacement(
+    context: &Context,
+    identity: &Identity,
+    credential: &Credential,
+    error: &HubError,
+) -> Option<HubError> {
+    let now = context.cluster.clock().now();
+    let settings = context.settings()?;
+    let rules = TokenRules::for_endpoint(context);
+    uniform_refusal(&settings, identity, credential, error, rules, now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_literal_reading_of_an_encoded_id_is_not_logged() {
+        use ErrorCode::{DeviceNotFound, IotHubUnauthorized, ModuleNotFound};
+        let agent = "gw/modules/%2524edgeAgent";
+        for (path, identity, code, is_silent) in [
+            (agent, "gw/%24edgeAgent", ModuleNotFound, true),
+            ("a%253Ab", "a%3Ab", DeviceNotFound, true),
+            (agent, "gw/$edgeAgent", ModuleNotFound, false),
+            ("a%253Ab", "a%3Ab", IotHubUnauthorized, false),
+            ("a%253Ab", "other", DeviceNotFound, false),
+            ("50%25", "50%", DeviceNotFound, false),
+        ] {
+            let token = format!("SharedAccessSignature sr=hub/devices/{path}&sig=AAAA&se=1");
+            let found = is_unknown_until_decoded(
+                &identity.parse().unwrap(),
+                &Credential::Sas(token),
+                &HubError::new(code, "refused"),
+            );
+            assert_eq!(found, is_silent, "{path} for {identity}");
+        }
     }
 }
