@@ -30,11 +30,18 @@ impl Acknowledge {
         }
     }
 
-    /// Parses the property's value, ignoring case.
+    /// Parses the property's value, ignoring case. `positiveonly` and `negativeonly` are aliases, which Java's service
+    /// SDK sends.
     pub fn parse(text: &str) -> Option<Self> {
-        Self::ALL
+        let names = Self::ALL.map(|mode| (mode.name(), mode));
+        let aliases = [
+            ("positiveonly", Self::Positive),
+            ("negativeonly", Self::Negative),
+        ];
+        names
             .into_iter()
-            .find(|mode| mode.name().eq_ignore_ascii_case(text))
+            .chain(aliases)
+            .find_map(|(name, mode)| name.eq_ignore_ascii_case(text).then_some(mode))
     }
 
     /// Returns whether the sender requested feedback for `status`.
@@ -60,6 +67,18 @@ mod tests {
         }
         assert_eq!(Acknowledge::parse(""), None);
         assert_eq!(Acknowledge::parse("both"), None);
+    }
+
+    #[test]
+    fn only_positive_and_negative_have_an_alias() {
+        for (text, mode) in [
+            ("positiveonly", Some(Acknowledge::Positive)),
+            ("NegativeOnly", Some(Acknowledge::Negative)),
+            ("fullonly", None),
+            ("only", None),
+        ] {
+            assert_eq!(Acknowledge::parse(text), mode, "{text}");
+        }
     }
 
     #[test]

@@ -247,3 +247,19 @@ async fn an_oversized_command_is_rejected_alone() {
     }
     assert_eq!(list(0, &device, "queue").await.len(), 4);
 }
+
+#[tokio::test]
+async fn feedback_may_be_requested_in_the_words_of_the_java_sdk() {
+    let device = TestDevice::create("amqp-ack-only").await;
+    let mut sender = command_sender();
+    let mut send = |ack: &'static str| {
+        let message = command(&device, Map::new().string("iothub-ack", ack), 1);
+        sender.send(LINK, 0, &message).unwrap()
+    };
+    assert_eq!(send("negativeonly"), DeliveryState::Accepted);
+    assert_eq!(send("positiveonly"), DeliveryState::Accepted);
+    assert_eq!(rejection(&send("fullonly")), "com.microsoft:argument-error");
+    let waiting = list(0, &device, "queue").await;
+    let modes = Vec::from_iter(waiting.iter().map(|message| &message["ack"]));
+    assert_eq!(modes, ["negative", "positive"]);
+}

@@ -44,6 +44,8 @@ async fn feedback_is_sent_only_for_the_requested_outcomes() {
         ("positive", true, false),
         ("negative", false, true),
         ("full", true, true),
+        ("positiveonly", true, false),
+        ("negativeonly", false, true),
     ] {
         for outcome in ["Success", "Rejected", "DeliveryCountExceeded"] {
             let id = format!("{ack}-{outcome}");
