@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 use roost_model::alarm::{Alarm, AlarmCounts};
 use roost_model::document::{AlarmRule, AlarmRules, AlarmSettings};
 use roost_model::kv::{Key, Keyspace};
+use roost_model::query::{QueryText, Source};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
 
 use super::HubClient;
@@ -52,12 +53,13 @@ impl HubClient {
     ) -> Result<AlarmRule, HubError> {
         self.require_alarms()?;
         let limit = self.context.section::<AlarmSettings>()?.max_rules as usize;
+        let condition = self.condition_to_store(target_condition, Source::Devices);
         let change = |rules: Option<AlarmRules>| {
             let mut rules = rules.unwrap_or_default();
             let exists = rules.by_name.contains_key(name);
             let now = self.context.cluster.clock().now();
             rules
-                .put(name, silent_for, target_condition, now)
+                .put(name, silent_for, &condition, now)
                 .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
             if exists && !may_replace {
                 let reason = format!("an alarm rule with the name {name} already exists");
@@ -72,6 +74,9 @@ impl HubClient {
             Ok(Some(rules))
         };
         let stored = self.update_document("", Precondition::None, change).await?;
+        for warning in QueryText::Condition(&condition, Source::Devices).stored_warnings() {
+            tracing::warn!(rule = name, "in the condition of an alarm rule, {warning}");
+        }
         stored
             .unwrap_or_default()
             .by_name

@@ -12,9 +12,10 @@ use roost_model::document::{
     DeviceConfiguration, Document as _, Layering, PathOwner,
 };
 use roost_model::job::JobTargets;
-use roost_model::query::{Aggregate, AggregateFunction, Item, Projection, Query, Select};
+use roost_model::query::{Aggregate, AggregateFunction, Item, Projection, Query, Select, Source};
 use roost_model::twin::count_objects;
-use roost_model::{ETag, ErrorCode, Identity, Precondition};
+use roost_model::{ETag, ErrorCode, Identity, Level, Precondition};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::HubClient;
@@ -33,11 +34,26 @@ const METRIC_LIFETIME: Duration = Duration::from_secs(10);
 pub struct ConfigurationDraft {
     pub schema_version: Option<String>,
     pub labels: BTreeMap<String, String>,
-    /// The content's kind and JSON object. An update may omit it, but cannot change it.
+    /// The content's kind and JSON object. An update may omit it or leave it empty, but cannot change it.
     pub content: Option<(ContentKind, String)>,
     pub target_condition: String,
     pub priority: i32,
     pub metrics: BTreeMap<String, String>,
+}
+
+impl ConfigurationDraft {
+    fn non_empty_content(&self) -> Option<&(ContentKind, String)> {
+        let content = self.content.as_ref();
+        content.filter(|(_, content)| !DeviceConfiguration::is_empty_content(content))
+    }
+
+    /// Returns the kind of a configuration with empty content, which only its condition can tell.
+    fn kind_of_condition(&self) -> ContentKind {
+        match DeviceConfiguration::compile_condition(&self.target_condition, Source::Devices) {
+            Ok(Some(program)) if program.source == Source::Modules => ContentKind::Module,
+            _ => ContentKind::Device,
+        }
+    }
 }
 
 /// A stored configuration.
@@ -123,7 +139,17 @@ impl HubClient {
                 .map(Some)
         };
         self.update_document(id, precondition, change).await?;
-        self.device_configuration(id)
+        let view = self.device_configuration(id)?;
+        let warnings = view.configuration.warnings();
+        if !warnings.is_empty() {
+            // SDKs do not show the `warnings` field of the response to their callers.
+            tracing::warn!(
+                configuration = id,
+                ?warnings,
+                "a configuration was stored with warnings"
+            );
+        }
+        Ok(view)
     }
 
     /// Deletes a configuration. Each twin path that it set falls back to the next configuration that sets it. If there
@@ -162,15 +188,30 @@ impl HubClient {
         id: &str,
         draft: &ConfigurationDraft,
     ) -> Result<Preview, HubError> {
+        let (preview, _) = self.preview_configuration_with_warnings(id, draft).await?;
+        Ok(preview)
+    }
+
+    /// Like [`HubClient::preview_device_configuration`], and also returns the configuration's warnings.
+    ///
+    /// # Errors
+    /// 400004 if the draft is invalid.
+    #[doc(hidden)]
+    pub async fn preview_configuration_with_warnings(
+        &self,
+        id: &str,
+        draft: &ConfigurationDraft,
+    ) -> Result<(Preview, Vec<String>), HubError> {
         self.context
             .require_documents("supports jobs and configurations")?;
         let before = self
             .document(id)?
             .map(|(before, _)| before)
-            .filter(|_| draft.content.is_none());
+            .filter(|_| draft.non_empty_content().is_none());
         let configuration = self.build_configuration(id, draft, before, 0)?;
+        let warnings = configuration.warnings();
         let Some(condition) = configuration.condition().map_err(invalid)? else {
-            return Ok(Preview::default());
+            return Ok((Preview::default(), warnings));
         };
         let patch = configuration.patch(&self.limits()).map_err(invalid)?;
         let targets = JobTargets::Condition(match configuration.kind {
@@ -182,8 +223,8 @@ impl HubClient {
             }
             _ => configuration.target_condition,
         });
-        self.preview(&targets, condition.source, [None, Some(patch)])
-            .await
+        let preview = self.preview(&targets, condition.source, [None, Some(patch)]);
+        Ok((preview.await?, warnings))
     }
 
     /// Returns the system metrics of all configurations, keyed by instance. Omits those that match no twin.
@@ -220,7 +261,7 @@ impl HubClient {
         if let Some((_, count)) = cache.lock().get(text) {
             return Ok(*count);
         }
-        let mut query = Query::parse(text).map_err(invalid)?;
+        let mut query = Query::parse_stored(text).map_err(invalid)?;
         let count = Aggregate {
             function: AggregateFunction::Count,
             path: None,
@@ -237,7 +278,7 @@ impl HubClient {
         let row = page
             .rows
             .first()
-            .and_then(|row| serde_json::from_slice::<serde_json::Value>(row).ok());
+            .and_then(|row| serde_json::from_slice::<Value>(row).ok());
         let count = row
             .and_then(|row| row["count"].as_u64())
             .unwrap_or(0)
@@ -325,11 +366,12 @@ impl HubClient {
     ) -> Result<DeviceConfiguration, HubError> {
         DeviceConfiguration::check_id(id).map_err(invalid)?;
         let now = self.context.cluster.clock().now();
+        let level = self.context.meta.borrow().level;
         let is_new = before.is_none();
         if let Some((kind, content)) = draft.content.as_ref().filter(|_| is_new) {
             kind.check_size(content, &self.limits()).map_err(invalid)?;
         }
-        let (instance, created_at, (kind, content)) = match (before, &draft.content) {
+        let (instance, created_at, (kind, content)) = match (before, draft.non_empty_content()) {
             (Some(config), Some((kind, content)))
                 if *kind != config.kind || !is_same_json(content, &config.content) =>
             {
@@ -343,13 +385,22 @@ impl HubClient {
                 (config.kind, config.content),
             ),
             (None, Some(content)) => (instance, now, content.clone()),
+            // Earlier releases skip a configuration that sets no path.
+            (None, None) if draft.content.is_some() && level < Level::V0_5 => {
+                return Err(invalid(
+                    "the content must set at least one path until the cluster's upgrade is finished",
+                ));
+            }
+            (None, None) if draft.content.is_some() => {
+                (instance, now, (draft.kind_of_condition(), "{}".to_owned()))
+            }
             (None, None) => {
                 return Err(invalid(
                     "the configuration has no content: set deviceContent, moduleContent or modulesContent",
                 ));
             }
         };
-        let configuration = DeviceConfiguration {
+        let mut configuration = DeviceConfiguration {
             instance,
             schema_version: draft.schema_version.clone(),
             labels: draft.labels.clone(),
@@ -361,6 +412,7 @@ impl HubClient {
             created_at,
             updated_at: now,
         };
+        configuration.respell(level);
         configuration.validate().map_err(invalid)?;
         if is_new {
             if !roost_model::job::named_files(&configuration.content).is_empty() {
@@ -376,9 +428,30 @@ impl HubClient {
 
 /// Compares two JSON texts. `given` is not parsed if it would take more memory than `stored`.
 fn is_same_json(given: &str, stored: &str) -> bool {
-    let parse = |text: &str| serde_json::from_str::<serde_json::Value>(text).ok();
+    let parse = |text: &str| serde_json::from_str::<Value>(text).ok();
     given == stored
-        || (count_objects(given) <= count_objects(stored) && parse(given) == parse(stored))
+        || (count_objects(given) <= count_objects(stored)
+            && parse(given)
+                .zip(parse(stored))
+                .is_some_and(|(given, stored)| is_same_value(&given, &stored)))
+}
+
+/// Like `==`, but an integer equals its nearest float, because some clients write back `66` as `66.0`.
+fn is_same_value(left: &Value, right: &Value) -> bool {
+    match (left, right) {
+        (Value::Number(left), Value::Number(right)) if left.is_f64() || right.is_f64() => {
+            left.as_f64() == right.as_f64()
+        }
+        (Value::Array(left), Value::Array(right)) => {
+            left.len() == right.len() && left.iter().zip(right).all(|(a, b)| is_same_value(a, b))
+        }
+        (Value::Object(left), Value::Object(right)) => {
+            let has_match =
+                |(name, a): (&String, &Value)| right.get(name).is_some_and(|b| is_same_value(a, b));
+            left.len() == right.len() && left.iter().all(has_match)
+        }
+        _ => left == right,
+    }
 }
 
 fn not_found(id: &str) -> HubError {
@@ -390,4 +463,27 @@ fn not_found(id: &str) -> HubError {
 
 fn invalid(reason: impl std::fmt::Display) -> HubError {
     HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_in_content_are_compared_by_value() {
+        let content = |value: &str| format!(r#"{{"a":{{"b":[{value}]}}}}"#);
+        for (given, stored, is_same) in [
+            ("66.0", "66", true),
+            ("-66", "-66.0", true),
+            ("1.2345678E7", "12345678", true),
+            ("66.5", "66", false),
+            ("\"66\"", "66", false),
+            ("66, 66", "66", false),
+            ("9007199254740992", "9007199254740993", false),
+        ] {
+            let found = is_same_json(&content(given), &content(stored));
+            assert_eq!(found, is_same, "{given} and {stored}");
+        }
+        assert!(!is_same_json(r#"{"a":1.0}"#, r#"{"a":1,"b":1}"#));
+    }
 }

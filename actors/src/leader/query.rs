@@ -26,7 +26,7 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// the request's time budget is spent, or when a caller on this node cancels.
 impl ServeAtLeader for RunQuerySlice {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let query = Query::parse(&self.text)
+        let query = Query::parse_stored(&self.text)
             .map_err(|error| Refused::rejected(ErrorCode::ArgumentInvalid, error.to_string()))?;
         // Confirm leadership before taking a permit, so that a node's partitions can all confirm it concurrently.
         leadership.barrier().await?;

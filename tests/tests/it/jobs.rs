@@ -1,6 +1,7 @@
 //! Jobs, rollouts and configurations as back ends and devices see them.
 
 mod configurations;
+mod hyphens;
 mod kills;
 mod oversized;
 mod refused;

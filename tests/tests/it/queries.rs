@@ -180,3 +180,35 @@ async fn a_page_that_takes_several_steps_misses_no_row() {
         assert_eq!(found, ids);
     }
 }
+
+#[tokio::test]
+async fn a_name_may_have_hyphens_in_every_clause() {
+    let name = "3fa85f64-5717-4562-b3fc-2c963f66afa6";
+    let tags = json!({name: "x", "line-1": "queries-hyphens"});
+    let devices = json!([{"id": "queries-hyphens", "tags": tags}]);
+    let owner = owner(0);
+    let created = owner.call::<Value>(Method::POST, "/devices", Some(&devices));
+    assert_eq!(created.await.unwrap()["isSuccessful"], true);
+    let query = format!(
+        "SELECT tags.{name} AS key-{name}, COUNT() AS n FROM c \
+         WHERE IS_DEFINED(tags.{name}) AND tags.line-1 = 'queries-hyphens' GROUP BY tags.{name}"
+    );
+    let expected = json!({format!("key-{name}"): "x", "n": 1});
+    assert_eq!(run_query(&query, 10).await, [expected]);
+}
+
+#[tokio::test]
+async fn a_subtraction_without_spaces_is_evaluated_with_a_warning() {
+    Twins::create("queries-minus").await;
+    for (minus, has_warning) in [("-", true), (" - ", false)] {
+        let query = format!(
+            "SELECT tags.number FROM devices WHERE tags.run = 'queries-minus' AND tags.number{minus}1 = 6"
+        );
+        let request = owner(0).authorized(Method::POST, "/devices/query");
+        let response = request.json(&json!({"query": query})).send().await.unwrap();
+        let headers = response.headers();
+        assert_eq!(headers.contains_key("roost-query-warning"), has_warning);
+        let rows: Value = response.json().await.unwrap();
+        assert_eq!(rows, json!([{"number": 7}]));
+    }
+}

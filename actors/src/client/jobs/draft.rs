@@ -7,7 +7,7 @@ use roost_model::job::{
     JobAction, JobFile, JobSpec, JobTargets, LinkToken, Rollout, Window, named_files, with_links,
 };
 use roost_model::limits::{MAX_JOB_DEVICE_IDS, MAX_JOB_FILES};
-use roost_model::query::{Program, Source};
+use roost_model::query::{Program, QueryText, Source};
 use roost_model::twin::TwinUpdate;
 use roost_model::{ErrorCode, Generation, Patch, Timestamp, TwinRef};
 
@@ -41,9 +41,21 @@ impl HubClient {
             action,
             start_at,
             max_duration,
-            rollout,
+            mut rollout,
         } = draft;
+        if let JobTargets::Condition(text) = &mut targets {
+            *text = self.condition_to_store(text, Source::Devices);
+        }
         let source = self.check_targets(&mut targets).await?;
+        if let Some(rollout) = &mut rollout {
+            for text in rollout
+                .succeed_when
+                .iter_mut()
+                .chain(&mut rollout.fail_when)
+            {
+                *text = self.condition_to_store(text, source);
+            }
+        }
         let default = match &rollout {
             None => Some(DEFAULT_DURATION),
             Some(rollout) => {
@@ -83,6 +95,12 @@ impl HubClient {
             return Err(invalid("a continuous rollout needs a queryCondition"));
         }
         self.sample_patches(&spec).map(|_| spec)
+    }
+
+    /// Returns the text to store for a client's condition, which all nodes read in the same way.
+    pub(crate) fn condition_to_store(&self, text: &str, source: Source) -> String {
+        let level = self.context.meta.borrow().level;
+        QueryText::Condition(text, source).to_stored(level)
     }
 
     /// Returns the job's patches for tags and desired properties, with sample links in place of file placeholders.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use roost_actors::client::{ConfigurationDraft, ConfigurationView};
-use roost_model::document::{ConfigurationCounts, ContentKind};
+use roost_model::document::{ConfigurationCounts, ContentKind, DeviceConfiguration};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -76,9 +76,25 @@ pub(crate) struct ConfigurationDocument {
     /// Each result is the row count of its query, at most ten seconds old. Listings omit the results.
     metrics: ConfigurationMetrics,
     pub(crate) etag: String,
+    /// Roost extension: what is valid, but probably a mistake. Absent if there is nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schema(required = false))]
+    warnings: Vec<String>,
 }
 
 impl ConfigurationContent {
+    /// Returns whether a kind of content is given as an empty object.
+    fn has_empty_object(&self) -> bool {
+        [
+            &self.device_content,
+            &self.module_content,
+            &self.modules_content,
+        ]
+        .into_iter()
+        .flatten()
+        .any(|raw| DeviceConfiguration::is_empty_content(raw.get()))
+    }
+
     /// Returns the kind of content that is set, with its JSON.
     ///
     /// Errors: ArgumentInvalid if more than one kind is set.
@@ -111,7 +127,11 @@ impl ConfigurationRequest {
         {
             return Err(ApiError::invalid("id must be the id in the path"));
         }
-        let content = self.content.unwrap_or_default().into_non_empty()?;
+        let content = self.content.unwrap_or_default();
+        let empty = content
+            .has_empty_object()
+            .then(|| (ContentKind::Device, "{}".to_owned()));
+        let content = content.into_non_empty()?.or(empty);
         Ok(ConfigurationDraft {
             schema_version: self.schema_version,
             labels: self.labels.unwrap_or_default(),
@@ -138,6 +158,7 @@ impl ConfigurationDocument {
             etag,
             configuration,
         } = view;
+        let warnings = configuration.warnings();
         let mut content = ConfigurationContent::default();
         let raw = RawValue::from_string(configuration.content).ok();
         *match configuration.kind {
@@ -200,6 +221,7 @@ impl ConfigurationDocument {
                 queries: Some(configuration.metrics),
             },
             etag: etag.to_string(),
+            warnings,
         }
     }
 }

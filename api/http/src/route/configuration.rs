@@ -103,14 +103,17 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     if call.query.flag("dryRun")? {
         Record::set_details(&call.request, "dry run");
         let preview = Box::pin(async move {
-            let mut preview =
-                preview_document(&hub.preview_device_configuration(&id, &draft).await?);
+            let (preview, mut warnings) =
+                hub.preview_configuration_with_warnings(&id, &draft).await?;
+            let mut preview = preview_document(&preview);
             if let Some((ContentKind::Modules, content)) = &draft.content {
-                preview["warnings"] = ModulesContent::parse(content)
-                    .unwrap_or_default()
-                    .warnings()
-                    .into();
+                warnings.extend(
+                    ModulesContent::parse(content)
+                        .unwrap_or_default()
+                        .warnings(),
+                );
             }
+            preview["warnings"] = warnings.into();
             Ok::<_, ApiError>(preview)
         });
         return respond::document(&offload::run_async(bytes, preview).await?);

@@ -6,7 +6,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::QueryExplanation;
 use roost_model::Action;
 use roost_model::limits::DEFAULT_QUERY_PAGE;
-use roost_model::query::{Query, Select, Source};
+use roost_model::query::{Query, QueryText, Select, Source};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -21,12 +21,14 @@ pub(super) const CONTINUATION: HeaderName = HeaderName::from_static("x-ms-contin
 pub(super) const ITEM_TYPE: HeaderName = HeaderName::from_static("x-ms-item-type");
 /// The header with the query plan. A Roost extension.
 const PLAN: HeaderName = HeaderName::from_static("roost-query-plan");
+/// The header with the first warning about the query. A Roost extension.
+const WARNING: HeaderName = HeaderName::from_static("roost-query-warning");
 /// The factor by which copying rows is faster than serializing them. The response size is divided by it when deciding
 /// whether to use a blocking thread.
 const COPY_SPEEDUP: usize = 64;
-/// The characters to escape in the plan header. Header values must be visible ASCII, but property names may contain
-/// anything.
-const ESCAPED_IN_PLAN: &AsciiSet = &CONTROLS.add(b'%');
+/// The characters to escape in the headers of the plan and the warning. Header values must be visible ASCII, but
+/// property names may contain anything.
+const ESCAPED_IN_HEADER: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Queries twins of devices or modules. Roost extends IoT Hub's query language with ORDER BY, LIKE and TOP.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/query", tag = "service",
@@ -42,6 +44,8 @@ const ESCAPED_IN_PLAN: &AsciiSet = &CONTROLS.add(b'%');
             is defined", body = Vec<serde_json::Value>, headers(
             ("x-ms-item-type" = String, description = "`Twin` for whole twins, `DeviceJob` for whole job records, else `Raw`"),
             ("x-ms-continuation" = String, description = "Present if there is another page"),
+            ("roost-query-warning" = String,
+                description = "Roost extension: present if a subtraction may be meant as a name with a hyphen"),
             ("roost-query-plan" = String,
                 description = "Roost extension: how rows were found, and how many were looked at"))),
         (status = 400, body = ErrorBody,
@@ -69,6 +73,10 @@ pub(crate) async fn post(mut call: Call) -> HandlerResult {
         .insert_header((PLAN, plan_header(&page.plan)));
     if let Some(token) = page.continuation {
         response.insert_header((CONTINUATION, token));
+    }
+    if let Some(warning) = QueryText::Query(&query).warnings().first() {
+        let escaped = utf8_percent_encode(warning, ESCAPED_IN_HEADER);
+        response.insert_header((WARNING, escaped.to_string()));
     }
     let size = page.rows.iter().map(|row| row.len() + 1).sum::<usize>() + 2;
     let rows = move || Ok(array(&page.rows, size));
@@ -115,7 +123,7 @@ fn plan_header(plan: &QueryExplanation) -> HeaderValue {
     let plans: Vec<_> = plan
         .plans
         .keys()
-        .map(|plan| utf8_percent_encode(plan, ESCAPED_IN_PLAN).to_string())
+        .map(|plan| utf8_percent_encode(plan, ESCAPED_IN_HEADER).to_string())
         .collect();
     let text = format!("{}; looked-at={}", plans.join(", "), plan.looked_at);
     HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static("unprintable"))

@@ -3,7 +3,9 @@
 use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
+use roost_model::query::{QueryText, Source};
 
+use super::input;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -112,6 +114,10 @@ impl CreateArgs {
         let rule = client
             .put_alarm_rule(&self.name, &request, self.replace)
             .await?;
+        let condition = QueryText::Condition(&rule.target_condition, Source::Devices);
+        for warning in condition.stored_warnings() {
+            input::warn(&warning);
+        }
         let verb = if self.replace { "saved" } else { "created" };
         outln!("{} {}", Paint::stdout().good(verb), rule.name);
         Ok(())

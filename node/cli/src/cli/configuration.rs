@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use self::content::{Content, MODULES_CONTENT};
 use super::identity::IdentityArgs;
 use super::input::{self, RawObject};
-use super::job::{print_fields, print_preview};
+use super::job::{print_fields, print_preview, print_warnings};
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -184,6 +184,7 @@ impl CommonArgs {
 impl ConfigurationRef {
     async fn show(&self) -> anyhow::Result<()> {
         let document = self.common.get(&["configurations", &self.id]).await?;
+        print_warnings(&document);
         if self.common.json || !style::is_terminal() {
             outln!("{}", pretty_json(&document)?);
             return Ok(());
@@ -216,6 +217,7 @@ impl ConfigurationRef {
     }
 
     fn report(&self, verb: &str, document: &Value) -> anyhow::Result<()> {
+        print_warnings(document);
         let paint = Paint::stdout();
         if self.common.json {
             outln!("{}", pretty_json(document)?)
@@ -258,9 +260,11 @@ impl Fields {
             .create_or_preview(&["configurations", id], &body, is_dry_run)
             .await?;
         if is_dry_run {
-            if !common.json {
-                // `Content::read` has already printed the warnings.
-                created["warnings"] = Value::Null;
+            if !common.json
+                && let Some(Value::Array(warnings)) = created.get_mut("warnings")
+            {
+                warnings
+                    .retain(|warning| !content.warnings.iter().any(|printed| warning == printed));
             }
             print_preview(&created, common.json)
         } else {

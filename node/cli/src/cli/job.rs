@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::input;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
-pub(super) use show::{print_fields, print_preview};
+pub(super) use show::{print_fields, print_preview, print_warnings};
 
 const EXAMPLES: &str = "\
 Examples:

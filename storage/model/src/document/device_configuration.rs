@@ -18,8 +18,9 @@ pub use self::applied::{AppliedConfiguration, ConfigurationStatus};
 pub use self::deployment::{Deployment, ModulesContent};
 pub use self::layers::{Layer, Layering, PathOwner};
 use super::{Document, DocumentKind, InvalidDocument};
+use crate::level::Level;
 use crate::limits::{Limits, MAX_CONFIGURATION_METRICS, MAX_DOCUMENT_BYTES};
-use crate::query::{Lookup, Program, Query, RootField, Source};
+use crate::query::{Lookup, Program, Query, QueryText, RootField, Source};
 use crate::time::Timestamp;
 use crate::twin::{Object, Patch, TwinRef, TwinUpdate, Value, count_objects};
 
@@ -90,7 +91,7 @@ impl Document for DeviceConfiguration {
             )));
         }
         self.metrics.iter().try_for_each(|(name, query)| {
-            let parsed = Query::parse(query).map(drop);
+            let parsed = Query::parse_stored(query).map(drop);
             parsed.map_err(|error| {
                 invalid(format!("invalid query of the metric {name:.64}: {error}"))
             })
@@ -219,16 +220,53 @@ impl DeviceConfiguration {
     /// Fails like [`DeviceConfiguration::compile_condition`], or if the condition selects devices and the content is
     /// for modules, or vice versa.
     pub fn condition(&self) -> Result<Option<Program>, InvalidDocument> {
-        let source = if self.kind == ContentKind::Module {
-            Source::Modules
-        } else {
-            Source::Devices
-        };
+        let source = self.source();
         match Self::compile_condition(&self.target_condition, source)? {
             Some(program) if program.source != source => Err(invalid(
                 "invalid targetCondition: deviceContent and modulesContent need a condition on devices, and moduleContent one FROM devices.modules",
             )),
             condition => Ok(condition),
+        }
+    }
+
+    /// Converts the condition and the metrics from a client's input to the text that is stored.
+    #[doc(hidden)]
+    pub fn respell(&mut self, level: Level) {
+        self.target_condition =
+            QueryText::Condition(&self.target_condition, self.source()).to_stored(level);
+        for query in self.metrics.values_mut() {
+            *query = QueryText::Query(query).to_stored(level);
+        }
+    }
+
+    /// Returns whether `content` is an empty object. Such a configuration only counts its targets and metrics.
+    #[doc(hidden)]
+    pub fn is_empty_content(content: &str) -> bool {
+        content
+            .chars()
+            .filter(|char| !char.is_whitespace())
+            .eq(['{', '}'])
+    }
+
+    /// Returns warnings about what is valid, but probably a mistake.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
+        let condition = QueryText::Condition(&self.target_condition, self.source());
+        let metrics = self.metrics.values().map(|query| QueryText::Query(query));
+        let texts = std::iter::once(condition).chain(metrics);
+        let mut warnings = Vec::from_iter(texts.flat_map(QueryText::stored_warnings));
+        if Self::is_empty_content(&self.content) {
+            let warning = "the configuration changes no twin: its content is empty, and cannot be changed later";
+            warnings.push(warning.to_owned());
+        }
+        warnings
+    }
+
+    fn source(&self) -> Source {
+        if self.kind == ContentKind::Module {
+            Source::Modules
+        } else {
+            Source::Devices
         }
     }
 
@@ -258,7 +296,7 @@ impl DeviceConfiguration {
     /// into its properties, so that other properties are preserved.
     fn paths(&self) -> Result<Paths, InvalidDocument> {
         let (_, paths) = read_paths(&self.content)?;
-        if paths.is_empty() {
+        if paths.is_empty() && !Self::is_empty_content(&self.content) {
             Err(invalid("invalid content: it must set at least one path"))
         } else {
             Ok(paths)

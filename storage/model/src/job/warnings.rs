@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::overlap::{TwinWrites, is_link};
-use super::spec::{JobKind, JobSpec};
+use super::spec::{JobKind, JobSpec, JobTargets};
+use crate::query::QueryText;
 use crate::time::Timestamp;
 
 impl JobSpec {
@@ -37,6 +38,9 @@ impl JobSpec {
             );
         }
         warnings.extend(self.window_warning(now));
+        for condition in self.condition_texts() {
+            warnings.extend(QueryText::Condition(condition, self.source).stored_warnings());
+        }
         warnings
     }
 
@@ -46,6 +50,18 @@ impl JobSpec {
         let from = now.max(self.start_at);
         let window = self.rollout.as_ref()?.window.as_ref()?;
         window.next_opening(from).filter(|opening| *opening > from)
+    }
+
+    fn condition_texts(&self) -> impl Iterator<Item = &String> {
+        let targets = match &self.targets {
+            JobTargets::Condition(text) => Some(text),
+            _ => None,
+        };
+        let outcomes = self
+            .rollout
+            .iter()
+            .flat_map(|rollout| rollout.succeed_when.iter().chain(&rollout.fail_when));
+        targets.into_iter().chain(outcomes)
     }
 
     fn window_warning(&self, now: Timestamp) -> Option<String> {

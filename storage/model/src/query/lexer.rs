@@ -38,8 +38,10 @@ const SYMBOLS: [&str; 19] = [
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Token<'t> {
     pub(super) kind: Kind<'t>,
-    /// Byte offset in the query.
+    /// Byte offset in the query. For [`Kind::Bad`], that of the error.
     pub(super) at: usize,
+    /// Byte offset of the token's end.
+    pub(super) end: usize,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -56,28 +58,41 @@ pub(super) enum Kind<'t> {
     End,
 }
 
-/// Returns all tokens; the last one is [`Kind::End`] or [`Kind::Bad`].
-pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
-    let mut found = Vec::new();
-    let mut at = 0;
-    loop {
-        let rest = text.get(at..).unwrap_or_default();
-        let trimmed = rest.trim_start();
-        at += rest.len() - trimmed.len();
-        let (kind, consumed) = match token(trimmed) {
-            Ok(token) => token,
-            Err(LexError { message, offset }) => {
-                at += offset;
-                (Kind::Bad(message), 0)
-            }
-        };
-        let last = matches!(kind, Kind::Bad(_) | Kind::End);
-        found.push(Token { kind, at });
-        if last {
-            return found;
-        }
-        at += consumed;
+/// Returns the first token at or after byte `from`.
+pub(super) fn token_at(text: &str, from: usize) -> Token<'_> {
+    let (at, rest) = skip_spaces(text, from);
+    match token(rest) {
+        Ok((kind, length)) => Token {
+            kind,
+            at,
+            end: at + length,
+        },
+        Err(LexError { message, offset }) => Token {
+            kind: Kind::Bad(message),
+            at: at + offset,
+            end: text.len(),
+        },
     }
+}
+
+/// Returns the text at or after byte `from` as one word, if it is a name with inner hyphens or a leading digit. Only the
+/// parser knows where such a name can stand.
+pub(super) fn extended_name(text: &str, from: usize) -> Option<Token<'_>> {
+    let (at, rest) = skip_spaces(text, from);
+    let length = rest.find(|char| !continues_word(char) && char != '-');
+    let name = rest[..length.unwrap_or(rest.len())].trim_end_matches('-');
+    let is_extended = name.contains('-') || !name.starts_with(begins_word);
+    (name.starts_with(continues_word) && is_extended).then_some(Token {
+        kind: Kind::Word(name),
+        at,
+        end: at + name.len(),
+    })
+}
+
+/// Returns the offset of the first character at or after `from` that is not a space, and the text from there on.
+fn skip_spaces(text: &str, from: usize) -> (usize, &str) {
+    let rest = text.get(from..).unwrap_or_default().trim_start();
+    (text.len() - rest.len(), rest)
 }
 
 /// A lexical error, and its offset in bytes from the token's start.

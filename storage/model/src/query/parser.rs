@@ -2,36 +2,56 @@
 
 mod check;
 mod expression;
+mod hyphens;
 mod names;
 mod primary;
 mod select;
+mod spelling;
+mod text;
 
-use super::ast::{Item, Path, Projection, Query, Select, Source};
+pub use self::text::QueryText;
+
+use self::hyphens::Difference;
+use self::spelling::{Reason, Spelling};
+use super::ast::{Query, Source};
 use super::error::QueryError;
 use super::lexer::{self, Kind, Token};
 use crate::limits::MAX_QUERY_CHARS;
+
+/// An alias of `devices`. It is a prefix of paths only in a query that has it after `FROM`.
+const DEVICES_ALIAS: &str = "c";
 
 pub(super) type Parsed<T> = Result<T, QueryError>;
 
 pub(super) struct Parser<'t> {
     text: &'t str,
-    tokens: Vec<Token<'t>>,
-    next: usize,
+    origin: Origin,
+    token: Token<'t>,
+    /// The byte offset from which `token` was read: the end of the previous one.
+    position: usize,
     /// The current nesting depth.
     depth: usize,
     source: Source,
+    /// Whether `FROM` is followed by [`DEVICES_ALIAS`].
+    has_alias: bool,
     /// Disables validation of top-level field names.
     any_names: bool,
+    /// Whether names may have hyphens or begin with a digit.
+    extends_names: bool,
     /// Names with a non-canonical spelling.
     spellings: Vec<Spelling>,
+    /// Subtractions that are also valid paths.
+    differences: Vec<Difference>,
 }
 
-/// A span of the query and its canonical spelling.
-struct Spelling {
-    /// Byte offset in the query.
-    at: usize,
-    length: usize,
-    canonical: &'static str,
+/// Where a text comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// A client.
+    Input,
+    /// A stored document or another node. Whatever an earlier release accepted keeps its meaning, so
+    /// `tags.line-1 = 'x'` is a subtraction. [`QueryText::to_stored`] converts input.
+    Stored,
 }
 
 impl Query {
@@ -41,7 +61,16 @@ impl Query {
     /// Fails on more than [`MAX_QUERY_CHARS`] characters, a syntax error, an unknown top-level field or inconsistent
     /// clauses.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
-        Parser::new(text, false)?.query()
+        Parser::new(text, Origin::Input)?.query()
+    }
+
+    /// Parses a query that was stored, or that another node sent. Every release reads it in the same way.
+    ///
+    /// # Errors
+    /// Same as [`Self::parse`].
+    #[doc(hidden)]
+    pub fn parse_stored(text: &str) -> Result<Self, QueryError> {
+        Parser::new(text, Origin::Stored)?.query()
     }
 
     /// Parses a query and also returns its text with canonical names, the only spelling that earlier releases accept.
@@ -49,60 +78,26 @@ impl Query {
     /// # Errors
     /// Same as [`Self::parse`].
     pub fn parse_and_spell(text: &str) -> Result<(Self, String), QueryError> {
-        let mut parser = Parser::new(text, false)?;
+        let mut parser = Parser::new(text, Origin::Input)?;
         let query = parser.query()?;
-        let mut canonical_text = text.to_owned();
-        parser.spellings.sort_by_key(|spelling| spelling.at);
-        for Spelling {
-            at,
-            length,
-            canonical,
-        } in parser.spellings.iter().rev()
-        {
-            canonical_text.replace_range(*at..at + length, canonical);
-        }
-        Ok((query, canonical_text))
+        Ok((query, parser.into_respelled(Reason::Convention)))
     }
 
-    /// Parses the target condition of a job or configuration: a `WHERE` expression, or `*` for all. It selects from
-    /// `source` unless it begins with `FROM devices.modules`.
+    /// Parses the stored target condition of a job or configuration: a `WHERE` expression, or `*` for all. It selects
+    /// from `source` unless it begins with `FROM devices.modules`.
     ///
     /// # Errors
     /// Same as [`Self::parse`].
     pub(super) fn parse_condition(text: &str, source: Source) -> Result<Self, QueryError> {
-        let mut parser = Parser::new(text, false)?;
-        parser.source = source;
-        let mut has_filter = !parser.take_symbol("*");
-        if has_filter && parser.take_keyword("FROM") {
-            let at = parser.at();
-            parser.source = parser.source()?;
-            if parser.source == Source::Jobs {
-                return Err(parser.error(at, "expected devices or devices.modules"));
-            }
-            has_filter = parser.take_keyword("WHERE") && !parser.take_symbol("*");
-        }
-        let filter = has_filter.then(|| parser.expression()).transpose()?;
-        if !matches!(parser.kind(), Kind::End) {
-            return parser.expected("the end of the condition");
-        }
-        let id = Path::new(vec!["deviceId".to_owned()]).map(|path| Item {
-            projection: Projection::Path(path),
-            alias: None,
-        });
-        Ok(Query {
-            top: None,
-            select: Select::Items(id.into_iter().collect()),
-            source: parser.source,
-            filter: filter.map(|parsed| parsed.expr),
-            group_by: Vec::new(),
-            order_by: Vec::new(),
-        })
+        Parser::new(text, Origin::Stored)?.condition(source)
     }
 
     /// Parses a query without validating field names.
     #[cfg(test)]
     pub(super) fn parse_any_names(text: &str) -> Result<Self, QueryError> {
-        Parser::new(text, true)?.query()
+        let mut parser = Parser::new(text, Origin::Input)?;
+        parser.any_names = true;
+        parser.query()
     }
 }
 
@@ -114,64 +109,65 @@ impl std::str::FromStr for Query {
     }
 }
 
-/// Looks ahead to the `FROM` clause, because earlier paths may be prefixed with the collection's name.
-fn peek_source(tokens: &[Token<'_>]) -> Option<Source> {
-    let is_kind = |index: usize, kind: Kind<'_>| {
-        tokens
-            .get(index)
-            .is_some_and(|token: &Token<'_>| token.kind == kind)
-    };
-    let is_word = |index: usize, keyword: &str| match tokens.get(index).map(|token| &token.kind) {
-        Some(Kind::Word(word)) => word.eq_ignore_ascii_case(keyword),
-        _ => false,
-    };
-    let is_from = |&index: &usize| {
-        is_word(index, "FROM") && !(index > 0 && is_kind(index - 1, Kind::Symbol(".")))
-    };
-    let from = (0..tokens.len()).find(is_from)?;
-    let is_subcollection = |name| is_kind(from + 2, Kind::Symbol(".")) && is_word(from + 3, name);
-    Some(match () {
-        () if is_subcollection("modules") => Source::Modules,
-        () if is_subcollection("jobs") => Source::Jobs,
-        () => Source::Devices,
-    })
-}
-
 impl<'t> Parser<'t> {
-    fn new(text: &'t str, any_names: bool) -> Parsed<Self> {
+    fn new(text: &'t str, origin: Origin) -> Parsed<Self> {
         if let Some((byte, _)) = text.char_indices().nth(MAX_QUERY_CHARS) {
             let message = format!("a query has at most {MAX_QUERY_CHARS} characters");
             return Err(QueryError::at(text, byte, message));
         }
-        let tokens = lexer::tokens(text);
-        let source = peek_source(&tokens).unwrap_or(Source::Devices);
-        Ok(Self {
+        let mut parser = Self {
             text,
-            tokens,
-            next: 0,
+            origin,
+            token: lexer::token_at(text, 0),
+            position: 0,
             depth: 0,
-            source,
-            any_names,
+            source: Source::Devices,
+            has_alias: false,
+            any_names: false,
+            extends_names: true,
             spellings: Vec::new(),
-        })
+            differences: Vec::new(),
+        };
+        parser.peek_source();
+        Ok(parser)
     }
 
-    fn token(&self) -> &Token<'t> {
-        // Never advance past the last token.
-        &self.tokens[self.next.min(self.tokens.len() - 1)]
+    /// Looks ahead to the `FROM` clause, because earlier paths may be prefixed with the collection's name.
+    fn peek_source(&mut self) {
+        while !matches!(self.kind(), Kind::End) && !self.take_keyword("FROM") {
+            if self.take_symbol(".") || self.take_keyword("AS") {
+                self.extend_name();
+            }
+            self.advance();
+        }
+        self.has_alias = self.is_keyword(DEVICES_ALIAS);
+        // An invalid source is reported when the parser reaches it.
+        self.source = self.source().unwrap_or(Source::Devices);
+        self.spellings.clear();
+        self.seek(0);
+    }
+
+    /// Continues with the first token at or after byte `position`.
+    fn seek(&mut self, position: usize) {
+        self.position = position;
+        self.token = lexer::token_at(self.text, position);
+    }
+
+    fn advance(&mut self) {
+        self.seek(self.token.end);
     }
 
     fn kind(&self) -> &Kind<'t> {
-        &self.token().kind
+        &self.token.kind
     }
 
-    fn peek_kind(&self) -> Option<&Kind<'t>> {
-        self.tokens.get(self.next + 1).map(|token| &token.kind)
+    fn peek_kind(&self) -> Kind<'t> {
+        lexer::token_at(self.text, self.token.end).kind
     }
 
     /// Returns the byte offset of the current token.
     fn at(&self) -> usize {
-        self.token().at
+        self.token.at
     }
 
     fn error(&self, at: usize, message: impl Into<String>) -> QueryError {
@@ -202,13 +198,17 @@ impl<'t> Parser<'t> {
 
     fn take_keyword(&mut self, keyword: &str) -> bool {
         let found = self.is_keyword(keyword);
-        self.next += usize::from(found);
+        if found {
+            self.advance();
+        }
         found
     }
 
     fn take_symbol(&mut self, symbol: &str) -> bool {
         let found = self.is_symbol(symbol);
-        self.next += usize::from(found);
+        if found {
+            self.advance();
+        }
         found
     }
 

@@ -2,6 +2,7 @@
 
 mod generate;
 mod grammar;
+mod hyphens;
 mod meaning;
 mod reference;
 mod refused;

@@ -67,3 +67,56 @@ async fn the_higher_priority_configuration_sets_a_path_while_the_device_matches_
     }
     wait_for(&format!("/twins/{}", devices[1].id), layers, Value::Null).await;
 }
+
+/// Writes a configuration that exists, and returns the status.
+async fn update(path: &str, body: &Value) -> u16 {
+    let request = owner(1).authorized(Method::PUT, path);
+    let response = request.header("If-Match", "*").json(body).send().await;
+    response.unwrap().status().as_u16()
+}
+
+#[tokio::test]
+async fn an_update_may_repeat_an_integer_of_the_content_as_a_float() {
+    let path = "/configurations/by-value";
+    let body = |priority: i32, value: Value| {
+        let content = json!({"deviceContent": {"properties.desired.a": {"t": value}}});
+        json!({"priority": priority, "content": content})
+    };
+    let created = call(Method::PUT, path, body(1, json!(66))).await;
+    assert_eq!(update(path, &body(3, json!(66.5))).await, 400);
+    assert_eq!(update(path, &body(3, json!("66"))).await, 400);
+    assert_eq!(update(path, &body(2, json!(66.0))).await, 200);
+    let updated = wait_for(path, "/priority", 2).await;
+    assert_eq!(updated["content"], created["content"]);
+}
+
+#[tokio::test]
+async fn a_configuration_with_empty_contents_is_created_with_a_warning() {
+    let (devices, condition) = fleet("empty-content", 1).await;
+    let empty = json!({"deviceContent": {}, "moduleContent": {}, "modulesContent": {}});
+    let path = "/configurations/empty-content";
+    let body = json!({"targetCondition": condition, "content": empty});
+    let created = call(Method::PUT, path, body.clone()).await;
+    let warning = created["warnings"][0].as_str().unwrap();
+    assert!(warning.contains("changes no twin"), "{warning}");
+    wait_for(path, "/systemMetrics/results/targetedCount", 1).await;
+    assert_eq!(desired(&devices[0]).await["$version"], 1);
+    assert_eq!(update(path, &body).await, 200);
+
+    let for_modules = "FROM devices.modules WHERE tags.emptyContent = true";
+    let body = json!({"targetCondition": for_modules, "content": empty});
+    let created = call(Method::PUT, "/configurations/empty-modules", body).await;
+    assert_eq!(created["content"], json!({"moduleContent": {}}));
+
+    // A new configuration still needs the field, and in an update empty contents keep the stored one.
+    let path = "/configurations/kept-content";
+    let request = owner(1).authorized(Method::PUT, path).json(&json!({}));
+    assert_eq!(request.send().await.unwrap().status(), 400);
+    let content = json!({"deviceContent": {"properties.desired.a": 1}});
+    call(Method::PUT, path, json!({"content": content})).await;
+    let body = json!({"priority": 2, "content": empty});
+    assert_eq!(update(path, &body).await, 200);
+    let updated = wait_for(path, "/priority", 2).await;
+    assert_eq!(updated["content"], content);
+    assert_eq!(updated.get("warnings"), None);
+}

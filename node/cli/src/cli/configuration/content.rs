@@ -23,12 +23,13 @@ const SETTINGS: [&str; 6] = [
     "targetCondition",
 ];
 /// Fields that the hub or a text editor adds, and that are ignored without a warning.
-const GENERATED: [&str; 5] = [
+const GENERATED: [&str; 6] = [
     "$schema",
     "createdTimeUtc",
     "etag",
     "lastUpdatedTimeUtc",
     "systemMetrics",
+    "warnings",
 ];
 
 /// The value of `--content`.
@@ -38,7 +39,8 @@ pub(super) struct Content {
     pub(super) kinds: RawObject,
     /// The other writable fields, if the value is a whole configuration.
     pub(super) settings: Map<String, Value>,
-    warnings: Vec<String>,
+    /// The warnings that [`Content::read`] has printed.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Content {

@@ -46,7 +46,7 @@ pub(in crate::cli) fn print_preview(preview: &Value, as_json: bool) -> anyhow::R
     Ok(())
 }
 
-fn print_warnings(document: &Value) {
+pub(in crate::cli) fn print_warnings(document: &Value) {
     for warning in document["warnings"].as_array().into_iter().flatten() {
         input::warn(&value_text(warning));
     }

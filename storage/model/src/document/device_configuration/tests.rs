@@ -190,7 +190,10 @@ fn an_invalid_configuration_is_refused_with_its_cause() {
             configuration(1, 0, json!({"tags.a": 1})),
             "invalid content key \"tags.a\"",
         ),
-        (configuration(1, 0, json!({})), "at least one path"),
+        (
+            configuration(1, 0, json!({"properties.desired": {}})),
+            "at least one path",
+        ),
         (
             configuration(1, 0, json!({"properties.desired.a b": 1})),
             "no twin can hold",
@@ -313,4 +316,14 @@ fn thousands_of_overridden_paths_are_explained() {
         assert_eq!(owner.overridden, ["2", "1"]);
         assert_eq!(owner.is_current, owner.path != "properties.desired.p7");
     }
+}
+
+#[test]
+fn a_configuration_with_empty_content_is_valid_with_a_warning() {
+    let empty = configuration(1, 0, json!({}));
+    empty.validate().unwrap();
+    empty.patch(&Limits::default()).unwrap();
+    assert_eq!(empty.warnings().len(), 1);
+    let ordinary = configuration(1, 0, json!({"properties.desired.a": {}}));
+    assert_eq!(ordinary.warnings(), [""; 0]);
 }

@@ -11,6 +11,8 @@ use crate::limits::MAX_QUERY_DEPTH;
 pub(super) struct Nested {
     pub(super) expr: Expr<Path>,
     pub(super) depth: usize,
+    /// The index in [`Parser::differences`], if the expression is a subtraction that is also a valid path.
+    pub(super) difference: Option<usize>,
 }
 
 impl Parser<'_> {
@@ -39,7 +41,11 @@ impl Parser<'_> {
             return Err(self.depth_error(at));
         }
         let depth = inner + 1;
-        Ok(Nested { expr, depth })
+        Ok(Nested {
+            expr,
+            depth,
+            difference: None,
+        })
     }
 
     fn depth_error(&self, at: usize) -> super::QueryError {
@@ -83,18 +89,23 @@ impl Parser<'_> {
         loop {
             let at = self.at();
             if let Some(operator) = self.take_comparison() {
-                let right = self.bit_or()?;
+                let mut right = self.bit_or()?;
+                self.prefer_path(&mut left, is_text(&right.expr));
+                self.prefer_path(&mut right, is_text(&left.expr));
                 let depth = left.depth.max(right.depth);
                 let expr = Expr::Compare(operator, Box::new(left.expr), Box::new(right.expr));
                 left = self.with_depth(at, depth, expr)?;
             } else if self.take_keyword("IN") {
                 let list = self.array()?;
+                self.prefer_path(&mut left, is_text_list(&list));
                 left = self.with_depth(at, left.depth, Expr::In(Box::new(left.expr), list))?;
             } else if self.take_keyword("NIN") {
                 let list = self.array()?;
+                self.prefer_path(&mut left, is_text_list(&list));
                 left = self.with_depth(at, left.depth, Expr::NotIn(Box::new(left.expr), list))?;
             } else if self.take_keyword("LIKE") {
                 let pattern = self.pattern()?;
+                self.prefer_path(&mut left, true);
                 left = self.with_depth(at, left.depth, Expr::Like(Box::new(left.expr), pattern))?;
             } else {
                 return Ok(left);
@@ -110,7 +121,7 @@ impl Parser<'_> {
         let operator = Comparison::ALL
             .into_iter()
             .find(|operator| operator.symbol() == found)?;
-        self.next += 1;
+        self.advance();
         Some(operator)
     }
 
@@ -119,7 +130,8 @@ impl Parser<'_> {
     }
 
     fn sum(&mut self) -> Parsed<Nested> {
-        self.arithmetic(&[Arithmetic::Add, Arithmetic::Subtract], Self::product)
+        let operators = [Arithmetic::Add, Arithmetic::Subtract];
+        self.mark_difference(|parser| parser.arithmetic(&operators, Self::product))
     }
 
     fn product(&mut self) -> Parsed<Nested> {
@@ -147,7 +159,7 @@ impl Parser<'_> {
             else {
                 return Ok(left);
             };
-            self.next += 1;
+            self.advance();
             let right = operand(self)?;
             let depth = left.depth.max(right.depth);
             let expr = Expr::Arithmetic(operator, Box::new(left.expr), Box::new(right.expr));
@@ -155,16 +167,16 @@ impl Parser<'_> {
         }
     }
 
-    fn unary_minus(&mut self) -> Parsed<Nested> {
+    pub(super) fn unary_minus(&mut self) -> Parsed<Nested> {
         let at = self.at();
         if !self.is_symbol("-") {
             return self.primary();
         }
-        if let Some(Kind::Number(_)) = self.peek_kind() {
+        if let Kind::Number(_) = self.peek_kind() {
             let number = self.constant()?;
             return self.with_depth(at, 0, Expr::Literal(number));
         }
-        self.next += 1;
+        self.advance();
         let inner = self.descend(Self::unary_minus)?;
         self.with_depth(at, inner.depth, Expr::Negate(Box::new(inner.expr)))
     }
@@ -192,7 +204,7 @@ impl Parser<'_> {
             return self.expected(description);
         };
         let text = text.clone();
-        self.next += 1;
+        self.advance();
         Ok(text)
     }
 
@@ -208,4 +220,20 @@ impl Parser<'_> {
         self.expect_symbol("]")?;
         Ok(list)
     }
+}
+
+/// Returns whether `expr` is a string constant or an id.
+pub(super) fn is_text(expr: &Expr<Path>) -> bool {
+    match expr {
+        Expr::Literal(Literal::Text(_)) => true,
+        Expr::Path(path) => {
+            matches!(path.names(), [name] if name == "deviceId" || name == "moduleId")
+        }
+        _ => false,
+    }
+}
+
+/// Returns whether `list` holds strings and nothing else.
+pub(super) fn is_text_list(list: &[Literal]) -> bool {
+    !list.is_empty() && list.iter().all(|item| matches!(item, Literal::Text(_)))
 }

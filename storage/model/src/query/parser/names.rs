@@ -6,7 +6,8 @@
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
 use super::super::program::{Lookup, RootField};
-use super::{Parsed, Parser, Spelling};
+use super::spelling::Reason;
+use super::{DEVICES_ALIAS, Parsed, Parser};
 use crate::nearest::{Reach, nearest};
 
 /// The top-level fields of a job record.
@@ -30,6 +31,8 @@ const RECORD_FIELDS: &[&str] = &[
 const SECTIONS: [&str; 3] = ["tags", "properties", "configurations"];
 /// An alias of `deviceId`, which the samples of the C# SDK use.
 const DEVICE_ID_ALIAS: &str = "id";
+/// An alias of a job record's `createdDateTimeUtc`, which IoT Hub's documentation uses.
+const CREATED_TIME_ALIAS: &str = "createdTimeUtc";
 
 /// A path's segments as they were written, before validation.
 pub(super) struct RawPath {
@@ -47,6 +50,11 @@ impl Parser<'_> {
 
     /// Parses a column name or a twin path.
     pub(super) fn column_or_path(&mut self, columns: &[String]) -> Parsed<Path> {
+        if let Some(token) = lexer::extended_name(self.text, self.position)
+            && matches!(token.kind, Kind::Word(name) if columns.iter().any(|column| column == name))
+        {
+            self.extend_name();
+        }
         let raw = self.raw_path()?;
         match raw.names.as_slice() {
             [name] if columns.contains(name) => self.checked_path(raw.names),
@@ -54,15 +62,11 @@ impl Parser<'_> {
         }
     }
 
-    /// Records the canonical spelling of a name, if it differs.
-    pub(super) fn respell(&mut self, at: usize, raw: &str, canonical: &'static str) {
-        if raw != canonical {
-            let length = raw.len();
-            self.spellings.push(Spelling {
-                at,
-                length,
-                canonical,
-            });
+    /// Replaces the first name of a path if it is `alias`, ignoring case.
+    fn resolve_alias(&mut self, raw: &mut RawPath, alias: &str, canonical: &str) {
+        if raw.names[0].eq_ignore_ascii_case(alias) {
+            self.respell(raw.at[0], &raw.names[0], canonical, Reason::Alias);
+            canonical.clone_into(&mut raw.names[0]);
         }
     }
 
@@ -74,24 +78,25 @@ impl Parser<'_> {
     }
 
     fn raw_path(&mut self) -> Parsed<RawPath> {
+        let mut plain = vec![matches!(self.kind(), Kind::Word(_))];
         let mut raw = RawPath {
             at: vec![self.name_at()],
             names: vec![self.first_name()?],
         };
-        let mut plain = vec![matches!(self.tokens[self.next - 1].kind, Kind::Word(_))];
         while self.take_symbol(".") {
+            self.extend_name();
             let (name, is_plain) = match self.kind() {
                 Kind::Word(word) => (*word, true),
                 Kind::Raw(name) => (*name, false),
-                Kind::Number(_) => {
-                    return self.expected("a name (one that begins with a digit needs [[ ]])");
-                }
                 _ => return self.expected("a name"),
             };
             raw.names.push(name.to_owned());
             raw.at.push(self.name_at());
             plain.push(is_plain);
-            self.next += 1;
+            self.advance();
+        }
+        if self.has_alias && raw.names.len() > 1 && plain[0] {
+            self.resolve_alias(&mut raw, DEVICES_ALIAS, "devices");
         }
         // Microsoft's examples use `devices.deviceId` in module queries too.
         let collections: &[&[&'static str]] = match self.source {
@@ -109,7 +114,12 @@ impl Parser<'_> {
                 && plain[..collection.len()].iter().all(|plain| *plain)
         });
         for (index, segment) in prefix.into_iter().copied().flatten().enumerate() {
-            self.respell(raw.at[index], &raw.names[index], segment);
+            self.respell(
+                raw.at[index],
+                &raw.names[index],
+                segment,
+                Reason::Convention,
+            );
         }
         let prefix_len = prefix.map_or(0, |prefix| prefix.len());
         raw.names.drain(..prefix_len);
@@ -134,7 +144,7 @@ impl Parser<'_> {
             Kind::Raw(name) => (*name).to_owned(),
             _ => return self.expected("a path"),
         };
-        self.next += 1;
+        self.advance();
         Ok(name)
     }
 
@@ -144,6 +154,7 @@ impl Parser<'_> {
             return self.checked_path(raw.names);
         }
         if self.source == Source::Jobs {
+            self.resolve_alias(&mut raw, CREATED_TIME_ALIAS, "createdDateTimeUtc");
             self.canonicalize_name(&mut raw, 0, RECORD_FIELDS, "a job's record")?;
             return self.checked_path(raw.names);
         }
@@ -186,7 +197,7 @@ impl Parser<'_> {
         } else {
             *found
         };
-        self.respell(at, name, canonical);
+        self.respell(at, name, canonical, Reason::Convention);
         raw.names[index] = canonical.to_owned();
         Ok(())
     }

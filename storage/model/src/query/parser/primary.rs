@@ -3,7 +3,7 @@
 use super::super::ast::{ARRAY_CONTAINS, Expr, Literal, TextFunction, TypeTest};
 use super::super::lexer::Kind;
 use super::super::number::Number;
-use super::expression::Nested;
+use super::expression::{Nested, is_text, is_text_list};
 use super::select::aggregate_function;
 use super::{Parsed, Parser};
 use crate::limits::MAX_QUERY_DEPTH;
@@ -16,15 +16,15 @@ impl Parser<'_> {
             self.expect_symbol(")")?;
             return Ok(inner);
         }
-        let is_call = matches!(self.peek_kind(), Some(Kind::Symbol("(")));
+        let is_call = matches!(self.peek_kind(), Kind::Symbol("("));
         match *self.kind() {
             Kind::Word(word) if is_call && !super::lexer::is_keyword(word) => self.call(word),
             Kind::Raw(_) => {
-                let path = self.path()?;
+                let path = self.path_operand()?;
                 self.with_depth(at, 0, Expr::Path(path))
             }
             Kind::Word(word) if constant_word(word).is_none() => {
-                let path = self.path()?;
+                let path = self.path_operand()?;
                 self.with_depth(at, 0, Expr::Path(path))
             }
             _ => {
@@ -36,7 +36,7 @@ impl Parser<'_> {
 
     fn call(&mut self, name: &str) -> Parsed<Nested> {
         let at = self.at();
-        self.next += 1;
+        self.advance();
         if name.eq_ignore_ascii_case("IS_DEFINED") {
             self.expect_symbol("(")?;
             let path = self.path()?;
@@ -44,7 +44,11 @@ impl Parser<'_> {
             return self.with_depth(at, 0, Expr::IsDefined(path));
         }
         if name.eq_ignore_ascii_case(ARRAY_CONTAINS) {
-            let [list, inner] = self.two_arguments()?;
+            let [mut list, mut inner] = self.two_arguments()?;
+            let has_texts =
+                matches!(&list.expr, Expr::Literal(Literal::Array(items)) if is_text_list(items));
+            self.prefer_path(&mut list, is_text(&inner.expr));
+            self.prefer_path(&mut inner, has_texts);
             let depth = list.depth.max(inner.depth);
             let expr = Expr::ArrayContains(Box::new(list.expr), Box::new(inner.expr));
             return self.with_depth(at, depth, expr);
@@ -64,7 +68,9 @@ impl Parser<'_> {
         let Some(function) = function else {
             return Err(self.error(at, unknown_name_message(name)));
         };
-        let [text, part] = self.two_arguments()?;
+        let [mut text, mut part] = self.two_arguments()?;
+        self.prefer_path(&mut text, true);
+        self.prefer_path(&mut part, true);
         let depth = text.depth.max(part.depth);
         let expr = Expr::Text(function, Box::new(text.expr), Box::new(part.expr));
         self.with_depth(at, depth, expr)
@@ -82,8 +88,10 @@ impl Parser<'_> {
 
     /// Parses a constant, a list of constants included.
     pub(super) fn constant(&mut self) -> Parsed<Literal> {
-        let negative = self.is_symbol("-") && matches!(self.peek_kind(), Some(Kind::Number(_)));
-        self.next += usize::from(negative);
+        let negative = self.is_symbol("-") && matches!(self.peek_kind(), Kind::Number(_));
+        if negative {
+            self.advance();
+        }
         let literal = match self.kind() {
             Kind::Number(number) if negative => {
                 Literal::Number(number.negate().unwrap_or(Number::Int(0)))
@@ -97,7 +105,7 @@ impl Parser<'_> {
             },
             _ => return self.expected("a path, a constant or a function"),
         };
-        self.next += 1;
+        self.advance();
         Ok(literal)
     }
 

@@ -5,7 +5,8 @@ use super::super::ast::{
 };
 use super::super::lexer::Kind;
 use super::check::{Offsets, column_names};
-use super::{Parsed, Parser};
+use super::spelling::Reason;
+use super::{DEVICES_ALIAS, Parsed, Parser};
 use crate::query::number::Number;
 
 impl Parser<'_> {
@@ -52,6 +53,36 @@ impl Parser<'_> {
         offsets.check(self, query)
     }
 
+    /// Parses a condition as a query for the ids of the twins that meet it.
+    pub(super) fn condition(&mut self, source: Source) -> Parsed<Query> {
+        self.source = source;
+        let mut has_filter = !self.take_symbol("*");
+        if has_filter && self.take_keyword("FROM") {
+            let at = self.at();
+            self.source = self.source()?;
+            if self.source == Source::Jobs {
+                return Err(self.error(at, "expected devices or devices.modules"));
+            }
+            has_filter = self.take_keyword("WHERE") && !self.take_symbol("*");
+        }
+        let filter = has_filter.then(|| self.expression()).transpose()?;
+        if !matches!(self.kind(), Kind::End) {
+            return self.expected("the end of the condition");
+        }
+        let id = Path::new(vec!["deviceId".to_owned()]).map(|path| Item {
+            projection: Projection::Path(path),
+            alias: None,
+        });
+        Ok(Query {
+            top: None,
+            select: Select::Items(id.into_iter().collect()),
+            source: self.source,
+            filter: filter.map(|parsed| parsed.expr),
+            group_by: Vec::new(),
+            order_by: Vec::new(),
+        })
+    }
+
     fn top(&mut self) -> Parsed<Option<u64>> {
         if !self.take_keyword("TOP") {
             return Ok(None);
@@ -59,7 +90,7 @@ impl Parser<'_> {
         match self.kind() {
             Kind::Number(Number::Int(count)) => {
                 let count = u64::try_from(*count).unwrap_or(0);
-                self.next += 1;
+                self.advance();
                 Ok(Some(count))
             }
             _ => self.expected("a whole number of rows"),
@@ -77,7 +108,7 @@ impl Parser<'_> {
 
     fn item(&mut self) -> Parsed<(usize, Item)> {
         let at = self.at();
-        let is_call = matches!(self.peek_kind(), Some(Kind::Symbol("(")));
+        let is_call = matches!(self.peek_kind(), Kind::Symbol("("));
         let projection = match self.kind() {
             Kind::Word(word) if is_call => match aggregate_function(word) {
                 Some(function) => Projection::Aggregate(self.aggregate(function)?),
@@ -86,6 +117,7 @@ impl Parser<'_> {
             _ => Projection::Path(self.path()?),
         };
         let alias = if self.take_keyword("AS") {
+            self.extend_name();
             Some(self.first_name()?)
         } else {
             None
@@ -94,7 +126,7 @@ impl Parser<'_> {
     }
 
     fn aggregate(&mut self, function: AggregateFunction) -> Parsed<Aggregate> {
-        self.next += 1;
+        self.advance();
         self.expect_symbol("(")?;
         let path = match function {
             AggregateFunction::Count if self.is_symbol(")") => None,
@@ -106,7 +138,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn source(&mut self) -> Parsed<Source> {
-        if !self.take_name("devices") {
+        if let Kind::Word(word) = *self.kind()
+            && word.eq_ignore_ascii_case(DEVICES_ALIAS)
+        {
+            self.respell(self.at(), word, "devices", Reason::Alias);
+            self.advance();
+        } else if !self.take_name("devices") {
             return self.expected("devices or devices.modules");
         }
         if !self.take_symbol(".") {
@@ -128,8 +165,8 @@ impl Parser<'_> {
         };
         let found = word.eq_ignore_ascii_case(name);
         if found {
-            self.respell(self.at(), word, name);
-            self.next += 1;
+            self.respell(self.at(), word, name, Reason::Convention);
+            self.advance();
         }
         found
     }

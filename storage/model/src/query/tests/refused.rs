@@ -34,12 +34,12 @@ fn errors_point_at_the_offending_character() {
             "expected a path, a constant or a function, found the end",
         ),
         (
-            "SELECT * FROM devices WHERE tags.^1st = 2",
+            "SELECT * FROM devices WHERE tags.a = ^1st",
             "a number cannot contain this character",
         ),
         (
-            "SELECT * FROM devices WHERE tags.^1 = 2",
-            "expected a name (one that begins with a digit needs [[ ]]), found 1",
+            "SELECT * FROM devices WHERE tags.^-a = 2",
+            "expected a name, found -",
         ),
         (
             "SELECT * FROM devices WHERE a = ^'open",

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 
 use anyhow::{Context as _, ensure};
 use roost_actors::client::ExportedIdentity;
-use roost_model::query::{Lookup, Program, RootField, Source, Value};
+use roost_model::Level;
+use roost_model::query::{Lookup, Program, QueryText, RootField, Source, Value};
+
+use crate::cli::input;
 
 /// A condition that uses only fields that a backup stores with a device.
 #[derive(Debug)]
@@ -12,7 +15,12 @@ pub(super) struct Condition(Program);
 
 impl Condition {
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
-        let program = Program::of_condition(text, Source::Devices).context("invalid --where")?;
+        let written = QueryText::Condition(text, Source::Devices);
+        for warning in written.warnings() {
+            input::warn(&warning);
+        }
+        let text = written.to_stored(Level::NEWEST);
+        let program = Program::of_condition(&text, Source::Devices).context("invalid --where")?;
         ensure!(
             program.source == Source::Devices,
             "--where selects devices; their modules are restored with them"

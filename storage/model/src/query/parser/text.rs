@@ -1,0 +1,67 @@
+//! Prepares a query or condition to be stored, and finds its warnings.
+
+use super::super::ast::Source;
+use super::spelling::Reason;
+use super::{Origin, Parser};
+use crate::level::Level;
+
+/// The text of a query or condition.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum QueryText<'t> {
+    Query(&'t str),
+    /// A condition, and its source unless it names another.
+    Condition(&'t str, Source),
+}
+
+impl<'t> QueryText<'t> {
+    /// Returns the text to store for this input, which every node of a cluster at `level` reads as it was meant.
+    ///
+    /// It differs from the input only where it must. Invalid input is returned unchanged.
+    pub fn to_stored(self, level: Level) -> String {
+        let least = if level >= Level::V0_5 {
+            Reason::Ambiguity
+        } else {
+            Reason::Alias
+        };
+        match self.parse(Origin::Input) {
+            Some(parser) => parser.into_respelled(least),
+            None => self.as_str().to_owned(),
+        }
+    }
+
+    /// Returns the warnings about this input.
+    pub fn warnings(self) -> Vec<String> {
+        self.warnings_of(Origin::Input)
+    }
+
+    /// Returns the warnings about this stored text.
+    pub fn stored_warnings(self) -> Vec<String> {
+        self.warnings_of(Origin::Stored)
+    }
+
+    fn warnings_of(self, origin: Origin) -> Vec<String> {
+        if !self.as_str().contains('-') {
+            return Vec::new();
+        }
+        let parser = self.parse(origin);
+        parser.map(|parser| parser.warnings()).unwrap_or_default()
+    }
+
+    fn as_str(self) -> &'t str {
+        match self {
+            Self::Query(text) | Self::Condition(text, _) => text,
+        }
+    }
+
+    /// Returns the parser after it has read the whole text, or `None` if the text is invalid.
+    fn parse(self, origin: Origin) -> Option<Parser<'t>> {
+        let mut parser = Parser::new(self.as_str(), origin).ok()?;
+        let parsed = match self {
+            Self::Query(_) => parser.query(),
+            Self::Condition(_, source) => parser.condition(source),
+        };
+        parsed.is_ok().then_some(parser)
+    }
+}
