@@ -37,7 +37,7 @@ impl Session {
     ///
     /// # Errors
     /// 400004 for an invalid twin document, 412001 for a `$version` mismatch, 413001 above the size limit, 400027 if
-    /// the session has ended. Without a leader it waits; 503001 means that the outcome is unknown.
+    /// the session has ended. Without a leader it waits, and fails with 503001 only if the session ends.
     pub fn report(
         &self,
         json: &[u8],

@@ -29,7 +29,7 @@ impl DeviceClient {
     ///
     /// # Errors
     /// 412001 if `$version` is not `expected`, 413001 above the size limit, 400027 when the session is over, 503001 if
-    /// the outcome is unknown.
+    /// it ends before a leader has answered.
     pub fn report(
         &self,
         session: &Arc<EdgeSession>,
@@ -112,29 +112,26 @@ impl DeviceClient {
         ask::try_leader(&self.context, session.partition, request, TWIN_TIMEOUT).await
     }
 
-    /// Sends reports again until a leader answers. An unknown outcome is final, unless it concerns a single report
-    /// without an expected version.
+    /// Sends reports again until a leader answers or the session ends.
     async fn resend_reports(
         &self,
         session: &EdgeSession,
         reports: Vec<Report>,
-        mut refused: Refused,
+        refused: Refused,
     ) -> Answer<ReportProperties> {
-        let mut may_be_applied = false;
+        let mut may_be_applied = refused == Refused::Unknown;
         while session.close_reason().is_none() {
-            may_be_applied |= refused == Refused::Unknown;
             tokio::time::sleep(RETRY_INTERVAL).await;
             // The permit bounds the number of sessions that look for a leader.
             let _permit = self.context.session_permit(session.partition).await;
-            let response = match reports.as_slice() {
-                _ if !may_be_applied => self.send_reports(session, reports.clone()).await,
-                [report] if report.expected.is_none() => {
-                    self.report_if_missing(session, &report.patch).await
-                }
-                _ => break,
+            let response = if may_be_applied {
+                self.report_if_missing(session, &reports).await
+            } else {
+                self.send_reports(session, reports.clone()).await
             };
             match response {
-                Err(next @ (Refused::NotLeader(_) | Refused::Unknown)) => refused = next,
+                Err(Refused::NotLeader(_)) => {}
+                Err(Refused::Unknown) => may_be_applied = true,
                 response => return response,
             }
         }
@@ -145,12 +142,12 @@ impl DeviceClient {
         })
     }
 
-    /// Applies a patch unless the twin already has its values. Only the session writes them, and it sends nothing else
-    /// meanwhile.
+    /// Applies reports whose outcome is unknown, unless the twin already has their values. Only the session writes
+    /// those, and it sends nothing else meanwhile.
     async fn report_if_missing(
         &self,
         session: &EdgeSession,
-        patch: &Patch,
+        reports: &[Report],
     ) -> Answer<ReportProperties> {
         let request = FetchOwnTwin {
             identity: session.identity.clone(),
@@ -160,19 +157,38 @@ impl DeviceClient {
         let twin = decode_twin(read.await?)?;
         let version = twin.view().reported_version;
         let limits = TwinLimits::from(&self.context.limits());
-        if twin.view().has_reported(patch, limits) {
-            return Ok(vec![Ok(version)]);
+        if let Some(before) = version.checked_sub(reports.len() as u64)
+            && (before..)
+                .zip(reports)
+                .all(|(at, report)| report.expected.is_none_or(|expected| expected == at))
+            && twin
+                .view()
+                .has_reported(reports.iter().map(|report| &report.patch), limits)
+        {
+            return Ok((before + 1..=version).map(Ok).collect());
         }
-        // The earlier attempt may still be committed, in which case this one fails.
-        let report = Report {
-            expected: Some(version),
-            patch: patch.clone(),
+        // The earlier attempt may still be committed. The expected versions then make this one fail.
+        let guard = |(at, report): (u64, &Report)| Report {
+            expected: report.expected.or(Some(at)),
+            patch: report.patch.clone(),
         };
-        let responses = self.send_reports(session, vec![report]).await?;
-        let mismatch = ErrorCode::PreconditionFailed.number();
-        match responses.as_slice() {
-            [Err(Refused::Rejected { code, .. })] if *code == mismatch => Err(Refused::Unknown),
-            _ => Ok(responses),
+        let guarded: Vec<_> = (version..).zip(reports).map(guard).collect();
+        let expects_current = guarded.first().and_then(|first| first.expected) == Some(version);
+        let mut responses = self.send_reports(session, guarded).await?;
+        if expects_current && responses.first().is_some_and(is_version_mismatch) {
+            return Err(Refused::Unknown);
         }
+        // A refused report leaves the version behind, so those after it fail without a fault of their own.
+        for (report, response) in reports.iter().zip(&mut responses) {
+            if report.expected.is_none() && is_version_mismatch(response) {
+                *response = Err(Refused::NotLeader(None));
+            }
+        }
+        Ok(responses)
     }
+}
+
+fn is_version_mismatch(response: &Result<u64, Refused>) -> bool {
+    let mismatch = ErrorCode::PreconditionFailed.number();
+    matches!(response, Err(Refused::Rejected { code, .. }) if *code == mismatch)
 }

@@ -1,24 +1,34 @@
 //! Detects updates that would leave a section as it is.
 
-use super::document::TwinRef;
+use super::document::{Twin, TwinRef};
 use super::patch::Patch;
 use super::update::{SectionChange, TwinLimits, TwinUpdate};
 use super::view::ObjectRef;
 use crate::Timestamp;
 
 impl TwinRef<'_> {
-    /// Returns whether merging `patch` into the reported properties would change none of their values.
+    /// Returns whether merging `patches` into the reported properties, in order, would change none of their values.
     #[doc(hidden)]
-    pub fn has_reported(&self, patch: &Patch, limits: TwinLimits) -> bool {
-        let update = TwinUpdate {
-            reported: Some(SectionChange::Merge(patch.clone())),
-            ..TwinUpdate::default()
+    pub fn has_reported<'p>(
+        &self,
+        patches: impl IntoIterator<Item = &'p Patch>,
+        limits: TwinLimits,
+    ) -> bool {
+        let merge = |twin: &TwinRef<'_>, patch: &Patch| {
+            let update = TwinUpdate {
+                reported: Some(SectionChange::Merge(patch.clone())),
+                ..TwinUpdate::default()
+            };
+            let updated = update.apply(twin, Timestamp::NEVER, limits).ok()?;
+            Twin::new(updated.bytes.into()).ok()
         };
-        update
-            .apply(self, Timestamp::NEVER, limits)
-            .is_ok_and(|updated| {
-                TwinRef::parse(&updated.bytes).is_ok_and(|merged| merged.reported == self.reported)
-            })
+        let mut patches = patches.into_iter();
+        let Some(first) = patches.next() else {
+            return true;
+        };
+        merge(self, first)
+            .and_then(|twin| patches.try_fold(twin, |twin, patch| merge(&twin.view(), patch)))
+            .is_some_and(|merged| merged.view().reported == self.reported)
     }
 }
 
