@@ -28,8 +28,8 @@ pub(crate) use node_roles::{NodeRoles, leader_of};
 pub(crate) use packet::{Connect, Publish};
 pub(crate) use pki::{TestCa, TestCertificate};
 pub(crate) use raw_amqp::{
-    RawAmqp, TELEMETRY, assert_closed, assert_ended_with, create_consumer_group, detach_link,
-    event_stream, rejection, send_telemetry, send_without_reading, telemetry_address,
+    RawAmqp, TELEMETRY, assert_closed, assert_dropped, assert_ended_with, create_consumer_group,
+    detach_link, event_stream, rejection, send_telemetry, send_without_reading, telemetry_address,
 };
 pub(crate) use raw_mqtt::{Packet, RawMqtt};
 pub(crate) use refusal::{assert_error, assert_error_body, assert_refusal, refused};

@@ -2,6 +2,7 @@ mod accounting;
 mod chaos;
 mod client;
 mod credit;
+mod deferred;
 mod handshake;
 mod idle;
 mod limits;

@@ -26,6 +26,7 @@ pub struct Wire {
     stream: StreamOwned<ClientConnection, TcpStream>,
     input: BytesMut,
     output: BytesMut,
+    has_close_notify: bool,
 }
 
 /// A protocol header or frame received from a node.
@@ -71,6 +72,7 @@ impl Wire {
             stream: StreamOwned::new(tls, socket),
             input: BytesMut::new(),
             output: BytesMut::new(),
+            has_close_notify: false,
         };
         wire.set_patience(timeout)?;
         Ok(wire)
@@ -135,6 +137,12 @@ impl Wire {
         }
     }
 
+    /// Returns whether the node has ended TLS with `close_notify`.
+    #[doc(hidden)]
+    pub fn has_close_notify(&self) -> bool {
+        self.has_close_notify
+    }
+
     /// Decodes the next header or frame if it has arrived completely. Does not wait for more input.
     fn parse(&mut self) -> anyhow::Result<Option<Heard>> {
         let Some(header) = self.input.first_chunk::<HEADER>().copied() else {
@@ -169,7 +177,10 @@ impl Wire {
         let read = self.stream.read(&mut self.input[start..]);
         self.input.truncate(start + *read.as_ref().unwrap_or(&0));
         match read {
-            Ok(count) => Ok(count > 0),
+            Ok(count) => {
+                self.has_close_notify = count == 0;
+                Ok(count > 0)
+            }
             // A closed connection can surface as several kinds of error.
             Err(error) => match error.kind() {
                 ErrorKind::UnexpectedEof

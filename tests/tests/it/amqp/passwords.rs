@@ -93,19 +93,6 @@ async fn a_gateway_presents_a_certificate_and_connects_devices_with_the_token_of
 }
 
 #[tokio::test]
-async fn an_unauthenticated_connection_has_a_low_session_limit() {
-    let max = u16::try_from(roost_amqp::limits::MAX_UNPROVEN_SESSIONS).unwrap();
-    let mut peer = RawAmqp::open(node(0));
-    // The connection already has one session.
-    for channel in 1..=max {
-        peer.wire.queue_frame(channel, &frames::begin(), &[]);
-    }
-    peer.wire.flush().unwrap();
-    let condition = "amqp:resource-limit-exceeded";
-    assert_ended_with(&mut peer, "one more session", "close", condition);
-}
-
-#[tokio::test]
 async fn an_unauthenticated_connection_has_a_low_link_limit() {
     let canary = Canary::at(0, "unproven").await;
     let max = u32::try_from(roost_amqp::limits::MAX_UNPROVEN_LINKS).unwrap();

@@ -1,0 +1,80 @@
+//! A disabled device learns of it after its links have attached, so that its neighbours on the connection are unaffected.
+
+use reqwest::Method;
+use roost_amqp::codec::message::Message;
+use roost_amqp::codec::performative::Performative;
+use roost_amqp::codec::{Encode as _, Map, Role};
+use roost_chaos::harness::amqp::frames;
+use roost_model::SymmetricKey;
+use serde_json::json;
+
+use crate::fixture::{
+    RawAmqp, TELEMETRY, TestDevice, assert_ended_with, node, owner, send_telemetry,
+    telemetry_address,
+};
+
+const DISABLED: u32 = 12;
+
+async fn disable(device: &TestDevice) {
+    let owner = owner(0);
+    let mut record = owner.device(&device.id).await.unwrap();
+    record["status"] = json!("disabled");
+    let update = owner.authorized(Method::PUT, &format!("/devices/{}", device.id));
+    let updated = update.header("If-Match", "*").json(&record).send().await;
+    assert_eq!(updated.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn the_links_of_a_disabled_device_attach_without_credit_and_are_then_detached() {
+    let neighbour = TestDevice::create("amqp-disabled-neighbour").await;
+    let device = TestDevice::create("amqp-disabled").await;
+    let mut connected = RawAmqp::device(node(0), &device);
+    disable(&device).await;
+    let unauthorized = "amqp:unauthorized-access";
+    assert_ended_with(&mut connected, "an open link", "detach", unauthorized);
+
+    let mut peer = RawAmqp::open(node(1));
+    let wrong_key = SymmetricKey::from_base64("YW5vdGhlciBrZXkgb2YgMzIgYnl0ZXMgbGVuZ3RoLi4=");
+    let lifetime = std::time::Duration::from_secs(600);
+    let forged = device.password(&wrong_key.unwrap(), lifetime);
+    assert_eq!(peer.put_token(&forged).unwrap(), 401);
+    assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    assert_eq!(peer.put_token(&neighbour.credential.token()).unwrap(), 200);
+    for (handle, device) in [(DISABLED, &device), (TELEMETRY, &neighbour)] {
+        let attach = frames::attach(handle, Role::Sender, &telemetry_address(device));
+        peer.say(&attach).unwrap();
+    }
+    let mut attached = 0;
+    let detach = loop {
+        match peer.hear().unwrap().unwrap().performative {
+            Performative::Attach(attach) => attached += usize::from(attach.target.is_some()),
+            Performative::Flow(flow) => assert_ne!(flow.handle, Some(DISABLED)),
+            Performative::Detach(detach) => break detach,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!((attached, detach.handle), (2, DISABLED));
+    let error = detach.error.unwrap();
+    assert_eq!(error.condition.to_string(), "amqp:not-found");
+    assert!(error.description.unwrap().ends_with("is disabled"));
+    send_telemetry(&mut peer, b"the neighbour goes on");
+    let record = owner(0).device(&device.id).await.unwrap();
+    assert_eq!(record["connectionState"], "Disconnected");
+}
+
+#[tokio::test]
+async fn a_gateway_gets_401_for_a_disabled_child() {
+    let child = TestDevice::create("amqp-disabled-child").await;
+    let gateway = child.add_gateway("amqp-disabled-gateway").await;
+    let mut request = Message::decode(&frames::put_token(1, &gateway.token())).unwrap();
+    let audience = format!("{}/devices/{}", gateway.host, child.id);
+    let properties = Map::new().string("operation", "put-token");
+    request.application_properties = Some(properties.string("name", audience));
+    let mut peer = RawAmqp::open(node(1));
+    assert_eq!(peer.ask_cbs(&request.to_bytes()).unwrap(), 200);
+    disable(&child).await;
+    let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&child));
+    let refused = peer.attach(&attach).unwrap().unwrap_err();
+    assert_eq!(refused.condition, "amqp:unauthorized-access");
+    assert_eq!(peer.ask_cbs(&request.to_bytes()).unwrap(), 401);
+}

@@ -1,0 +1,110 @@
+//! Connections of many devices, which begin all their sessions before they put the first token.
+
+use reqwest::Method;
+use roost_amqp::codec::Role;
+use roost_amqp::codec::performative::{Flow, Performative};
+use roost_amqp::limits::MAX_UNPROVEN_SESSIONS;
+use roost_chaos::harness::amqp::{Peer, frames};
+use roost_chaos::harness::until;
+
+use crate::fixture::{
+    RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, assert_ended_with, node,
+    send_telemetry, telemetry_address,
+};
+
+const SESSIONS: u16 = 1_000;
+
+fn begin_sessions(peer: &mut Peer) {
+    for channel in 1..=SESSIONS {
+        peer.wire.queue_frame(channel, &frames::begin(), &[]);
+    }
+}
+
+/// Returns the number of sessions that the hub begins before it sends a frame called `until`.
+fn count_begins(peer: &mut Peer, until: &str) -> usize {
+    let frames = std::iter::repeat_with(|| peer.hear().unwrap().unwrap().performative);
+    frames
+        .take_while(|frame| frame.name() != until)
+        .filter(|frame| matches!(frame, Performative::Begin(_)))
+        .count()
+}
+
+#[tokio::test]
+async fn a_thousand_sessions_are_begun_once_the_first_token_is_accepted() {
+    let device = TestDevice::create("amqp-thousand-sessions").await;
+    let mut peer = RawAmqp::open(node(0));
+    begin_sessions(&mut peer);
+    peer.say(&frames::attach(2, Role::Sender, "$cbs")).unwrap();
+    // The connection already has one session.
+    let before = count_begins(&mut peer, "attach");
+    assert_eq!(before, MAX_UNPROVEN_SESSIONS - 1);
+
+    let token = frames::put_token(1, &device.credential.token());
+    peer.queue_message(2, 0, &token);
+    peer.wire.flush().unwrap();
+    for _ in before..usize::from(SESSIONS) {
+        let begin = peer.await_said("begin", |frame| frame.performative.name() == "begin");
+        begin.unwrap();
+    }
+    let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&device));
+    peer.wire.queue_frame(SESSIONS, &attach, &[]);
+    peer.wire.flush().unwrap();
+    let credit = peer.await_said("credit", |frame| frame.performative.name() == "flow");
+    assert_eq!(credit.unwrap().channel, SESSIONS);
+}
+
+#[tokio::test]
+async fn an_unauthenticated_client_can_use_only_a_few_of_its_sessions() {
+    let mut peer = RawAmqp::open(node(0));
+    begin_sessions(&mut peer);
+    let flow = Flow {
+        handle: None,
+        ..frames::credit(0, 0, 0)
+    };
+    for channel in 1..=2 * MAX_UNPROVEN_SESSIONS as u16 {
+        peer.wire.queue_frame(channel, &flow, &[]);
+    }
+    peer.wire.flush().unwrap();
+    let condition = "amqp:resource-limit-exceeded";
+    assert_ended_with(&mut peer, "too many sessions", "close", condition);
+}
+
+#[tokio::test]
+async fn attaches_wait_for_the_connect_rate_and_are_refused_at_the_connection_limit() {
+    // At one connect a second, the last of them outlast one wait of an MQTT client.
+    const DEVICES: u32 = 10;
+    let hub = TestCluster::start("amqp-throttled-group", 1, &[]).await;
+    let mut devices = Vec::new();
+    for number in 0..=DEVICES {
+        devices.push(hub.device(&format!("member-{number}")).await);
+    }
+    let limit = format!("throttle.max_connections={DEVICES}");
+    let arguments = ["hub", "set", "throttle.connects_per_second=1", &limit];
+    hub.operator(1).run(&arguments).await.unwrap();
+    let applied = until("the limits", WAIT_TIMEOUT, async || {
+        let overview = hub.call(Method::GET, "/admin/overview", None).await;
+        let mut throttles = overview["throttles"].as_array().unwrap().iter();
+        let is_applied = throttles.any(|throttle| throttle["limit"] == 1);
+        is_applied.then_some(()).ok_or(overview.to_string())
+    });
+    applied.await.unwrap();
+    let mut peer = RawAmqp::open_at(&hub, 1);
+    for device in &devices {
+        assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    }
+    let attach = |number: u32| {
+        let address = telemetry_address(&devices[number as usize]);
+        frames::attach(TELEMETRY + number, Role::Sender, &address)
+    };
+    for number in 0..DEVICES {
+        peer.say(&attach(number)).unwrap();
+    }
+    for _ in 0..DEVICES {
+        let attached = peer.await_said("attach", |frame| frame.performative.name() == "attach");
+        attached.unwrap();
+    }
+    let refused = peer.attach(&attach(DEVICES)).unwrap().unwrap_err();
+    assert_eq!(refused.condition, "amqp:link:detach-forced");
+    assert!(refused.description.contains("max_connections"));
+    send_telemetry(&mut peer, b"the others are unaffected");
+}

@@ -1,0 +1,92 @@
+//! How connections end. Java clients notice an end of TCP, but not a `close_notify` without a `close` frame.
+
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{IpAddr, TcpStream};
+
+use bytes::{BufMut as _, BytesMut};
+use roost_amqp::codec::performative::Close;
+use roost_amqp::codec::{Encode, Role};
+use roost_chaos::harness::amqp::{AMQP_HEADER, frames};
+use rustls::{ClientConnection, StreamOwned};
+use tokio_tungstenite::tungstenite::{self, Message, WebSocket, protocol};
+
+use crate::fixture::{
+    RawAmqp, TELEMETRY, TestCluster, WAIT_TIMEOUT, assert_dropped, send_telemetry,
+    telemetry_address,
+};
+
+type Socket = WebSocket<StreamOwned<ClientConnection, TcpStream>>;
+
+fn frame(body: &impl Encode) -> Message {
+    let body = body.to_bytes();
+    let mut frame = BytesMut::new();
+    frame.put_u32(8 + body.len() as u32);
+    frame.put_slice(&[2, 0, 0, 0]);
+    frame.put_slice(&body);
+    Message::Binary(frame.freeze())
+}
+
+/// Opens an AMQP connection over WebSocket.
+fn open_web_socket(hub: &TestCluster) -> Socket {
+    let node = hub.node(1);
+    let socket = TcpStream::connect(node.https_address()).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT.limit)).unwrap();
+    let name = IpAddr::from(node.address).into();
+    let tls = ClientConnection::new(hub.trust().config(), name).unwrap();
+    let mut stream = StreamOwned::new(tls, socket);
+    let head = "GET /$iothub/websocket HTTP/1.1\r\nHost: hub\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
+        Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: x3JJHMbDL1EzLkh9GBhXDw==\r\n\
+        Sec-WebSocket-Protocol: AMQPWSB10\r\n\r\n";
+    stream.write_all(head.as_bytes()).unwrap();
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        response.extend(byte);
+    }
+    assert!(response.starts_with(b"HTTP/1.1 101"));
+    let mut socket = WebSocket::from_raw_socket(stream, protocol::Role::Client, None);
+    socket.send(Message::binary(AMQP_HEADER.to_vec())).unwrap();
+    socket.send(frame(&frames::open())).unwrap();
+    assert!(socket.read().unwrap().is_binary());
+    socket
+}
+
+/// Returns the first thing that is not a binary message.
+fn ending(socket: &mut Socket) -> tungstenite::Result<Message> {
+    let mut messages = std::iter::repeat_with(|| socket.read());
+    messages
+        .find(|message| !matches!(message, Ok(Message::Binary(_))))
+        .unwrap()
+}
+
+#[tokio::test]
+async fn a_stopping_node_drops_connections_and_a_close_frame_ends_them_properly() {
+    let hub = TestCluster::start("amqp-stopping", 1, &[]).await;
+
+    let mut closing = RawAmqp::open_at(&hub, 1);
+    closing.say(&Close { error: None }).unwrap();
+    assert_eq!(closing.farewell().unwrap().what, "close");
+    assert!(closing.hear().unwrap().is_none());
+    assert!(closing.wire.has_close_notify());
+
+    let mut closing = open_web_socket(&hub);
+    closing.send(frame(&Close { error: None })).unwrap();
+    assert!(ending(&mut closing).unwrap().is_close());
+
+    let device = hub.device("stopping").await;
+    let mut peer = RawAmqp::open_at(&hub, 1);
+    assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&device));
+    peer.attached(&attach).unwrap();
+    send_telemetry(&mut peer, b"before the stop");
+    let mut socket = open_web_socket(&hub);
+    hub.stop(1);
+
+    assert_dropped(&mut peer, "over TCP");
+    let end = ending(&mut socket);
+    assert!(end.is_err(), "{end:?}");
+    // After a `close_notify`, this would be a normal end of the stream.
+    let error = socket.get_mut().read(&mut [0]).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::UnexpectedEof);
+}
