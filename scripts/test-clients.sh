@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Runs the tests of clients that take too long to install for `make test`.
 #
-#   scripts/test-clients.sh [--binary FILE] [--address IP] [CLIENT…]
+#   scripts/test-clients.sh [--binary FILE] [--address IP] [CLIENT…] [-- OPTION…]
 #
 # A client is a folder in tests/clients with a script `run`, which installs and tests it with the functions of
-# tests/clients/lib.sh. All clients run by default. With --binary, nothing is compiled.
+# tests/clients/lib.sh. All clients run by default. With --binary, the hub is not compiled. Options after `--` go to
+# each `run`; only `story` has any.
 set -euo pipefail
 
 # The caller's variables could point the commands at a real hub.
@@ -17,6 +18,7 @@ while [ $# -gt 0 ]; do
   case $1 in
     --binary) HUB_BINARY=$(realpath -e "${2:?--binary needs a file}"); HUB_PREBUILT=yes; shift ;;
     --address) HUB_ADDRESS=${2:?--address needs a loopback address}; shift ;;
+    --) shift; break ;;
     *) named+=("$1") ;;
   esac
   shift
@@ -38,7 +40,7 @@ summary=()
 for client in "${named[@]:-${all[@]}}"; do
   echo "== $client"
   code=0
-  "tests/clients/$client/run" || code=$?
+  "tests/clients/$client/run" "$@" || code=$?
   case $code in
     0) summary+=("passed   $client") ;;
     # A client that cannot be installed is an error only if it was asked for by name.

@@ -1,0 +1,219 @@
+"""The three kinds of client: what each does during a situation, and what it must do afterwards."""
+
+import asyncio
+import contextlib
+import itertools
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+
+from adapters import POLL_SECONDS, Adapter
+from hub import Backend, Failure, Hub
+
+GROUP_SIZE = 200
+# A group's devices that send during a situation. All of them are checked after it.
+GROUP_SENDERS = 3
+SEND_INTERVAL = 3
+RETRY_DELAY = 2
+# A device that is reconnecting misses a patch, so the story sends another after this many seconds.
+PATCH_TIMEOUT = 10
+
+text_numbers = itertools.count()
+
+
+def unique_text(device: str) -> str:
+    return f"{device} {next(text_numbers)}"
+
+
+@dataclass
+class Shared:
+    """What all clients of a run have in common."""
+
+    hub: Hub
+    # The telemetry that the hub has acknowledged.
+    acknowledged: set[str] = field(default_factory=set)
+    disabled: set[str] = field(default_factory=set)
+
+
+@dataclass(frozen=True)
+class Row:
+    """A row of the table: an SDK and one of its transports."""
+
+    name: str
+    sdk: str
+    title: str
+    transport: str
+
+    @property
+    def kind(self) -> str:
+        return self.sdk.split("-")[1]
+
+
+class Client:
+    def __init__(self, row: Row, adapter: Adapter, shared: Shared) -> None:
+        self.row, self.name, self.adapter, self.shared = row, row.name, adapter, shared
+        self.backend = Backend(shared.hub)
+        # The identities that the client needs.
+        self.devices: list[str] = []
+        # The unfinished steps of `open` or `check`, each with its last error.
+        self.pending: dict[str, str] = {}
+
+    async def open(self, token_seconds: int | None) -> None:
+        raise NotImplementedError
+
+    async def work(self) -> None:
+        """Makes light traffic until it is cancelled."""
+
+    async def check(self) -> None:
+        """Returns when the client has done everything that it must do after a situation."""
+        raise NotImplementedError
+
+    def unfinished_steps(self) -> list[str]:
+        return [f"{step}: {error}" for step, error in self.pending.items()]
+
+    async def request_open(self, **fields: object) -> None:
+        self.pending["open"] = "no response"
+        await self.adapter.request("open", self.name, transport=self.row.transport, **fields)
+        del self.pending["open"]
+
+    async def retry(self, step: str, attempt: Callable[[], Awaitable[None]]) -> None:
+        """Repeats an operation until it succeeds, as an application would."""
+        self.pending[step] = "no response"
+        while True:
+            try:
+                await attempt()
+                break
+            except Failure as error:
+                self.pending[step] = str(error)
+                if not self.adapter.is_running():
+                    raise
+                await asyncio.sleep(RETRY_DELAY)
+        del self.pending[step]
+
+    async def deliver(self, op: str, device: str, send: Callable[[str, str], Awaitable[None]], host: Adapter) -> None:
+        """Sends a method, patch or message to a device, and waits until `host` reports that the device got it."""
+        texts: set[str] = set()
+        step = f"{op} to {device}"
+
+        async def attempt() -> None:
+            texts.add(text := unique_text(device))
+            await send(device, text)
+            self.pending[step] = "accepted by the hub, but not received"
+            try:
+                await asyncio.wait_for(host.event(op, device, texts), PATCH_TIMEOUT if op == "patch" else None)
+            except TimeoutError:
+                raise Failure(self.pending[step]) from None
+
+        await self.retry(step, attempt)
+
+
+async def run_all(*steps: Awaitable[None]) -> None:
+    """Runs steps concurrently. The first failure cancels the others."""
+    tasks = [asyncio.ensure_future(step) for step in steps]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+async def repeat(operation: Callable[[str], Awaitable[None]], device: str) -> None:
+    while True:
+        with contextlib.suppress(Failure):
+            await operation(device)
+        await asyncio.sleep(SEND_INTERVAL)
+
+
+class Devices(Client):
+    """One device, or a group of devices on one connection."""
+
+    def __init__(self, row: Row, adapter: Adapter, shared: Shared) -> None:
+        super().__init__(row, adapter, shared)
+        self.multiplexed = row.kind == "group"
+        self.members = [f"{self.name}-{number}" for number in range(GROUP_SIZE if self.multiplexed else 1)]
+        # A single device's neighbour has a client of its own in the same process.
+        self.neighbours = self.members[GROUP_SIZE // 2 :][:2] if self.multiplexed else [f"{self.name}-neighbour"]
+        self.devices = sorted({*self.members, *self.neighbours})
+
+    async def open(self, token_seconds: int | None) -> None:
+        await self.connect(self.members, token_seconds)
+        # Not every SDK reports when it has subscribed.
+        await self.check_device(self.members[-1])
+
+    async def connect(self, devices: list[str], token_seconds: int | None = None) -> None:
+        hub = self.shared.hub
+        strings = {device: hub.connection_string(device) for device in devices}
+        fields = {"host": hub.host, "multiplexed": self.multiplexed, "token_seconds": token_seconds}
+        await self.request_open(devices=strings, **fields)
+
+    async def send(self, device: str) -> None:
+        text = unique_text(device)
+        await self.adapter.request("send", self.name, device=device, text=text)
+        self.shared.acknowledged.add(text)
+
+    async def work(self) -> None:
+        await run_all(*(repeat(self.send, device) for device in self.members[:GROUP_SENDERS]))
+
+    async def check(self) -> None:
+        first, *others = (device for device in self.members if device not in self.shared.disabled)
+        # The others wait for the first, so that a group that is still away causes little traffic.
+        await self.check_device(first)
+        await run_all(*map(self.check_device, others))
+
+    async def check_device(self, device: str) -> None:
+        ops = ["message"] if self.row.transport == "HTTPS" else ["method", "patch", "message"]
+        deliveries = [self.deliver(op, device, getattr(self.backend, op), self.adapter) for op in ops]
+        await run_all(self.retry(f"telemetry of {device}", lambda: self.send(device)), *deliveries)
+
+
+class Service(Client):
+    """A back end. Its device connects only after the situation, so that no device SDK affects the result."""
+
+    def __init__(self, row: Row, adapter: Adapter, shared: Shared, device_host: Adapter) -> None:
+        super().__init__(row, adapter, shared)
+        self.device_host, self.device = device_host, f"{self.name}-device"
+        self.devices = [self.device]
+        self.acknowledged: set[str] = set()
+
+    async def open(self, token_seconds: int | None) -> None:
+        self.acknowledged.clear()
+        await self.request_open(connection_string=self.shared.hub.service)
+        await self.retry("first message", lambda: self.send_message(self.device))
+
+    def sender(self, op: str) -> Callable[[str, str], Awaitable[None]]:
+        return lambda device, text: self.adapter.request(op, self.name, device=device, text=text)
+
+    async def send_message(self, device: str) -> None:
+        text = unique_text(device)
+        await self.sender("message")(device, text)
+        self.acknowledged.add(text)
+
+    async def work(self) -> None:
+        await repeat(self.send_message, self.device)
+
+    async def check(self) -> None:
+        fields = {"devices": {self.device: self.shared.hub.connection_string(self.device)}, "token_seconds": None}
+        await self.retry("its device", lambda: self.device_host.request("open", self.name, transport="MQTT", **fields))
+        ops = ["method", "patch", "message"]
+        await run_all(*(self.deliver(op, self.device, self.sender(op), self.device_host) for op in ops))
+        await await_texts(self, "messages", self.acknowledged, self.device_host.events["message", self.device])
+        self.acknowledged.clear()
+
+
+class Reader(Client):
+    """Reads every partition from its beginning, in a consumer group with the reader's name."""
+
+    async def open(self, token_seconds: int | None) -> None:
+        await self.request_open(connection_string=self.shared.hub.event_hub)
+        await self.check()
+
+    async def check(self) -> None:
+        await await_texts(self, "events", set(self.shared.acknowledged), self.adapter.events["read", self.name])
+
+
+async def await_texts(client: Client, step: str, acknowledged: set[str], received: set[str]) -> None:
+    while missing := acknowledged - received:
+        client.pending[step] = f"{len(missing)} of {len(acknowledged)} are missing, such as `{min(missing)}`"
+        if not client.adapter.is_running():
+            raise Failure("the adapter has exited")
+        await asyncio.sleep(POLL_SECONDS)
+    client.pending.pop(step, None)

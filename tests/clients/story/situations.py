@@ -1,0 +1,134 @@
+"""The situations. Each disturbs the hub, yields while the clients are checked, and then undoes what is left.
+
+A sleep here is the length of an outage, not a wait for a result.
+"""
+
+import asyncio
+import contextlib
+import signal
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+
+from clients import Client, Devices, Shared, unique_text
+from hub import CLIENTS_NODE, OTHER_NODES, Backend, Failure
+
+BACKLOG_DEVICE = "backlog"
+BACKLOG_BATCHES, BATCH_SIZE = 10, 500
+KILLED_SECONDS = 10
+FROZEN_SECONDS = 30
+NO_QUORUM_SECONDS = 75
+TOKEN_SECONDS = 60
+# The connect rate is set so that the devices need about this long to return.
+THROTTLED_SECONDS = 30
+NEIGHBOUR_OPEN_TIMEOUT = 60
+
+
+async def backlog(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    backend = Backend(shared.hub)
+    for _ in range(BACKLOG_BATCHES):
+        texts = [unique_text(BACKLOG_DEVICE) for _ in range(BATCH_SIZE)]
+        await backend.send_batch(BACKLOG_DEVICE, texts)
+        shared.acknowledged.update(texts)
+    yield
+
+
+async def kill(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    await shared.hub.stop(CLIENTS_NODE)
+    await asyncio.sleep(KILLED_SECONDS)
+    await shared.hub.start(CLIENTS_NODE)
+    yield
+
+
+async def freeze(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    shared.hub.send_signal(CLIENTS_NODE, signal.SIGSTOP)
+    try:
+        await asyncio.sleep(FROZEN_SECONDS)
+    finally:
+        shared.hub.send_signal(CLIENTS_NODE, signal.SIGCONT)
+    await shared.hub.ready()
+    yield
+
+
+async def rolling_restart(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    for node in (CLIENTS_NODE, *OTHER_NODES):
+        await shared.hub.stop(node, signal.SIGTERM)
+        await shared.hub.start(node)
+    yield
+
+
+async def no_quorum(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    """The clients lose their connections too, so they reconnect to a node that has no quorum."""
+    for node in (*OTHER_NODES, CLIENTS_NODE):
+        await shared.hub.stop(node)
+    shared.hub.cluster.start(CLIENTS_NODE)
+    await asyncio.sleep(NO_QUORUM_SECONDS)
+    await shared.hub.start(*OTHER_NODES)
+    yield
+
+
+async def throttle(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
+    devices = sum(len(client.members) for client in clients if isinstance(client, Devices))
+    await shared.hub.command("hub", "set", f"throttle.connects_per_second={max(1, devices // THROTTLED_SECONDS)}")
+    await shared.hub.stop(CLIENTS_NODE)
+    await shared.hub.start(CLIENTS_NODE)
+    yield
+    await shared.hub.command("hub", "set", "throttle.connects_per_second=0")
+
+
+async def disabled_neighbour(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
+    """Disables one neighbour of each device while it is connected, and a group's second one while the group is away."""
+    hub, owners = shared.hub, [client for client in clients if isinstance(client, Devices)]
+
+    async def disable(devices: list[str]) -> None:
+        shared.disabled.update(devices)
+        if devices:
+            await hub.command("device", "disable", "--via", hub.cluster.nodes[OTHER_NODES[0]], *devices)
+
+    opened = [owner.connect(owner.neighbours) for owner in owners if not owner.multiplexed]
+    try:
+        await asyncio.wait_for(asyncio.gather(*opened), NEIGHBOUR_OPEN_TIMEOUT)
+    except TimeoutError:
+        raise Failure("a neighbour has not connected") from None
+    await disable([owner.neighbours[0] for owner in owners])
+    await hub.stop(CLIENTS_NODE)
+    await disable([device for owner in owners for device in owner.neighbours[1:]])
+    await hub.start(CLIENTS_NODE)
+    yield
+    if shared.disabled:
+        await hub.command("device", "enable", *shared.disabled)
+    shared.disabled.clear()
+    for owner in owners:
+        await owner.adapter.stop()
+
+
+async def expiring_tokens(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    """The clients' node stays, so their connections are open while it has no quorum."""
+    for node in OTHER_NODES:
+        await shared.hub.stop(node)
+    await asyncio.sleep(NO_QUORUM_SECONDS)
+    await shared.hub.start(*OTHER_NODES)
+    yield
+
+
+@dataclass(frozen=True)
+class Situation:
+    name: str
+    title: str
+    steps: Callable[[Shared, list[Client]], AsyncIterator[None]]
+    # The lifetime of the devices' tokens, if it is not the SDK's default.
+    token_seconds: int | None = None
+
+    def play(self, shared: Shared, clients: list[Client]) -> contextlib.AbstractAsyncContextManager[None]:
+        return contextlib.asynccontextmanager(self.steps)(shared, clients)
+
+
+SITUATIONS = [
+    Situation("backlog", "5,000 events", backlog),
+    Situation("kill", "node killed", kill),
+    Situation("freeze", "node frozen", freeze),
+    Situation("restart", "rolling restart", rolling_restart),
+    Situation("quorum", "no quorum", no_quorum),
+    Situation("throttle", "throttled", throttle),
+    Situation("neighbour", "disabled neighbour", disabled_neighbour),
+    Situation("tokens", "tokens expire", expiring_tokens, TOKEN_SECONDS),
+]
