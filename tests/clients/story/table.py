@@ -47,9 +47,9 @@ All clients dial one node, which returns after each failure. **{PASSED}**: the c
 situation, a device sent telemetry and got a method, a patch and a message (over HTTPS, only a message). A back end sent
 these three, and its acknowledged messages arrived. A reader read every acknowledged event. Failed calls are repeated.
 
-**{REOPENED}**: the same, but the SDK reported the end of its link and left it to the program to open another. Open the
-`MessagingClient` of Java again whenever it is no longer open. When a reader's stream ends in Java or Rust, start
-a new one after the last sequence number.
+**{REOPENED}**: the same, but the SDK reported the end of its link and left it to the program to open another. Replace
+Java's `MessagingClient` when it is no longer open; opening the old one again can time out. When a reader's stream ends
+in Java or Rust, start a new one after the last sequence number.
 
 Options are the defaults, except for the CA, TLS 1.2 in Java 1.x, Java's polling interval over HTTPS, and the lifetime
 of devices' tokens in the last column. [The story's page](../../tests/clients/story/README.md) describes each situation.

@@ -34,30 +34,35 @@ public class Service2 extends Adapter {
     private static final class Backend {
         final DirectMethodsClient methods;
         final TwinClient twins;
-        private final String name;
-        private final MessagingClient messages;
+        private final Request open;
+        private MessagingClient messages;
 
-        Backend(Request request) throws Exception {
-            name = request.name;
-            methods = new DirectMethodsClient(request.connection_string);
-            twins = new TwinClient(request.connection_string);
+        Backend(Request open) throws Exception {
+            this.open = open;
+            methods = new DirectMethodsClient(open.connection_string);
+            twins = new TwinClient(open.connection_string);
+            openMessages();
+        }
+
+        /** The client never reconnects, and leaves that to the program. */
+        synchronized MessagingClient messages() throws Exception {
+            if (!messages.isOpen()) {
+                emit("reopened", open.name, "");
+                openMessages();
+            }
+            return messages;
+        }
+
+        /** Uses a new client: one that has lost its connection keeps its old link, and then times out in `open`. */
+        private void openMessages() throws Exception {
             var options = MessagingClientOptions.builder().errorProcessor(this::onError).build();
-            var protocol = IotHubServiceClientProtocol.valueOf(request.transport);
-            messages = new MessagingClient(request.connection_string, protocol, options);
+            var protocol = IotHubServiceClientProtocol.valueOf(open.transport);
+            messages = new MessagingClient(open.connection_string, protocol, options);
             messages.open();
         }
 
         private void onError(ErrorContext error) {
-            emit("status", name, describe(error.getIotHubException()) + describe(error.getNetworkException()));
-        }
-
-        /** The client never reconnects: its documentation asks the program to open it again. */
-        MessagingClient messages() throws Exception {
-            if (!messages.isOpen()) {
-                emit("reopened", name, "");
-                messages.open();
-            }
-            return messages;
+            emit("status", open.name, describe(error.getIotHubException()) + describe(error.getNetworkException()));
         }
     }
 }

@@ -1,7 +1,8 @@
 'use strict';
 // Devices of the Node.js SDK.
 
-const { Client, Message } = require('azure-iot-device');
+const { inspect } = require('node:util');
+const { Client, Message, SharedAccessKeyAuthenticationProvider } = require('azure-iot-device');
 const { Amqp, AmqpWs } = require('azure-iot-device-amqp');
 const { Http } = require('azure-iot-device-http');
 const { Mqtt, MqttWs } = require('azure-iot-device-mqtt');
@@ -11,14 +12,12 @@ const TRANSPORTS = { MQTT: Mqtt, MQTT_WS: MqttWs, AMQPS: Amqp, AMQPS_WS: AmqpWs,
 const devices = new Map();
 
 async function connect(id, connectionString, transport, tokenSeconds) {
-  const client = Client.fromConnectionString(connectionString, TRANSPORTS[transport]);
-  const report = (what) => (detail) => emit('status', id, `${what} ${detail?.transportObj ?? detail ?? ''}`);
+  const lifetimeAndMargin = tokenSeconds ? [tokenSeconds, tokenSeconds / 4] : [];
+  const tokens = SharedAccessKeyAuthenticationProvider.fromConnectionString(connectionString, ...lifetimeAndMargin);
+  const client = Client.fromAuthenticationProvider(tokens, TRANSPORTS[transport]);
+  const report = (what) => (detail) => emit('status', id, `${what} ${inspect(detail, { depth: 2 })}`);
   devices.set(id, client);
   for (const event of ['connect', 'disconnect', 'error']) client.on(event, report(event));
-  if (tokenSeconds) {
-    const tokenRenewal = { tokenValidTimeInSeconds: tokenSeconds, tokenRenewalMarginInSeconds: tokenSeconds / 4 };
-    await client.setOptions({ tokenRenewal });
-  }
   await client.open();
   client.on('message', (message) => {
     emit('message', id, message.data);

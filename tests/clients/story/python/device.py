@@ -23,10 +23,10 @@ def connect(device: str, request: SimpleNamespace) -> None:
 
     client.on_connection_state_change = lambda: emit("status", device, f"connected: {client.connected}")
     client.on_background_exception = lambda error: emit("status", device, repr(error))
-    client.connect()
+    # Setting a handler connects. This one comes first, because queued messages arrive at once.
+    client.on_message_received = lambda message: emit("message", device, message.data.decode())
     client.on_method_request_received = on_method
     client.on_twin_desired_properties_patch_received = lambda patch: emit("patch", device, patch.get("story"))
-    client.on_message_received = lambda message: emit("message", device, message.data.decode())
 
 
 def open_devices(request: SimpleNamespace) -> None:
