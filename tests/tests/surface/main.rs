@@ -17,5 +17,13 @@ mod release_36eda4f {
     include!("../../released/36eda4f/surface.rs.in");
 }
 
+mod release_1d6d079 {
+    #![allow(warnings, clippy::all, reason = "generated code")]
+
+    use crate::helpers::*;
+
+    include!("../../released/1d6d079/surface.rs.in");
+}
+
 #[test]
 fn code_written_against_a_release_still_compiles() {}
